@@ -81,9 +81,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/messaging/relay/partition-leases.ts',
-        original:
-          'return lease === undefined || lease.deadline.hasPassed() ? undefined : lease.token',
-        replacement: 'return lease?.token ?? 1n',
+        original: 'return this.#leases.get(leaseNameOf(partition))?.token',
+        replacement: 'return this.#leases.get(leaseNameOf(partition))?.token ?? 1n',
       },
     ],
     killedBy: {

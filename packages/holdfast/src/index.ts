@@ -13,6 +13,7 @@ export {
   type Effect,
   type ExternalResponse,
 } from './errors/index.ts'
+export { acceptToken } from './coordination/index.ts'
 export type { Duration } from './time/index.ts'
 export {
   command,
@@ -20,6 +21,7 @@ export {
   edge,
   event,
   external,
+  leader,
   query,
   Refused,
   service,
@@ -54,6 +56,7 @@ export {
   type Handler,
   type HandlerInput,
   type HandlerOutput,
+type FencedCall, type Leader, type LeaderContext, type LeaderEffect, type LeaderLease, type LeaderOptions, type LeaderPrepareContext, type LeaderRound,
   type Outcome,
   type PrepareContext,
   type Query,

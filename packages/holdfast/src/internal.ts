@@ -168,3 +168,4 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { leaderOperation } from './model/index.ts'

@@ -6,6 +6,9 @@
  * otherwise use Holdfast.
  */
 export {
+  campaign,
+  type Campaign,
+  type CampaignOptions,
   connectPglite,
   connectPostgres,
   ensureDatabase,
@@ -42,6 +45,7 @@ export {
   type OnceResult,
   type Outbox,
 } from './execution/index.ts'
+export { type EtcdOptions, fence } from './coordination/index.ts'
 export type { PublicOptions } from './context/index.ts'
 export {
   createServiceHost,

@@ -4,6 +4,7 @@
  * Adapters that need an optional dependency are not exported here. They have their own package
  * entry points.
  */
+export { campaign, type Campaign, type CampaignOptions } from './campaign.ts'
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'

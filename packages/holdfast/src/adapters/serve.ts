@@ -3,10 +3,12 @@
  * environment specifies.
  */
 import type { BrokerFactory } from '../messaging/index.ts'
+import type { EtcdOptions } from '../coordination/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
@@ -34,6 +36,12 @@ export interface ServeOptions {
    */
   readonly broker?: BrokerFactory
   /**
+   * The etcd cluster that grants the leases of leaders.
+   *
+   * @defaultValue `HOLDFAST_ETCD_URL` if it is set, and otherwise each service's database
+   */
+  readonly etcd?: EtcdOptions
+  /**
    * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
    * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
    * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
@@ -55,6 +63,7 @@ export interface ServeOptions {
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, onTelemetry = () => undefined } = options
   const config = readConfig(environment, system)
+  assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
   const world = nodeWorld(network)
@@ -63,7 +72,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
     const running = await runSystem({
       system,
       world,
-      config,
+      config: { ...config, etcd: options.etcd ?? config.etcd },
       connect: async (service) => connectService(config, service),
       onTelemetry,
       broker: options.broker ?? (await loadBroker(config)),

@@ -6,6 +6,7 @@
  */
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import type { EtcdOptions } from '../coordination/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
 
@@ -32,6 +33,8 @@ export interface ServiceContext {
   readonly credentials?: Credentials | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
+  readonly etcd?: EtcdOptions | undefined
   readonly onTelemetry: TelemetryListener
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The

@@ -1,4 +1,8 @@
 /**
- * Leases with fencing tokens, stored in the database of a service.
+ * Leases with fencing tokens, their stores, and leader election.
  */
+export { Election, isCausedByAbort, leaseLostError, pause, type Term } from './election.ts'
+export { describeEtcdProblem, type EtcdOptions } from './etcd/client.ts'
+export { acceptToken, fence, fenceStatement } from './fence.ts'
+export { HeldLeases } from './held-leases.ts'
 export { createLeaseStore, type Lease, type LeaseStore, expireAllLeases } from './lease.ts'

@@ -58,8 +58,9 @@ export interface LeaseStore {
   /**
    * Renews the named leases that this holder has and acquires those that are free. Returns the
    * leases that it now holds. A name that is missing from the result belongs to another holder.
+   * Newly acquired leases have tokens above `tokenBase`, which defaults to 0.
    */
-  acquire(names: readonly string[]): Promise<readonly Lease[]>
+  acquire(names: readonly string[], tokenBase?: bigint): Promise<readonly Lease[]>
   /**
    * Releases leases so that the next holder does not have to wait for them to expire. Ignores
    * leases that were already lost.
@@ -78,6 +79,8 @@ export interface LeaseStoreOptions {
   readonly holder: string
   /** How long a lease lasts without renewal, in ms. Renew it at least three times per period. */
   readonly ttlMs: number
+  /** The timeout of a request for leases, in ms. @defaultValue `ttlMs` */
+  readonly timeoutMs?: number
 }
 
 /** The fraction of the TTL by which a holder stops early, to allow for clock drift. */
@@ -98,13 +101,18 @@ interface LeaseRow {
   readonly isInherited: boolean
 }
 
+/** Returns the time at which a holder must stop. Call it before the request is sent (L2). */
+export function localDeadline(clock: Clock, ttlMs: number): Deadline {
+  return Deadline.in(clock, ttlMs * (1 - SAFETY_MARGIN_RATIO))
+}
+
 /** Creates a lease store in the service's database. */
 export function createLeaseStore(options: LeaseStoreOptions): LeaseStore {
-  const { database, clock, holder, ttlMs } = options
+  const { database, clock, holder, ttlMs, timeoutMs = ttlMs } = options
   let walRetry = Deadline.in(clock, 0)
   const grant = async (params: readonly unknown[]): Promise<readonly LeaseRow[]> => {
     const run = async (text: string): Promise<readonly LeaseRow[]> =>
-      (await database.query<LeaseRow>(text, params, { timeoutMs: ttlMs })).rows
+      (await database.query<LeaseRow>(text, params, { timeoutMs })).rows
     if (!walRetry.hasPassed()) return run(ACQUIRE_WITHOUT_WAL)
     try {
       return await run(ACQUIRE)
@@ -118,11 +126,11 @@ export function createLeaseStore(options: LeaseStoreOptions): LeaseStore {
     }
   }
   return {
-    async acquire(names) {
+    async acquire(names, tokenBase = 0n) {
       assert(names.length <= NAMES_MAX, `at most ${NAMES_MAX} leases are requested at once`)
       if (names.length === 0) return []
-      const deadline = Deadline.in(clock, ttlMs * (1 - SAFETY_MARGIN_RATIO))
-      const rows = await grant([names.toSorted(), holder, ttlMs])
+      const deadline = localDeadline(clock, ttlMs)
+      const rows = await grant([names.toSorted(), holder, ttlMs, String(tokenBase)])
       return rows.map((row) => ({ ...row, token: BigInt(row.token), deadline }))
     },
     async release(leases) {
@@ -147,8 +155,8 @@ export async function expireAllLeases(database: Database): Promise<number> {
 }
 
 // Rows are locked in name order so that two processes cannot deadlock.
-const buildAcquireSql = (tokenBase: string): string => `
-  with timeline as (select ${tokenBase} as base),
+const buildAcquireSql = (timelineBits: string): string => `
+  with timeline as (select ${timelineBits} + $4::bigint as base),
   mine as (
     select name from hf.lease
     where name = any($1::text[]) and holder = $2 and expires_at >= clock_timestamp()

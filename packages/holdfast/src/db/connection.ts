@@ -70,6 +70,11 @@ export interface ConnectionPool {
    * can send notifications.
    */
   listen?(channel: string, onNotification: () => void): () => void
+  /**
+   * Creates a separate pool of one connection to the same database, which the caller must close.
+   * Omitted if the database has no further connections.
+   */
+  openDedicated?(): ConnectionPool
   /** Closes all connections. Later calls to `acquire` throw HF_DB_UNREACHABLE. */
   close(): Promise<void>
 }

@@ -106,6 +106,11 @@ class PooledDatabase implements Database {
     return this.#connections.listen?.(channel, onNotification)
   }
 
+  openDedicated(): Database | undefined {
+    const connections = this.#connections.openDedicated?.()
+    return connections && new PooledDatabase(connections, this.#world)
+  }
+
   async close(): Promise<void> {
     await this.#connections.close()
   }

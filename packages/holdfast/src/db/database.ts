@@ -76,5 +76,7 @@ export interface Database {
    * See `ConnectionPool.listen`. Returns `undefined` if no other process can send notifications.
    */
   listen?(channel: string, onNotification: () => void): (() => void) | undefined
+  /** See `ConnectionPool.openDedicated`. Returns `undefined` if the pool does not support it. */
+  openDedicated?(): Database | undefined
   close(): Promise<void>
 }

@@ -10,3 +10,4 @@ export { type Migration, type MigrationFile, parseMigrations } from './migration
 export { purgeQuotas, takeQuota } from './rate-limit-store.ts'
 export { databaseError, findDatabaseError, isStalePreparedStatement } from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
+export { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'

@@ -7,6 +7,7 @@
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
 import type { Migration } from './migration.ts'
+import { LEADER_TABLES } from './tables/leader.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -141,4 +142,5 @@ create trigger publish after insert or delete or truncate or update of edge, eve
   for each statement execute function hf.publish_subscriptions();
 `,
   },
+  { number: 2, name: 'leader', sql: LEADER_TABLES },
 ]

@@ -13,6 +13,7 @@
  * Source: PostgreSQL 18, appendix A (error codes).
  */
 import { type Code, HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'
 
 /** The fields that are read from a driver's error. */
 interface DriverError {
@@ -36,6 +37,7 @@ const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
   '40001': ['HF_DB_CONFLICT', 'a concurrent transaction changed the same rows'],
   '40P01': ['HF_DB_CONFLICT', 'the transaction deadlocked with another transaction'],
   '25006': ['HF_DB_READ_ONLY', 'the transaction is read-only, or the server is a standby'],
+  [STALE_TOKEN_SQLSTATE]: ['HF_LEASE_LOST', 'the database rejected a stale fencing token'],
   '53100': ['HF_DB_FULL', 'the database disk is full'],
   ENOSPC: ['HF_DB_FULL', 'the database disk is full'],
   EDQUOT: ['HF_DB_FULL', 'the database disk quota is exceeded'],
@@ -90,7 +92,7 @@ export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
     if (isHoldfastError(error)) break
     error = error.cause
   }
-  if (!isHoldfastError(error) || !error.code.startsWith('HF_DB_')) return undefined
+  if (!isHoldfastError(error) || !/^HF_(DB_|LEASE_LOST)/.test(error.code)) return undefined
   if (error === thrown) return error
   const { code, detail, effect, data } = error
   return new HoldfastError(code, { detail, effect, data, cause: thrown })

@@ -200,6 +200,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the transaction was rolled back because of a conflict',
     fix: 'Retry the request. Holdfast has already retried the transaction within the deadline.',
   },
+  HF_DB_RESTORED: {
+    effect: 'none',
+    status: 503,
+    title: 'the database was restored to an earlier state',
+    fix: 'Leaders continue without intervention. Check whether the work that they did after the backup may be repeated.',
+  },
+  HF_LEASE_LOST: {
+    effect: 'none',
+    status: 409,
+    title: 'the lease is no longer held',
+    fix: 'Stop the work of this term. The current leader continues it. If this happens often, look for long pauses or raise `ttl`.',
+  },
+  HF_LEASE_STORE_UNAVAILABLE: {
+    effect: 'unknown',
+    status: 503,
+    title: 'etcd is unavailable',
+    fix: 'Check the endpoints, the credentials and that a majority of the members is running. Holdfast keeps trying.',
+  },
   HF_DB_READ_ONLY: {
     effect: 'none',
     status: 503,

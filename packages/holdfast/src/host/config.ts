@@ -8,6 +8,7 @@
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
 import type { PublicOptions } from '../context/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from '../coordination/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
@@ -42,6 +43,8 @@ export interface Config {
   readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
   /** The Redis URL, if Redis is the broker. */
   readonly redisUrl: string | undefined
+  /** The etcd cluster, if it grants the leases of leaders. */
+  readonly etcd: EtcdOptions | undefined
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -95,6 +98,7 @@ export function readConfig(environment: Environment, system: System): Config {
     advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),
     redisUrl: readRedisUrl(environment, problems),
+    etcd: readEtcd(environment, problems),
   }
   if (problems.length === 0) return config
   throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
@@ -213,6 +217,20 @@ function readRedisUrl(environment: Environment, problems: string[]): string | un
       'HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
     )
   return text
+}
+
+function readEtcd(environment: Environment, problems: string[]): EtcdOptions | undefined {
+  const text = environment['HOLDFAST_ETCD_URL']
+  const prefix = environment['HOLDFAST_ETCD_PREFIX'] || undefined
+  if (text === undefined || text === '') {
+    if (prefix !== undefined)
+      problems.push('HOLDFAST_ETCD_PREFIX is set, but HOLDFAST_ETCD_URL is not')
+    return undefined
+  }
+  const etcd = { endpoints: text.split(',').map((each) => each.trim()), prefix }
+  const problem = describeEtcdProblem(etcd)
+  if (problem !== undefined) problems.push(`HOLDFAST_ETCD_URL: ${problem}`)
+  return etcd
 }
 
 function isNatsUrl(text: string): boolean {

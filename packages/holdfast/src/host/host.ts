@@ -46,6 +46,8 @@ export interface HostOptions {
   readonly credentials?: ServiceContext['credentials']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
+  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
+  readonly etcd?: ServiceContext['etcd']
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -104,6 +106,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     public: options.public,
+    etcd: options.etcd,
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
   }

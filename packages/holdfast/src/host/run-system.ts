@@ -189,6 +189,7 @@ async function startAll(
       onUnreachable,
       credentials: config.credentials,
       public: config.public,
+      etcd: config.etcd,
       onTelemetry,
       broker,
     })

@@ -2,6 +2,7 @@
  * Lists the background workers of a service.
  */
 import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
+import { createLeaderWorker } from '../leadership/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 
 /** Creates a worker, or returns `undefined` if the service declares no work of this kind. */
@@ -10,7 +11,7 @@ type WorkerFactory = (
   calls: CallFactory,
 ) => BackgroundWorker | undefined
 
-const FACTORIES: readonly WorkerFactory[] = []
+const FACTORIES: readonly WorkerFactory[] = [createLeaderWorker, ]
 
 /** Creates the workers that the service's declaration needs. */
 export function createWorkers(

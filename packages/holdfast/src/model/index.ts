@@ -120,3 +120,4 @@ export {
   findSystem,
 } from './system.ts'
 export { unchecked } from './unchecked.ts'
+export { leader, leaderOperation, resolveLeaderTtlMs, type FencedCall, type Leader, type LeaderContext, type LeaderEffect, type LeaderLease, type LeaderOptions, type LeaderPrepareContext, type LeaderRound } from './leader.ts'

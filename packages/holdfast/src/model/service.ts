@@ -13,6 +13,7 @@ import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
+import { assertLeadersFit, type Leader } from './leader.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import { findCallerLocation } from './source-location.ts'
@@ -44,6 +45,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
   readonly handlers: HandlersOf<C, Tx>
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
+  /** The work that only one instance does at a time, declared with `leader`. */
+  readonly leaders?: readonly Leader<C, Tx>[]
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -77,6 +80,7 @@ export interface Service {
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
+  readonly leaders: readonly Leader[]
 }
 
 /**
@@ -98,6 +102,7 @@ export function service<C extends Contract, Tx>(
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
+    'leaders',
     'uses',
     'quota',
     'serverTiming',
@@ -108,6 +113,7 @@ export function service<C extends Contract, Tx>(
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
+  assertLeadersFit(where, options.leaders ?? [], options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
     contract,
@@ -122,6 +128,7 @@ export function service<C extends Contract, Tx>(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
     subscriptions: options.subscriptions ?? [],
+    leaders: options.leaders ?? [],
   })
 }
 

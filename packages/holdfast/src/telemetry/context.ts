@@ -7,7 +7,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Deadline } from '../time/index.ts'
-import type { Criticality } from '../model/index.ts'
+import type { Criticality, LeaderLease } from '../model/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */
@@ -43,6 +43,8 @@ export interface OperationContext {
    * public request or an event.
    */
   readonly client?: PublicClient | undefined
+  /** The lease under which the operation runs, if it is a round of a leader. */
+  readonly lease?: LeaderLease
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
 }

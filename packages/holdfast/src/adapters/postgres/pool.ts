@@ -117,6 +117,10 @@ class PostgresPool implements ConnectionPool {
     }
   }
 
+  openDedicated(): ConnectionPool {
+    return new PostgresPool(this.#url, 1)
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     for (const unlisten of this.#listeners) unlisten()

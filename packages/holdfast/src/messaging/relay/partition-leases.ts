@@ -13,7 +13,7 @@
  *       CRASH_RECOVERY_MS, because a poison message may have crashed the previous holder.
  */
 import { Deadline } from '../../time/index.ts'
-import { type Lease, type LeaseStore, createLeaseStore } from '../../coordination/index.ts'
+import { createLeaseStore, HeldLeases } from '../../coordination/index.ts'
 import { uuid } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { Partition } from '../../outbox/index.ts'
@@ -24,8 +24,6 @@ import type { Partition } from '../../outbox/index.ts'
  */
 export const LEASE_MS = 5_000
 
-const RENEW_INTERVAL_MS = LEASE_MS / 3
-
 /**
  * This exceeds the longest retry backoff, so that a failed message is retried while crash recovery
  * is still active.
@@ -35,10 +33,8 @@ const CRASH_RECOVERY_MS = 60_000
 /** The leases of one relay. */
 export class PartitionLeases {
   readonly #serviceContext: ServiceContext
-  readonly #leases: LeaseStore
+  readonly #leases: HeldLeases
   #partitions: readonly Partition[]
-  #nextRenewal: Deadline
-  #held: ReadonlyMap<string, Lease> = new Map()
   #timeline = 0n
   #crashRecoveryUntil: Deadline
 
@@ -46,13 +42,19 @@ export class PartitionLeases {
     const { clock, random } = serviceContext.world
     this.#serviceContext = serviceContext
     this.#partitions = partitions
-    this.#nextRenewal = Deadline.in(clock, 0)
     this.#crashRecoveryUntil = Deadline.in(clock, 0)
-    this.#leases = createLeaseStore({
+    const store = createLeaseStore({
       database: serviceContext.database,
       clock,
       holder: uuid(random, clock.wallMs()),
       ttlMs: LEASE_MS,
+    })
+    this.#leases = new HeldLeases({
+      store,
+      clock,
+      ttlMs: LEASE_MS,
+      onChange: (name, change) =>
+        serviceContext.onTelemetry({ type: 'lease', service: serviceContext.service.name, name, change }),
     })
   }
 
@@ -63,15 +65,21 @@ export class PartitionLeases {
 
   /** True once a third of the lease time has passed since the last attempt to renew. */
   get isRenewalDue(): boolean {
-    return this.#nextRenewal.hasPassed()
+    return this.#leases.nextRenewal.hasPassed()
   }
 
   /** Releases the partitions that are not wanted, renews the others and acquires the free ones. */
   async renew(isWanted: (partition: Partition) => boolean): Promise<void> {
-    this.#nextRenewal = Deadline.in(this.#serviceContext.world.clock, RENEW_INTERVAL_MS)
     const wanted = new Set(this.#partitions.filter(isWanted).map(leaseNameOf))
-    await this.#releaseLeases([...this.#held.values()].filter(({ name }) => !wanted.has(name)))
-    this.#updateHeld(await this.#leases.acquire([...wanted]))
+    // The state is updated in the same turn as the leases, before any dispatch can use them.
+    await this.#leases.renew(wanted, (leases) => {
+      if (leases.some(({ isInherited }) => isInherited))
+        this.#crashRecoveryUntil = Deadline.in(this.#serviceContext.world.clock, CRASH_RECOVERY_MS)
+      for (const { token } of leases) {
+        const timeline = token >> 32n
+        if (timeline > this.#timeline) this.#timeline = timeline
+      }
+    })
   }
 
   /**
@@ -99,45 +107,12 @@ export class PartitionLeases {
    * expired.
    */
   tokenOf(partition: Partition): bigint | undefined {
-    const lease = this.#held.get(leaseNameOf(partition))
-    return lease === undefined || lease.deadline.hasPassed() ? undefined : lease.token
+    return this.#leases.get(leaseNameOf(partition))?.token
   }
 
   /** Releases all leases. */
   async release(): Promise<void> {
-    await this.#releaseLeases([...this.#held.values()])
-  }
-
-  /** Drops the leases locally before releasing them in the database. */
-  async #releaseLeases(leases: readonly Lease[]): Promise<void> {
-    const names = new Set(leases.map(({ name }) => name))
-    this.#held = new Map([...this.#held].filter(([name]) => !names.has(name)))
-    await this.#leases.release(leases)
-    for (const { name } of leases) this.#reportChange(name, 'released')
-  }
-
-  #updateHeld(leases: readonly Lease[]): void {
-    const before = this.#held
-    if (leases.some(({ isInherited }) => isInherited))
-      this.#crashRecoveryUntil = Deadline.in(this.#serviceContext.world.clock, CRASH_RECOVERY_MS)
-    this.#held = new Map(leases.map((each) => [each.name, each]))
-    for (const each of before.values()) {
-      if (each.token !== this.#held.get(each.name)?.token) this.#reportChange(each.name, 'lost')
-    }
-    for (const each of leases) {
-      if (each.token !== before.get(each.name)?.token) this.#reportChange(each.name, 'acquired')
-      const timeline = each.token >> 32n
-      if (timeline > this.#timeline) this.#timeline = timeline
-    }
-  }
-
-  #reportChange(name: string, change: 'acquired' | 'lost' | 'released'): void {
-    this.#serviceContext.onTelemetry({
-      type: 'lease',
-      service: this.#serviceContext.service.name,
-      name,
-      change,
-    })
+    await this.#leases.release()
   }
 }
 

@@ -1,0 +1,76 @@
+/**
+ * Keeps one connection of an application's `pg.Pool` checked out, so that its user never waits
+ * behind the application's queries.
+ */
+import type { ConnectionPool } from '../../db/index.ts'
+import { HoldfastError } from '../../errors/index.ts'
+import type { Rows } from '../../model/index.ts'
+import { nodeTimers } from '../../world/index.ts'
+
+/** The part of a `pg.PoolClient` that Holdfast uses. */
+export interface PgPoolClientLike {
+  query(
+    text: string,
+    params?: unknown[],
+  ): Promise<{ readonly rows: unknown[]; readonly rowCount: number | null }>
+  on(event: 'error', listener: () => void): unknown
+  release(destroy: boolean): void
+}
+
+/** The part of a `pg.Pool` that Holdfast uses. */
+export interface PgPoolLike {
+  connect(): Promise<PgPoolClientLike>
+  readonly totalCount: number
+  readonly options?: { readonly max?: number | undefined }
+}
+
+/**
+ * Returns a pool for one user at a time. Its connection is replaced when it breaks, and is closed by
+ * `close`.
+ */
+export function borrowConnection(pool: PgPoolLike): ConnectionPool {
+  let borrowed: Promise<PgPoolClientLike> | undefined
+  const discard = (which: Promise<PgPoolClientLike> | undefined): void => {
+    if (which === undefined || which !== borrowed) return
+    borrowed = undefined
+    which.then((client) => client.release(true)).catch(() => undefined)
+  }
+  const borrow = (): Promise<PgPoolClientLike> => {
+    const pending = pool.connect()
+    const onError = (): void => discard(pending)
+    pending.then((client) => client.on('error', onError)).catch(onError)
+    return pending
+  }
+  return {
+    exclusive: false,
+    async acquire(waitMsMax) {
+      // After a timeout, the next call waits for the same request instead of queuing another.
+      const current = (borrowed ??= borrow())
+      const client = await within(current, waitMsMax)
+      return {
+        // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `Connection`.
+        async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
+          const { rows, rowCount } = await client.query(text, [...params])
+          // `Row` is the type that the author of the statement declared.
+          return { rows: rows as Row[], rowCount: rowCount ?? rows.length }
+        },
+        script: async (text) => void (await client.query(text)),
+        release: ({ broken }) => discard(broken ? current : undefined),
+      }
+    },
+    close: async () => discard(borrowed),
+  }
+}
+
+async function within<T>(pending: Promise<T>, ms: number): Promise<T> {
+  const timeout = Promise.withResolvers<never>()
+  const detail = `the pg pool provided no connection within ${Math.ceil(ms)} ms`
+  const cancel = nodeTimers.after(ms, () =>
+    timeout.reject(new HoldfastError('HF_DB_UNREACHABLE', { detail })),
+  )
+  try {
+    return await Promise.race([pending, timeout.promise])
+  } finally {
+    cancel()
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * Detects that the database was restored, and moves the tokens of leaders past all earlier ones.
+ *
+ * A restore takes `hf.lease` back in time, but other systems remember the tokens that were issued
+ * after the backup. They would reject the new leader, or confuse it with an old one.
+ *
+ * A restore is recognized by a change of `hf.database_identity()`, which reveals a dump, or by a
+ * token below one that this process has read before, which reveals a disk snapshot. Point-in-time
+ * recovery changes the timeline and needs neither (L5 in `lease.ts`).
+ *
+ * Invariants:
+ *   R1. A new epoch revokes the leases of all leaders.
+ *   R2. Its tokens have the current time in seconds in their high bits. They exceed those of every
+ *       earlier epoch, even one that the backup does not know, if the database's clock is right.
+ */
+import type { Database } from '../db/index.ts'
+import { assert } from '../errors/index.ts'
+
+/** What the database knows about one leader's lease. */
+export interface LeaseState {
+  readonly tokenBase: bigint
+  /** The last token, or 0. */
+  readonly token: bigint
+  /** The holder, unless the lease has expired. */
+  readonly holder: string | undefined
+}
+
+interface StateRow {
+  readonly tokenBase: string
+  readonly token: string
+  readonly holder: string | null
+  readonly isRestored: boolean
+}
+
+/** Reads the state of one leader's lease, and begins a new epoch when necessary. */
+export class TokenEpoch {
+  readonly #database: Database
+  readonly #timeoutMs: number
+  readonly #onRestore: () => void
+  #highestToken = 0n
+
+  constructor(database: Database, timeoutMs: number, onRestore: () => void) {
+    this.#database = database
+    this.#timeoutMs = timeoutMs
+    this.#onRestore = onRestore
+  }
+
+  /** Call it before each attempt to acquire or renew the lease. */
+  async check(name: string): Promise<LeaseState> {
+    let row = await this.#read(name)
+    const newest = BigInt(row.token) > BigInt(row.tokenBase) ? row.token : row.tokenBase
+    if (row.isRestored || BigInt(newest) < this.#highestToken) {
+      const params = [row.tokenBase, String(this.#highestToken)]
+      await this.#database.query(BEGIN_EPOCH, params, { timeoutMs: this.#timeoutMs })
+      this.#onRestore()
+      row = await this.#read(name)
+    }
+    const token = BigInt(row.token)
+    this.observe(token)
+    return { tokenBase: BigInt(row.tokenBase), token, holder: row.holder ?? undefined }
+  }
+
+  /** Records a token that the database has stored. */
+  observe(token: bigint): void {
+    if (token > this.#highestToken) this.#highestToken = token
+  }
+
+  async #read(name: string): Promise<StateRow> {
+    const options = { timeoutMs: this.#timeoutMs }
+    const [row] = (await this.#database.query<StateRow>(READ_STATE, [name], options)).rows
+    assert(row !== undefined, 'hf.token_epoch has a row')
+    return row
+  }
+}
+
+const READ_STATE = `
+  select token_base::text as "tokenBase", identity <> hf.database_identity() as "isRestored",
+    coalesce(token, 0)::text as token,
+    case when expires_at >= clock_timestamp() then holder end as holder
+  from hf.token_epoch left join hf.lease on name = $1`
+
+// Of several processes that detect the same restore, only the first finds the old base.
+const BEGIN_EPOCH = `
+  with epoch as (
+    update hf.token_epoch set identity = hf.database_identity(), token_base = greatest(
+      extract(epoch from clock_timestamp() - timestamptz '2025-01-01 00:00+00')::bigint,
+      (token_base >> 32) + 1,
+      ($2::bigint >> 32) + 1) << 32
+    where token_base = $1::bigint
+    returning token_base)
+  update hf.lease set token = greatest(token + 1, token_base), expires_at = 'epoch'
+  from epoch where name like 'leader:%'`
