@@ -1,6 +1,5 @@
 /**
- * Conformance suite for lease stores. A lease has one holder at a time, and its fencing token only
- * increases.
+ * Runs the conformance suite for lease stores on the database, and tests what is specific to it.
  *
  * Two holders share one store. The tests expire a lease by updating its row, because expiry follows
  * the database clock.
@@ -8,21 +7,19 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import {
-  type Lease,
   type LeaseStore,
   createLeaseStore,
   expireAllLeases,
 } from '../../packages/holdfast/src/coordination/index.ts'
 import { engines } from '../support/databases.ts'
-import { clear, eventDatabase, manualWorld, type ManualWorld } from '../support/event-world.ts'
-
-const TTL_MS = 5_000
+import { clear, eventDatabase, manualWorld } from '../support/event-world.ts'
+import { testLeaseStore, TTL_MS } from './lease-store-suite.ts'
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
-  const createStore = (holder: string, world: ManualWorld = manualWorld()): LeaseStore =>
-    createLeaseStore({ database, clock: world.clock, holder, ttlMs: TTL_MS })
+  const createStore = (holder: string): LeaseStore =>
+    createLeaseStore({ database, clock: manualWorld().clock, holder, ttlMs: TTL_MS })
 
   describe(`leases on ${engine.name}`, () => {
     beforeEach(() => clear(database))
@@ -31,14 +28,21 @@ for (const engine of engines) {
       await database.query(`update hf.lease set expires_at = 'epoch'`)
     }
 
-    test('a lease has one holder at a time', async () => {
-      const [first, second] = [createStore('a'), createStore('b')]
-
-      const won = await first.acquire(['x', 'y'])
-      const lost = await second.acquire(['y', 'z'])
-
-      assert.deepEqual(names(won), ['x', 'y'])
-      assert.deepEqual(names(lost), ['z'])
+    testLeaseStore({
+      createStore: (holder, clock, onRequest) =>
+        createLeaseStore({
+          database: {
+            ...database,
+            query: async (text, params, options) => {
+              onRequest()
+              return database.query(text, params, options)
+            },
+          },
+          clock,
+          holder,
+          ttlMs: TTL_MS,
+        }),
+      expire,
     })
 
     test('L3: a renewal keeps the token and extends the lease', async () => {
@@ -53,87 +57,6 @@ for (const engine of engines) {
         `select expires_at > clock_timestamp() + interval '3 s' as longer from hf.lease`,
       )
       assert.deepEqual(rows, [{ longer: true }])
-    })
-
-    test('L3: any holder can acquire an expired lease, and gets a higher token', async () => {
-      const [first, second] = [createStore('a'), createStore('b')]
-      const [before] = await first.acquire(['x'])
-      await expire()
-
-      const [taken] = await second.acquire(['x'])
-      await expire()
-      const [back] = await second.acquire(['x'])
-
-      assert.ok(before && taken && back)
-      assert.ok(before.token < taken.token)
-      assert.ok(taken.token < back.token)
-      assert.deepEqual(await first.acquire(['x']), [])
-    })
-
-    test('L4: a released lease is available immediately, and its token keeps increasing', async () => {
-      const [first, second] = [createStore('a'), createStore('b')]
-      const leases = await first.acquire(['x'])
-
-      await first.release(leases)
-      const [next] = await second.acquire(['x'])
-
-      assert.ok(leases[0] && next && next.token > leases[0].token)
-    })
-
-    test('an acquired lease reports whether its previous holder let it expire', async () => {
-      const [first, second] = [createStore('a'), createStore('b')]
-      const initial = await first.acquire(['x'])
-      const renewed = await first.acquire(['x'])
-      await expire()
-      const inherited = await second.acquire(['x'])
-      await second.release(inherited)
-      const afterRelease = await first.acquire(['x'])
-
-      assert.deepEqual(
-        [initial, renewed, inherited, afterRelease].map(([lease]) => lease?.isInherited),
-        [false, false, true, false],
-      )
-    })
-
-    test('releasing a lost lease does not affect its new holder', async () => {
-      const [first, second] = [createStore('a'), createStore('b')]
-      const lost = await first.acquire(['x'])
-      await expire()
-      const [taken] = await second.acquire(['x'])
-
-      await first.release(lost)
-      const [renewed] = await second.acquire(['x'])
-
-      assert.equal(renewed?.token, taken?.token)
-    })
-
-    test('L1: process clocks do not affect expiry', async () => {
-      const [behind, ahead] = [manualWorld(), manualWorld()]
-      ahead.advance(3_600_000)
-
-      await createStore('a', behind).acquire(['x'])
-
-      assert.deepEqual(await createStore('b', ahead).acquire(['x']), [])
-    })
-
-    test('L2: a holder measures its deadline from before the request and stops before the lease expires', async () => {
-      const world = manualWorld()
-      const slow = createLeaseStore({
-        database: {
-          ...database,
-          query: async (text, params, options) => {
-            world.advance(2_000)
-            return database.query(text, params, options)
-          },
-        },
-        clock: world.clock,
-        holder: 'a',
-        ttlMs: TTL_MS,
-      })
-
-      const [lease] = await slow.acquire(['x'])
-
-      assert.equal(lease?.deadline.remainingMs(), 2_500)
     })
 
     test('L5: the high bits of a token contain the WAL timeline', async () => {
@@ -231,8 +154,4 @@ for (const engine of engines) {
       assert.fail(`fewer than ${count} lock requests are waiting`)
     }
   })
-}
-
-function names(leases: readonly Lease[]): string[] {
-  return leases.map((each) => each.name).toSorted()
 }

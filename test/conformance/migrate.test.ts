@@ -22,7 +22,7 @@ import { paymentsService, paymentsSystem } from '../support/payments.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const first: Migration = { number: 1, name: 'orders', sql: 'create table orders (id text);\n' }
 const second: Migration = { number: 2, name: 'cents', sql: 'alter table orders add cents int' }
-const HF = [{ scope: 'hf', fileName: '0001_initial.sql' }]
+const HF = [{ scope: 'hf', fileName: '0001_initial.sql' }, { scope: 'hf', fileName: '0002_leader.sql' }]
 
 const failsWith = (code: string, pattern: RegExp) => (error: unknown) => {
   assert.ok(isHoldfastError(error), String(error))
@@ -57,13 +57,16 @@ testOnEachEngine(
     assert.deepEqual(applied, [...HF, { scope: 'service', fileName: '0001_orders.sql' }])
     assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
     assert.deepEqual(await listTables(database), [
+      'hf.accepted_token',
       'hf.active_subscription',
       'hf.inbox',
+      'hf.leader',
       'hf.lease',
       'hf.migration',
       'hf.outbox',
       'hf.quota',
       'hf.subscription',
+      'hf.token_epoch',
       'public.orders',
     ])
   },

@@ -5,6 +5,7 @@
  * replace. Mutants that the simulator can detect are also listed in `framework-bugs.ts`.
  */
 import type { Patch } from './bug.ts'
+import { leaseMutants } from './lease-mutants.ts'
 
 /** An incorrect implementation, and the test that detects it. */
 export interface Mutant {
@@ -368,6 +369,7 @@ function totalBytes(`,
       test: 'a batch leaves out events that were consumed, canceled or repeated',
     },
   },
+  ...leaseMutants,
 ]
 
 function removeKeyLock(): Patch {

@@ -1,5 +1,5 @@
 /**
- * `npm run mutants`: injects each outbox and inbox mutant and runs the test that must then fail.
+ * `npm run mutants`: injects each mutant and runs the test that must then fail.
  *
  *   npm run mutants -- M4 M9   runs only these mutants
  *

@@ -33,7 +33,7 @@ function installWithApt(server: Server): boolean {
 }
 
 function installFromCondaForge(server: Server): boolean {
-  const spec = server.replace('postgresql-', 'postgresql=')
+  const spec = server.replace('postgresql-', 'postgresql=').replace('etcd-server', 'etcd')
   const channel = ['--override-channels', '--channel', 'conda-forge']
   return installInto(server, (directory) =>
     run(['micromamba', 'create', '--quiet', '--yes', '--prefix', directory, ...channel, spec]),
@@ -70,7 +70,7 @@ function run([program = '', ...args]: readonly string[], cwd?: string): boolean 
 }
 
 if (import.meta.main) {
-  const servers = [...postgresServers(), 'nats-server', 'redis-server'] as const
+  const servers = [...postgresServers(), 'nats-server', 'redis-server', 'etcd-server'] as const
   installServers(servers)
   for (const server of servers) console.log(`${server.padEnd(14)} ${findServer(server)}`)
 }

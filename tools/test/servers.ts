@@ -15,6 +15,7 @@ export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
   | 'nats-server'
   | 'redis-server'
+  | 'etcd-server'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
 
@@ -45,7 +46,8 @@ export function findServer(server: Server): string | undefined {
     version === undefined ? '/usr/sbin' : `/usr/lib/postgresql/${version}/bin`,
     ...(process.env['PATH'] ?? '').split(delimiter),
   ]
-  if (version === undefined) return directories.map((each) => join(each, server)).find(existsSync)
+  const name = server === 'etcd-server' ? 'etcd' : server
+  if (version === undefined) return directories.map((each) => join(each, name)).find(existsSync)
   const found = directories
     .map((each) => join(each, 'postgres'))
     .filter(existsSync)

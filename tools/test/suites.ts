@@ -27,7 +27,7 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server'
+type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server'
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -37,6 +37,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['postgres-server.ts', /./, 'postgres'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
+  ['etcd-server.ts', /./, 'etcd-server'],
 ]
 
 /** Every test file, relative to the repository's root. */
@@ -49,7 +50,7 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const brokers = (['nats-server', 'redis-server'] as const).filter((each) => needs.has(each))
+  const brokers = (['nats-server', 'redis-server', 'etcd-server'] as const).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
     const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))

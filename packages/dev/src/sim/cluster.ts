@@ -11,6 +11,9 @@ import {
   type Migration,
 } from 'holdfast/internal'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
+import { FencingMonitor } from './monitors/fencing.ts'
+import type { MonitorViolation } from './monitors/observed-message.ts'
+import { withStandbyInstances } from './faults/pause-leader.ts'
 import { never } from './current-process.ts'
 import type { SimulatedBroker } from './network/broker.ts'
 import { SimulatedDiscovery } from './network/discovery.ts'
@@ -67,6 +70,8 @@ export interface ClusterOptions {
   readonly surroundings: ProcessHost
   /** Called after each commit on any server. */
   readonly onCommit: () => void
+  /** Called when a server has accepted a stale fencing token. */
+  readonly onFencingViolation: (violation: MonitorViolation) => void
 }
 
 /** All processes and servers of one run. */
@@ -96,7 +101,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const primaries = new Map<string, Primary>()
   const replicas: Replica[] = []
   const processes: Process[] = []
-  const instances = drawInstanceCounts(seed, options.instances)
+  const instances = drawInstanceCounts(seed, withStandbyInstances(system, options.instances))
   const instanceOrigins = listInstanceOrigins(instances)
   const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
   const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
@@ -209,6 +214,7 @@ function createDatabaseServer(
     postgres,
     clockError: chooseClockError(`db:${name}`, clusterOptions),
     onCommit,
+    fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
 }

@@ -152,6 +152,7 @@ export class Run {
       faults,
       network,
       onCommit: () => this.#invariants.markChanged(),
+      onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
       surroundings: this.#createProcessHost(),
     })
     const { servers } = this.#cluster

@@ -41,7 +41,7 @@ export interface FencedCall {
 }
 
 /** The options of a leader. */
-export interface LeaderOptions<S extends Schema | undefined = undefined> {
+export interface LeaderOptions {
   /** The pause between the end of one round and the start of the next. */
   readonly every: Duration
   /**
@@ -64,7 +64,7 @@ export interface LeaderOptions<S extends Schema | undefined = undefined> {
    *
    * @defaultValue no cursor
    */
-  readonly cursor?: S
+  readonly cursor?: Schema
   /**
    * The operations that the prepare phase may call. Their edges must be in the service's `uses`.
    *
@@ -74,19 +74,19 @@ export interface LeaderOptions<S extends Schema | undefined = undefined> {
 }
 
 /** What both phases of a round receive. */
-export interface LeaderRound<S extends Schema | undefined> {
+export interface LeaderRound<Cursor> {
   readonly lease: LeaderLease
   /** The last cursor that a round committed, or `undefined` if there is none yet. */
-  readonly cursor: S extends Schema ? OutputOf<S> | undefined : undefined
+  readonly cursor: Cursor | undefined
 }
 
 /** The context of a round's prepare phase. `signal` aborts when the leadership ends. */
-export interface LeaderPrepareContext<S extends Schema | undefined>
-  extends LeaderRound<S>, BasePrepareContext {}
+export interface LeaderPrepareContext<Cursor>
+  extends LeaderRound<Cursor>, BasePrepareContext {}
 
 /** The context of a round's fenced transaction. */
-export interface LeaderContext<C extends Contract, S extends Schema | undefined, Tx>
-  extends LeaderRound<S>, TransactionContext<C, Tx> {}
+export interface LeaderContext<C extends Contract, Cursor, Tx>
+  extends LeaderRound<Cursor>, TransactionContext<C, Tx> {}
 
 /**
  * Something that a leader does, and what happens if a replaced leader does it. A `fenced` effect is
@@ -122,6 +122,9 @@ export interface Leader<C extends Contract = Contract, Tx = unknown> {
   readonly '~within'?: { readonly contract: C; readonly tx: Tx }
 }
 
+/** The type of the cursor that the options declare. */
+export type CursorOf<Options> = Options extends { readonly cursor: infer S extends Schema } ? OutputOf<S> : undefined
+
 const TTL_MS = { min: 1_000, max: 600_000 }
 const TIMEOUT_MS_MAX = 86_400_000
 
@@ -143,13 +146,15 @@ const TIMEOUT_MS_MAX = 86_400_000
  *   },
  * ))
  */
-export function leader<C extends Contract, Tx, S extends Schema | undefined = undefined>(
+export function leader<C extends Contract, Tx, Options extends LeaderOptions>(
   name: string,
-  options: LeaderOptions<S>,
+  // The schema is not the type parameter, because a leader without a cursor would then give the
+  // compiler nothing to infer, and the contexts in `withPrepare` would lose their types.
+  options: Options & Record<Exclude<keyof Options, keyof LeaderOptions>, never>,
   definition: HandlerDefinition<
-    LeaderPrepareContext<S>,
-    LeaderContext<C, S, Tx>,
-    NoInfer<S extends Schema ? InputOf<S> | undefined : void>
+    LeaderPrepareContext<CursorOf<Options>>,
+    LeaderContext<C, CursorOf<Options>, Tx>,
+    Options extends { readonly cursor: infer S extends Schema } ? InputOf<S> | undefined : void
   >,
 ): Leader<C, Tx> {
   const where = `leader '${name}'`

@@ -194,6 +194,7 @@ async function runExhaustiveMode(config: SimConfig, mode: string): Promise<Simul
   const faultByMode: Readonly<Record<string, ExhaustiveFaultKind>> = {
     'exhaustive-crash': 'crash',
     'exhaustive-partition': 'one-way-partition',
+    'exhaustive-leader-pause': 'process-pause',
   }
   const kind = faultByMode[mode]
   if (kind === undefined) {

@@ -30,6 +30,8 @@ import {
   BlockedStatements,
 } from './blocked-statements.ts'
 import { Interleaver, type AttemptOutcome } from './interleaver.ts'
+import { maybePauseLeaderStatement } from '../faults/pause-leader.ts'
+import type { FencingMonitor } from '../monitors/fencing.ts'
 import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { Faults } from '../faults/fault.ts'
 import { chooseStatementDelayUs } from '../faults/slow-statement.ts'
@@ -68,6 +70,7 @@ export class DatabaseServer {
   readonly #actor: DatabaseContext
   readonly #clockError: ClockError
   readonly #onCommit: (ordinal: number, client: Incarnation) => void
+  readonly #fencing: FencingMonitor | undefined
   readonly #connectionQueue: ConnectionQueue
   readonly #run: QueryRunner
   readonly #interleaver: Interleaver
@@ -96,6 +99,7 @@ export class DatabaseServer {
     readonly connectionsMax?: number
     /** Called when a commit takes effect, with its ordinal and the client that sent it. */
     readonly onCommit: (ordinal: number, client: Incarnation) => void
+    readonly fencing?: FencingMonitor
   }) {
     this.name = options.name
     this.#seed = options.seed
@@ -103,6 +107,7 @@ export class DatabaseServer {
     this.#faults = options.faults
     this.#postgres = options.postgres
     this.#onCommit = options.onCommit
+    this.#fencing = options.fencing
     const { name, seed, scheduler, clockError } = options
     this.#clockError = clockError
     const cancel = (): void => options.postgres.cancel()
@@ -217,6 +222,7 @@ export class DatabaseServer {
     return async () => {
       await runAs(this.#actor, async () => this.#postgres.restore(snapshot))
       this.#interleaver.reset()
+      this.#fencing?.reset()
       // Invalidate cached reads.
       this.#commits += 1
       this.#changes += 1
@@ -269,7 +275,7 @@ export class DatabaseServer {
       this.#latencyUs * (1 + randomFor(this.#seed, `${direction} ${this.name}`, ordinal))
     const edge = `${session.client.process.name}>db`
     const pause = { edge, ordinal, weight: pauseWeight(statement) }
-    const pausedUs = maybePauseSender(session.client, this.#faults, pause)
+    const pausedUs = maybePauseLeaderStatement(session.client, this.#faults, { statement, ordinal }) || maybePauseSender(session.client, this.#faults, pause)
     const extraUs = pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, ordinal)
     const arrivesAtUs = session.nextArrivalUs(this.#scheduler.nowUs, oneWayUs('there') + extraUs)
     const responseUs = oneWayUs('back')
@@ -422,6 +428,7 @@ export class DatabaseServer {
     if (classifyStatement(text).isUserStatement) session.mayHaveChanged = true
     if ('error' in outcome) this.#note(text, `failed: ${messageOf(outcome.error)}`)
     else this.#note(text, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
+    this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
     if (this.isIdle) this.#onTransactionEnd(text, session, 'result' in outcome)
     return outcome
   }

@@ -170,6 +170,7 @@ export function parseFaultTargets(name: string): readonly string[] {
   const database = /^(?:before|after) (.+)$/.exec(location)?.[1]
   if (database !== undefined) return [`db:${database}`]
   if (DATABASE_FAULTS.has(kindOf(name))) return [`db:${location}`]
+  if (location.includes(' as leader ')) return [location.slice(0, location.indexOf(' '))]
   if (location.endsWith(' sending')) return [location.slice(0, location.indexOf('>'))]
   return [location.replace(/ at (?:commit|request|response)$/, '')]
 }

@@ -13,10 +13,14 @@ import type { System } from 'holdfast/internal'
 import type { SeedResult, SimulateOptionsWithEngine, SimulationResult } from '../options.ts'
 import { stopwatchMs } from '../real-timers.ts'
 import { simulateEach } from '../simulate.ts'
+import { LEADER_PAUSE } from './pause-leader.ts'
 import { summarize } from '../summary.ts'
 
-/** The fault to inject: a crash at each commit, or a partition before each request and response. */
-export type ExhaustiveFaultKind = 'crash' | 'one-way-partition'
+/**
+ * The fault to inject: a crash at each commit, a partition before each request and response, or a
+ * pause before each effect of a leader.
+ */
+export type ExhaustiveFaultKind = 'crash' | 'one-way-partition' | 'process-pause'
 
 /** Tries one kind of fault at every injection point of one seed. */
 export async function simulateExhaustively(
@@ -29,7 +33,7 @@ export async function simulateExhaustively(
   const startedMs = stopwatchMs()
   const { kind, runsMax } = options
   const [baseline] = await simulateEach(system, { ...options, plan: [] })
-  const points = (baseline?.injectionPoints ?? []).filter((name) => name.startsWith(`${kind}:`))
+  const points = (baseline?.injectionPoints ?? []).filter((name) => kind === 'process-pause' ? LEADER_PAUSE.test(name) : name.startsWith(`${kind}:`))
   const results: SeedResult[] = baseline === undefined ? [] : [baseline]
   const tried = sampleEvenly(points, runsMax)
   for (const plan of tried) {

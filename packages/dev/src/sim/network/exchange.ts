@@ -32,6 +32,7 @@ import {
 import { randomFor } from '../prng.ts'
 import { SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
 import { corruptResponse } from './corruption.ts'
+import { maybePauseLeaderCall } from '../faults/pause-leader.ts'
 import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
@@ -230,7 +231,7 @@ export class Exchange implements AbortListener {
     const rangeUs = DELAY_US.max - DELAY_US.min
     const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
     const injectedDelayUs = isDelayed ? faults.scaleDuration(`delay:${this.#id}`, delayUs) : 0
-    const pausedUs = maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
+    const pausedUs = maybePauseLeaderCall(from, faults, ordinal) || maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
     this.#transmit(this.#latencyUs('request') + injectedDelayUs + pausedUs, false)
   }
 

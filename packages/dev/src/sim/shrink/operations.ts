@@ -10,8 +10,7 @@ import {
   type Operation,
   type System,
   type OutgoingRequest,
-  EVENTS_PATH,
-} from 'holdfast/internal'
+  EVENTS_PATH, leaderOperation } from 'holdfast/internal'
 
 /**
  * Lists the commands and queries of all services, including external ones, and all subscriptions.
@@ -80,4 +79,9 @@ function routesOf(operation: Operation): readonly string[] {
 
 function matchesRequest(route: string, method: string, pathname: string): boolean {
   return route.startsWith(`${method} `) && matchRoute(route, pathname) !== undefined
+}
+
+/** Lists the names under which the rounds of leaders are reported, such as `ledger.leader:import`. */
+export function listLeaderOperations({ services }: System): readonly string[] {
+  return services.flatMap(({ name, leaders }) => leaders.map((each) => leaderOperation(name, each.name)))
 }

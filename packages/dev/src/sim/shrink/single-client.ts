@@ -171,7 +171,7 @@ function selectSimilarPoints(
 ): readonly string[] {
   // A fault that was injected during an operation is more informative than one at an arbitrary
   // time.
-  const midOperation = faults.filter((name) => / (?:sending|at commit)#/.test(name))
+  const midOperation = faults.filter((name) => / (?:sending|at commit|as leader .*)#/.test(name))
   const keys = new Set([...midOperation, ...faults].flatMap(kindTargetKeys))
   const found = Map.groupBy(injectionPoints, (name) =>
     kindTargetKeys(name).find((each) => keys.has(each)),

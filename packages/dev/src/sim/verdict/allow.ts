@@ -3,7 +3,7 @@
  */
 import { HoldfastError, type System } from 'holdfast/internal'
 import type { Allow, SimulateOptions } from '../options.ts'
-import { listOperations } from '../shrink/operations.ts'
+import { listLeaderOperations, listOperations } from '../shrink/operations.ts'
 
 const KEYS: readonly string[] = ['errors', 'noResult', 'emptyWorkload'] satisfies (keyof Allow)[]
 
@@ -25,6 +25,7 @@ export function validateAllow(system: System, options: SimulateOptions): void {
     throw invalid('has an entry in `errors` without a pattern', 'Set `error` to a RegExp.')
   const operations = [
     ...listOperations(system),
+    ...listLeaderOperations(system),
     ...(previousVersion ? listOperations(previousVersion) : []),
   ]
   const hosts = [...system.services, ...system.external].map(({ name }) => name)

@@ -23,7 +23,7 @@ import { kindOf } from '../faults/coverage.ts'
 import type { Faults } from '../faults/fault.ts'
 import type { SimulateOptions } from '../options.ts'
 import { firstLine } from '../process/process.ts'
-import { listOperations } from '../shrink/operations.ts'
+import { listLeaderOperations, listOperations } from '../shrink/operations.ts'
 import { isAllowed } from './allow.ts'
 import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
 import { captureStack, findSourceLine } from './source-line.ts'
@@ -70,7 +70,8 @@ export class HandlerFailures {
     this.#options = options
     this.#faults = run.faults
     this.#violate = run.violate
-    this.#operations = new Set([system, options.previousVersion ?? system].flatMap(listOperations))
+    const systems = [system, options.previousVersion ?? system]
+    this.#operations = new Set([...systems.flatMap(listOperations), ...systems.flatMap(listLeaderOperations)])
   }
 
   /** Examines one telemetry event from a service. */

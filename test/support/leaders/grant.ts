@@ -1,0 +1,29 @@
+/** Grants leases directly, without an election that would renew them. */
+import assert from 'node:assert/strict'
+import type { LeaderLease } from 'holdfast'
+import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
+import { leaderStores } from '../../../packages/holdfast/src/coordination/leader-store.ts'
+import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { write } from './rig.ts'
+
+const TTL_MS = 60_000
+
+/** Acquires the lease `job` for a minute, as a new process would. */
+export async function grant(url: string, holder: string): Promise<LeaderLease> {
+  const world = nodeWorld(httpNetwork())
+  const database = openDatabase(connectPostgres({ url }), world)
+  try {
+    await migrate(database, [])
+    const options = { world, database, ttlMs: TTL_MS, etcd: undefined, scope: [], onRestore() {} }
+    const [lease] = await leaderStores(options)(holder).acquire(['leader:job'])
+    assert.ok(lease, `${holder} acquires the lease`)
+    return { name: 'job', token: lease.token, holder, ttlMs: TTL_MS }
+  } finally {
+    await database.close()
+  }
+}
+
+/** Expires the lease, as if its holder had been paused for longer than the TTL. */
+export async function expire(url: string): Promise<void> {
+  await write(url, undefined, `update hf.lease set expires_at = 'epoch'`)
+}
