@@ -18,7 +18,7 @@ function maybePause(point: string): void {
   process.kill(process.pid, 'SIGSTOP')
 }
 
-// The schema runs after the leader's last check of its own lease, and just before the fence.
+// After the prepare phase, the schema runs between the leader's last check of its lease and the fence.
 let isPrepared = false
 const cursor = z.int().refine(() => {
   if (isPrepared) maybePause('before the fence')

@@ -9,7 +9,7 @@ test('with SIGKILL and SIGSTOP, three instances keep a leader and no stale write
   using group = await LeaderGroup.start()
 
   await group.killLeader()
-  assert.match(await group.pauseLeader('before the fence'), /leader:lines HF_(LEASE_LOST|DB_TIMEOUT)/)
+  assert.match(await group.pauseLeader('before the fence'), /leader:lines HF_LEASE_LOST/)
   await group.pauseLeader('before the commit')
   await group.killLeader()
 

@@ -9,6 +9,7 @@ import type { TelemetryListener } from '../telemetry/index.ts'
 import type { EtcdOptions } from '../coordination/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
+import type { SagaAccess } from './saga-access.ts'
 
 /** Holds the declarations and runtime dependencies of one running service. */
 export interface ServiceContext {
@@ -33,6 +34,8 @@ export interface ServiceContext {
   readonly credentials?: Credentials | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** The service's sagas. @defaultValue none, so that starting a saga fails */
+  readonly sagas?: SagaAccess
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: EtcdOptions | undefined
   readonly onTelemetry: TelemetryListener

@@ -63,11 +63,12 @@ export async function runRound(
 }
 
 async function prepare(
-  { serviceContext: { service, world }, calls, leader }: RoundDependencies,
+  { serviceContext, calls, leader }: RoundDependencies,
   term: Term,
   { progress, onTimeout }: { readonly progress: Progress; onTimeout(error: Error): void },
 ): Promise<unknown> {
   if (leader.handler.prepare === undefined) return undefined
+  const { service, world } = serviceContext
   const subject = { cursor: await parseCursor(leader, progress), lease: term.lease }
   if (!term.isHeld() || term.signal.aborted) throw term.signal.reason
   const resign = (): Error => {
@@ -81,7 +82,7 @@ async function prepare(
   const call = restrictCalls(calls.bind(timed, undefined, claim), leader, term)
   try {
     // The handler was declared for this cursor schema.
-    return await leader.handler.prepare(createPrepareContext(subject, call, timed) as never)
+    return await leader.handler.prepare(createPrepareContext(serviceContext, subject, call, timed) as never)
   } finally {
     timed.release()
   }
@@ -99,10 +100,11 @@ async function commit(
       detail: `leader '${leader.name}': an earlier attempt committed this round in the meantime`,
     })
   }
+  // The cursor is parsed again, because the prepare phase may have modified its copy.
+  const cursor = await parseCursor(leader, progress)
   await executeTransaction(serviceContext, leader.ttlMs, async (tx, context) => {
-    const cursor = await parseCursor(leader, progress)
     await begin(tx)
-    const round = { ...context, lease, cursor, prepared: copyForAttempt(prepared) }
+    const round = { ...context, lease, cursor: copyForAttempt(cursor), prepared: copyForAttempt(prepared) }
     // The handler was declared for this cursor schema, contract and database.
     const next = await leader.handler.run(round as never)
     if (next !== undefined) tx.beforeCommit(await saveCursor(leader, next))

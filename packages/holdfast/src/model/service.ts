@@ -16,6 +16,9 @@ import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from
 import { assertLeadersFit, type Leader } from './leader.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
+import type { Saga } from './saga.ts'
+import { assertSagasBelong, withSagaSubscriptions } from './service-sagas.ts'
+import { assertDistinctSchedules, type Schedule } from './schedule.ts'
 import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -36,6 +39,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
    * @defaultValue false, because timing can reveal information to untrusted clients
    */
   readonly serverTiming?: boolean
+  /** The handlers that run at fixed times, declared with `schedule`. */
+  readonly schedules?: readonly Schedule<C, Tx>[]
   /**
    * The team that owns the service. The map groups services by team when there are too many to
    * show.
@@ -45,6 +50,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
   readonly handlers: HandlersOf<C, Tx>
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
+  /** The sagas that this service runs. It subscribes to the events that they wait for. */
+  readonly sagas?: readonly Saga[]
   /** The work that only one instance does at a time, declared with `leader`. */
   readonly leaders?: readonly Leader<C, Tx>[]
 }
@@ -77,9 +84,11 @@ export interface Service {
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
   readonly serverTiming: boolean
+  readonly schedules: readonly Schedule[]
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
+  readonly sagas: readonly Saga[]
   readonly leaders: readonly Leader[]
 }
 
@@ -102,17 +111,22 @@ export function service<C extends Contract, Tx>(
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
+    'sagas',
     'leaders',
     'uses',
+    'schedules',
     'quota',
     'serverTiming',
     'team',
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
+  const { sagas = [] } = options
+  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
   assertLeadersFit(where, options.leaders ?? [], options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
@@ -123,11 +137,13 @@ export function service<C extends Contract, Tx>(
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
     serverTiming: options.serverTiming ?? false,
+    schedules: options.schedules ?? [],
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
-    subscriptions: options.subscriptions ?? [],
+    subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
+    sagas,
     leaders: options.leaders ?? [],
   })
 }

@@ -1,8 +1,8 @@
 /**
  * Formats a telemetry event as one log line with the time, service, symbol, operation and outcome.
  *
- * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed
- * and `✗` failure. Color is never the only indication of an outcome.
+ * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed,
+ * `@` schedule and `✗` failure. Color is never the only indication of an outcome.
  */
 import {
   escapeText,
@@ -47,8 +47,14 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `⇠ ${event.event.padEnd(30)} ${event.duplicate ? paint('yellow', 'duplicate') : paint('green', 'ok')} ${formatMs(event.durationMs)} ${paint('dim', shortenId(event.id))}`
     case 'event.delivery_failed':
       return describeDeliveryFailure(event)
+    case 'schedule.completed':
+      return `@ ${event.schedule.padEnd(30)} ${formatOutcome(event.code === undefined ? 'ok' : 'failed')} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}  ${paint('dim', `slot ${event.slot}`)}`
+    case 'schedule.skipped':
+      return `@ ${event.schedule.padEnd(30)} ${paint('yellow', 'skipped')}  missed slots from ${event.from}, resumes at ${event.resumesAt}`
     case 'error':
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
+    case 'saga':
+      return describeSaga(event)
     case 'lifecycle':
       return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
     case 'event.delivered':
@@ -57,6 +63,17 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     default:
       return unreachable(event)
   }
+}
+
+function describeSaga(
+  event: Extract<TelemetryEvent, { readonly type: 'saga' }>,
+): string | undefined {
+  const { saga, id, change, step, detail } = event
+  if (change === 'step-started' || change === 'compensation-started') return undefined
+  const isGood = ['started', 'signaled', 'step-completed', 'completed'].includes(change)
+  const color = change === 'stuck' ? 'red' : isGood ? 'green' : 'yellow'
+  const subject = step === undefined ? saga : `${saga}/${step}`
+  return `◆ ${subject.padEnd(30)} ${paint(color, change)} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`
 }
 
 function describeRequest(

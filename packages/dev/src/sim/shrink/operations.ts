@@ -8,6 +8,7 @@
 import {
   matchRoute,
   type Operation,
+  scheduleOperation,
   type System,
   type OutgoingRequest,
   EVENTS_PATH, leaderOperation } from 'holdfast/internal'
@@ -23,6 +24,17 @@ export function listOperations(system: System): readonly string[] {
     subscriptions.map(({ event }) => `${name}<${event.contract}.${event.name}`),
   )
   return [...calls, ...subscribed]
+}
+
+/** Lists everything that has a handler: operations, schedules and leaders. */
+export function listHandlers(system: System): readonly string[] {
+  const scheduled = system.services.flatMap(({ name, schedules }) =>
+    schedules.map((each) => scheduleOperation(name, each.name)),
+  )
+  const led = system.services.flatMap(({ name, leaders }) =>
+    leaders.map((each) => leaderOperation(name, each.name)),
+  )
+  return [...listOperations(system), ...scheduled, ...led]
 }
 
 /**
@@ -79,9 +91,4 @@ function routesOf(operation: Operation): readonly string[] {
 
 function matchesRequest(route: string, method: string, pathname: string): boolean {
   return route.startsWith(`${method} `) && matchRoute(route, pathname) !== undefined
-}
-
-/** Lists the names under which the rounds of leaders are reported, such as `ledger.leader:import`. */
-export function listLeaderOperations({ services }: System): readonly string[] {
-  return services.flatMap(({ name, leaders }) => leaders.map((each) => leaderOperation(name, each.name)))
 }
