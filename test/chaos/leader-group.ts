@@ -77,9 +77,13 @@ export class LeaderGroup implements Disposable {
   async assertConsistent(termsMin: number): Promise<void> {
     await this.waitForProgress()
     const lines = await this.#lines()
-    assert.deepEqual(lines.map(({ n }) => n), lines.map((_, index) => index + 1))
+    assert.deepEqual(
+      lines.map(({ n }) => n),
+      lines.map((_, index) => index + 1),
+    )
     const history = lines.map(
-      ({ token, instance }) => ({ what: 'accepted', resource: 'line', holder: instance, token: BigInt(token) }) as const,
+      ({ token, instance }) =>
+        ({ what: 'accepted', resource: 'line', holder: instance, token: BigInt(token) }) as const,
     )
     assert.deepEqual(checkFencing(history).findings, [])
     assert.ok(new Set(lines.map(({ token }) => token)).size >= termsMin)

@@ -58,7 +58,13 @@ describe('leases on etcd', () => {
       if (method === 'lease/keepalive') await subject.expire()
       return call(method, body)
     }
-    const store = new EtcdLeaseStore({ client, clock: world.clock, prefix: 'test', holder: 'a', ttlMs: TTL_MS })
+    const store = new EtcdLeaseStore({
+      client,
+      clock: world.clock,
+      prefix: 'test',
+      holder: 'a',
+      ttlMs: TTL_MS,
+    })
 
     assert.equal((await store.acquire(['x'])).length, 1)
     assert.deepEqual(await store.acquire(['x']), [])
@@ -95,7 +101,10 @@ describe('leases on etcd', () => {
     await second.stop()
     tokens.push((await third.term(1)).token)
 
-    assert.ok(tokens.every((token, index) => token > (tokens[index - 1] ?? 0n)), String(tokens))
+    assert.ok(
+      tokens.every((token, index) => token > (tokens[index - 1] ?? 0n)),
+      String(tokens),
+    )
   })
 
   test('serve takes the endpoints and the prefix from the environment', async () => {
@@ -110,9 +119,18 @@ describe('leases on etcd', () => {
 
     const running = await serve(createBooks(), { environment })
 
-    await waitFor('the key exists', async () => fieldOf(await cluster.call('kv/range', { key }), 'kvs') !== undefined).finally(() => running.drain())
+    try {
+      await waitFor(
+        'the key exists',
+        async () => fieldOf(await cluster.call('kv/range', { key }), 'kvs') !== undefined,
+      )
+    } finally {
+      await running.drain()
+    }
     await assert.rejects(
-      serve(createBooks(), { environment: { ...environment, HOLDFAST_ETCD_URL: 'user:secret@etcd' } }),
+      serve(createBooks(), {
+        environment: { ...environment, HOLDFAST_ETCD_URL: 'user:secret@etcd' },
+      }),
       (error) => /HOLDFAST_ETCD_URL: expected/.test(String(error)) && !/secret/.test(String(error)),
     )
   })
@@ -125,12 +143,21 @@ describe('leases on etcd', () => {
     const acquire = (credentials: string) => {
       const endpoints = cluster.endpoints.map((each) => each.replace('//', `//${credentials}`))
       const client = new EtcdClient(world, endpoints, 30_000)
-      return new EtcdLeaseStore({ client, clock: world.clock, prefix: 'test', holder: 'a', ttlMs: TTL_MS }).acquire(['x'])
+      return new EtcdLeaseStore({
+        client,
+        clock: world.clock,
+        prefix: 'test',
+        holder: 'a',
+        ttlMs: TTL_MS,
+      }).acquire(['x'])
     }
 
     assert.equal((await acquire('root:se%3Acret@')).length, 1)
     assert.equal((await acquire('root:se%3Acret@')).length, 1)
     await assert.rejects(acquire(''), { code: 'HF_LEASE_STORE_UNAVAILABLE' })
-    await assert.rejects(acquire('root:hunter2@'), (error) => /authentication failed/.test(String(error)) && !/hunter2/.test(String(error)))
+    await assert.rejects(
+      acquire('root:hunter2@'),
+      (error) => /authentication failed/.test(String(error)) && !/hunter2/.test(String(error)),
+    )
   })
 })

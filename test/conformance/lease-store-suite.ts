@@ -23,7 +23,8 @@ const names = (leases: readonly Lease[]): string[] => leases.map((each) => each.
 
 /** Registers the tests that every store must pass. */
 export function testLeaseStore(subject: LeaseStoreSubject): void {
-  const create = (holder: string): LeaseStore => subject.createStore(holder, manualWorld().clock, () => {})
+  const create = (holder: string): LeaseStore =>
+    subject.createStore(holder, manualWorld().clock, () => {})
   testOwnership(subject, create)
   testTokens(subject, create)
   testClocks(subject, create)
@@ -109,10 +110,14 @@ function testTokens(subject: LeaseStoreSubject, create: (holder: string) => Leas
 }
 
 function testClocks(subject: LeaseStoreSubject, create: (holder: string) => LeaseStore): void {
-  test('L1: process clocks do not affect expiry', async () => {
-    const skewed = (holder: string, offsetMs: number): LeaseStore =>
-      subject.createStore(holder, { monotonicMs: () => 0, wallMs: () => Date.now() + offsetMs }, () => {})
+  const skewed = (holder: string, offsetMs: number): LeaseStore =>
+    subject.createStore(
+      holder,
+      { monotonicMs: () => 0, wallMs: () => Date.now() + offsetMs },
+      () => {},
+    )
 
+  test('L1: process clocks do not affect expiry', async () => {
     await skewed('behind', -3_600_000).acquire(['x'])
 
     assert.deepEqual(await create('b').acquire(['x']), [])

@@ -23,7 +23,9 @@ async function payFromTwoLeaders({ isFenced }: { readonly isFenced: boolean }): 
     Object.entries({ first, second }).flatMap(([name, { terms }]) =>
       terms
         .filter(({ signal }) => !signal.aborted)
-        .map(({ lease }) => write(database, isFenced ? lease : undefined, `insert into payout values ('${name}')`)),
+        .map(({ lease }) =>
+          write(database, isFenced ? lease : undefined, `insert into payout values ('${name}')`),
+        ),
     ),
   )
   const rows = await queryOnce<{ leader: string }>(database, 'select leader from payout order by 1')
@@ -50,7 +52,10 @@ test('a standby that missed a grant does not issue its token again after a failo
   await primary.crash()
   await standby.start()
   await standby.promote()
-  await waitFor('the standby accepts writes', async () => (await queryOnce(standby.url, 'select 1 where not pg_is_in_recovery()')).length > 0)
+  await waitFor(
+    'the standby accepts writes',
+    async () => (await queryOnce(standby.url, 'select 1 where not pg_is_in_recovery()')).length > 0,
+  )
 
   const next = await grant(standby.url, 'c')
 

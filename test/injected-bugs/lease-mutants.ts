@@ -12,7 +12,11 @@ const TAKEOVER_WAITS = {
   test: 'F1: a takeover waits for an open fenced transaction',
 }
 
-const patch = (file: string, original: string, replacement: string): Patch => ({ file, original, replacement })
+const patch = (file: string, original: string, replacement: string): Patch => ({
+  file,
+  original,
+  replacement,
+})
 
 /** The mutants M13 to M17. */
 export const leaseMutants = [
@@ -25,14 +29,24 @@ export const leaseMutants = [
   {
     number: 'M13',
     description: '`(name, token)` is not a unique key',
-    patches: [patch('packages/holdfast/src/db/schema.ts', 'lease_fence unique (name, token)', 'lease_fence check (true)')],
+    patches: [
+      patch(
+        'packages/holdfast/src/db/schema.ts',
+        'lease_fence unique (name, token)',
+        'lease_fence check (true)',
+      ),
+    ],
     killedBy: TAKEOVER_WAITS,
   },
   {
     number: 'M14',
     description: "a lease expires by the application's clock",
     patches: [
-      patch(LEASE, 'database.query<LeaseRow>(text,', "database.query<LeaseRow>(text.replaceAll('clock_timestamp()', 'to_timestamp(' + clock.wallMs() / 1000 + ')'),"),
+      patch(
+        LEASE,
+        'database.query<LeaseRow>(text,',
+        "database.query<LeaseRow>(text.replaceAll('clock_timestamp()', 'to_timestamp(' + clock.wallMs() / 1000 + ')'),",
+      ),
     ],
     killedBy: { file: SUITE, test: 'L1: process clocks do not affect expiry' },
   },
@@ -57,7 +71,13 @@ export const leaseMutants = [
   {
     number: 'M16',
     description: 'the local deadline is measured from the response',
-    patches: [patch(LEASE, 'BigInt(row.token), deadline }', 'BigInt(row.token), deadline: localDeadline(clock, ttlMs) }')],
+    patches: [
+      patch(
+        LEASE,
+        'BigInt(row.token), deadline }',
+        'BigInt(row.token), deadline: localDeadline(clock, ttlMs) }',
+      ),
+    ],
     killedBy: {
       file: SUITE,
       test: 'L2: a holder measures its deadline from before the request and stops before the lease expires',
@@ -66,7 +86,13 @@ export const leaseMutants = [
   {
     number: 'M17',
     description: 'a release deletes the row',
-    patches: [patch(LEASE, "update hf.lease set expires_at = '-infinity'\n  from", 'delete from hf.lease using')],
+    patches: [
+      patch(
+        LEASE,
+        "update hf.lease set expires_at = '-infinity'\n  from",
+        'delete from hf.lease using',
+      ),
+    ],
     killedBy: {
       file: SUITE,
       test: 'L4: a released lease is available immediately, and its token keeps increasing',
@@ -75,7 +101,13 @@ export const leaseMutants = [
   {
     number: 'M17',
     description: 'the lease table is unlogged',
-    patches: [patch('packages/holdfast/src/db/schema.ts', 'create table hf.lease (', 'create unlogged table hf.lease (')],
+    patches: [
+      patch(
+        'packages/holdfast/src/db/schema.ts',
+        'create table hf.lease (',
+        'create unlogged table hf.lease (',
+      ),
+    ],
     killedBy: {
       file: 'test/failures/split-brain.test.ts',
       test: 'a lease and its token survive a crash of the database',

@@ -42,7 +42,11 @@ const LIBRARIES: Readonly<Record<string, (url: string, lease: LeaderLease) => Pr
   },
   async 'postgres.js'(url, lease) {
     const sql = postgresJs(url)
-    await sql.begin((tx) => fence(fromPostgresJs(tx), lease)).finally(() => sql.end())
+    try {
+      await sql.begin((tx) => fence(fromPostgresJs(tx), lease))
+    } finally {
+      await sql.end()
+    }
   },
 }
 
@@ -170,9 +174,15 @@ test('a running process detects a restore from a snapshot by its lower token', a
 
   await write(url, undefined, `update hf.lease set token = token - 1, holder = 'earlier'`)
 
-  await waitFor('a higher token is issued', async () => (await candidate.term(2)).token > before.token)
+  await waitFor(
+    'a higher token is issued',
+    async () => (await candidate.term(2)).token > before.token,
+  )
   assert.ok(candidate.errors.some((each) => Object(each).code === 'HF_DB_RESTORED'))
-  assert.equal(new Set(candidate.terms.map(({ lease }) => lease.token)).size, candidate.terms.length)
+  assert.equal(
+    new Set(candidate.terms.map(({ lease }) => lease.token)).size,
+    candidate.terms.length,
+  )
 })
 
 test('acceptToken rejects lower tokens, and a higher one waits for open transactions', async () => {

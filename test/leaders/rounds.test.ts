@@ -58,7 +58,10 @@ const addLine = (tx: SqlExecutor, n: number): Promise<unknown> =>
 
 test('a leader renews its lease while the pool of its service is exhausted', async () => {
   const url = await freshPostgresUrl()
-  await using host = await startHost(url, leader('job', { ttl: '3s', every: '1h' }, () => {}))
+  await using host = await startHost(
+    url,
+    leader('job', { ttl: '3s', every: '1h' }, () => {}),
+  )
   await host.waitForLog(/acquired/)
 
   const only = await host.connections.acquire(30_000)
@@ -85,10 +88,10 @@ test('a campaign renews its lease while its pg pool is exhausted, and after its 
   await pool.end()
 })
 
-test('a campaign rejects invalid arguments', async () => {
-  const start = (name: string, options: object) =>
-    campaign(name, { database: 'postgres://127.0.0.1:1/none', ...options }, async () => {})
+const start = (name: string, options: object) =>
+  campaign(name, { database: 'postgres://127.0.0.1:1/none', ...options }, async () => {})
 
+test('a campaign rejects invalid arguments', async () => {
   await assert.rejects(start('a b', {}), /a name has 1 to 100/)
   await assert.rejects(start('job', { ttl: '10ms' }), /from 1s to 10m/)
   await assert.rejects(start('job', { tll: '1s' }), /unknown option 'tll'/)
@@ -127,7 +130,8 @@ test('D2: a round does not commit if its cursor has advanced since it was read',
       { every: '5ms', cursor: z.int() },
       withPrepare(
         async ({ cursor }) => {
-          if (cursor === 1) await write(url, undefined, `update hf.leader set round = round + 1, cursor = '2'`)
+          if (cursor === 1)
+            await write(url, undefined, `update hf.leader set round = round + 1, cursor = '2'`)
         },
         async ({ tx, cursor = 0 }) => {
           await addLine(tx, cursor + 1)
@@ -146,11 +150,17 @@ test('a stored cursor that no longer fits its schema is reported and kept', asyn
   const url = await freshPostgresUrl()
   const cursors = (): Promise<unknown[]> => queryOnce(url, 'select cursor from hf.leader')
   {
-    await using _ = await startHost(url, leader('job', { every: '1h', cursor: z.int() }, () => 7))
+    await using _ = await startHost(
+      url,
+      leader('job', { every: '1h', cursor: z.int() }, () => 7),
+    )
     await waitFor('a round commits', async () => (await cursors()).length > 0)
   }
 
-  await using host = await startHost(url, leader('job', { every: '1h', cursor: z.string() }, () => 'x'))
+  await using host = await startHost(
+    url,
+    leader('job', { every: '1h', cursor: z.string() }, () => 'x'),
+  )
 
   await host.waitForLog(/the stored cursor does not fit its schema/)
   assert.deepEqual(await cursors(), [{ cursor: 7 }])
@@ -163,9 +173,27 @@ test('a prepare phase that exceeds its timeout is aborted, and the lease is rele
     leader(
       'job',
       { every: '1h', timeout: '50ms' },
-      withPrepare(({ signal }) => pause(600_000, undefined, { signal }), () => {}),
+      withPrepare(
+        ({ signal }) => pause(600_000, undefined, { signal }),
+        () => {},
+      ),
     ),
   )
 
   await host.waitForLog(/a prepare phase exceeded 50 ms.*\nreleased/s)
+})
+
+test('an instance whose rounds keep failing releases the lease, and a campaign on its database can take it', async () => {
+  const url = await freshPostgresUrl()
+  await using host = await startHost(
+    url,
+    leader('job', { every: '1h' }, () => assert.fail('broken')),
+  )
+  await host.waitForLog(/broken/)
+
+  await using other = await startCandidate({ database: url })
+  await other.term(1)
+
+  await host.waitForLog(/released/)
+  assert.equal(host.log.filter((each) => each.includes('broken')).length, 5)
 })

@@ -26,7 +26,9 @@ test('the simulator can pause a leader before a call, a transaction and a commit
   const [baseline] = await simulateEach(books, { ...options, plan: [] })
 
   for (const effect of ['call', 'transaction', 'commit']) {
-    const point = baseline?.injectionPoints.find((name) => name.includes(`statements before ${effect}#`))
+    const point = baseline?.injectionPoints.find((name) =>
+      name.includes(`statements before ${effect}#`),
+    )
     assert.ok(point, effect)
     const changes: string[] = []
     // oxlint-disable-next-line no-await-in-loop -- runs share databases.
@@ -83,7 +85,10 @@ test('the simulator reports a fence that lets a replaced leader commit', async (
   assert.ok(violations.length > 0)
   for (const { check, plan = [] } of violations) {
     assert.equal(check, 'the fencing tokens of committed writes never decrease')
-    assert.match(plan[0] ?? '', /^process-pause:ledger-\d as leader unfenced before (transaction|commit)#/)
+    assert.match(
+      plan[0] ?? '',
+      /^process-pause:ledger-\d as leader unfenced before (transaction|commit)#/,
+    )
   }
 })
 
@@ -93,7 +98,14 @@ const BUGS = [
     detail: /HF_CALL_UNDECLARED.*'bank.pay', which it does not list/,
     declared: createBooks({
       leaders: [
-        leader('bug', { every: '1s' }, withPrepare(({ call }) => call(toBank.pay, { n: 1 }), () => {})),
+        leader(
+          'bug',
+          { every: '1s' },
+          withPrepare(
+            ({ call }) => call(toBank.pay, { n: 1 }),
+            () => {},
+          ),
+        ),
       ],
     }),
   },
@@ -105,7 +117,10 @@ const BUGS = [
         leader(
           'bug',
           { every: '1s', uses: [{ operation: toBank.report, tokenField: 'token' }] },
-          withPrepare(({ call }) => call(toBank.report, { token: '1' }), () => {}),
+          withPrepare(
+            ({ call }) => call(toBank.report, { token: '1' }),
+            () => {},
+          ),
         ),
       ],
     }),
@@ -113,7 +128,9 @@ const BUGS = [
   {
     name: 'returns an invalid cursor',
     detail: /the new cursor is invalid/,
-    declared: createBooks({ leaders: [leader('bug', { every: '1s', cursor: z.int() }, () => 0.5)] }),
+    declared: createBooks({
+      leaders: [leader('bug', { every: '1s', cursor: z.int() }, () => 0.5)],
+    }),
   },
 ]
 

@@ -45,7 +45,9 @@ export async function startEtcd(size: number): Promise<EtcdCluster> {
   }
   process.once('exit', killAll)
   await waitFor('etcd responds', async () => {
-    const reads = await Promise.all(endpoints.map((each) => post(each, 'kv/range', { key: 'AA==' })))
+    const reads = await Promise.all(
+      endpoints.map((each) => post(each, 'kv/range', { key: 'AA==' })),
+    )
     return reads.every((each) => fieldOf(each, 'header') !== undefined)
   })
   return {
@@ -53,9 +55,12 @@ export async function startEtcd(size: number): Promise<EtcdCluster> {
     call: (method, body) => post(endpoints[0] ?? '', method, body),
     async signalLeader(signal) {
       await waitFor('etcd has a leader', async () => {
-        const states = await Promise.all(endpoints.map((each) => post(each, 'maintenance/status', {})))
+        const states = await Promise.all(
+          endpoints.map((each) => post(each, 'maintenance/status', {})),
+        )
         const index = states.findIndex(
-          (each) => each !== undefined && fieldOf(each, 'leader') === fieldOf(each, 'header', 'member_id'),
+          (each) =>
+            each !== undefined && fieldOf(each, 'leader') === fieldOf(each, 'header', 'member_id'),
         )
         return members[index]?.kill(signal) === true
       })
@@ -77,7 +82,11 @@ function isRunning({ exitCode, signalCode }: ChildProcess): boolean {
 /** Returns `undefined` if the request fails. */
 async function post(endpoint: string, method: string, body: object): Promise<unknown> {
   try {
-    const request = { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(10_000) }
+    const request = {
+      method: 'POST',
+      body: JSON.stringify(body),
+      signal: AbortSignal.timeout(10_000),
+    }
     const response = await fetch(`${endpoint}/v3/${method}`, request)
     assert.equal(response.status, 200)
     return await response.json()

@@ -50,7 +50,9 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const brokers = (['nats-server', 'redis-server', 'etcd-server'] as const).filter((each) => needs.has(each))
+  const brokers = (['nats-server', 'redis-server', 'etcd-server'] as const).filter((each) =>
+    needs.has(each),
+  )
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
     const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))

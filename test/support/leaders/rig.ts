@@ -44,7 +44,11 @@ export async function connect(url: string): Promise<Client & AsyncDisposable> {
 }
 
 /** Runs a statement in a transaction, which is fenced if there is a lease. */
-export async function write(url: string, lease: LeaderLease | undefined, text: string): Promise<void> {
+export async function write(
+  url: string,
+  lease: LeaderLease | undefined,
+  text: string,
+): Promise<void> {
   await using client = await connect(url)
   await client.query('begin')
   if (lease !== undefined) await fence(fromPg(client), lease)

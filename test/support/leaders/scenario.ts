@@ -20,7 +20,10 @@ export const importScenario: Omit<SimulateOptions, 'seeds'> = {
       assert.deepEqual([...(await sql('bank')`select n from payout order by n`)], ALL_LINES)
     },
     'the bank accepts no report from a replaced leader': async ({ sql }) =>
-      (await sql('bank')`select 1 from report a, report b where a.place < b.place and a.token > b.token`)
-        .length === 0,
+      (
+        await sql(
+          'bank',
+        )`select 1 from report a, report b where a.place < b.place and a.token > b.token`
+      ).length === 0,
   },
 }

@@ -58,7 +58,10 @@ const importStatements: Leader<typeof ledger, SqlExecutor> = leader(
     },
     async ({ tx, prepared, emit, lease }) => {
       if (prepared === undefined) return undefined
-      await tx.query('insert into line (n, token) values ($1, $2)', [prepared.n, String(lease.token)])
+      await tx.query('insert into line (n, token) values ($1, $2)', [
+        prepared.n,
+        String(lease.token),
+      ])
       emit.booked(prepared)
       return prepared.n
     },

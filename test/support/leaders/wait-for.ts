@@ -5,7 +5,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 const WAIT_MS_MAX = 60_000
 
 /** Resolves when `isTrue` returns true. Fails after a minute. */
-export async function waitFor(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
+export async function waitFor(
+  what: string,
+  isTrue: () => boolean | Promise<boolean>,
+): Promise<void> {
   const untilMs = performance.now() + WAIT_MS_MAX
   while (performance.now() < untilMs) {
     // oxlint-disable no-await-in-loop -- polling.

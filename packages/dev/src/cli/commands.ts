@@ -56,7 +56,11 @@ function addTestingCommands(cli: Command): void {
     .option('--seeds <count>', 'number of seeds to run', '100')
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
-    .option('--mode <name>', 'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause', 'random')
+    .option(
+      '--mode <name>',
+      'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause',
+      'random',
+    )
     .option(
       '--previous-version <version>',
       'run a previous version alongside this one, such as git:main',

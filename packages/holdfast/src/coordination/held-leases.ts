@@ -41,7 +41,10 @@ export class HeldLeases {
    * Releases the leases that are not wanted, renews the others and acquires the free ones.
    * `onGranted` receives the leases that are now held, before `get` returns them.
    */
-  async renew(wanted: ReadonlySet<string>, onGranted?: (leases: readonly Lease[]) => void): Promise<void> {
+  async renew(
+    wanted: ReadonlySet<string>,
+    onGranted?: (leases: readonly Lease[]) => void,
+  ): Promise<void> {
     const { store, clock, ttlMs } = this.#options
     this.#nextRenewal = Deadline.in(clock, ttlMs / RENEWALS_PER_TTL)
     await this.#releaseLeases([...this.#held.values()].filter(({ name }) => !wanted.has(name)))

@@ -65,7 +65,10 @@ export async function runRound(
 async function prepare(
   { serviceContext, calls, leader }: RoundDependencies,
   term: Term,
-  { progress, onTimeout }: { readonly progress: Progress; onTimeout(error: Error): void },
+  {
+    progress,
+    onTimeout,
+  }: { readonly progress: Progress; readonly onTimeout: (error: Error) => void },
 ): Promise<unknown> {
   if (leader.handler.prepare === undefined) return undefined
   const { service, world } = serviceContext
@@ -82,7 +85,9 @@ async function prepare(
   const call = restrictCalls(calls.bind(timed, undefined, claim), leader, term)
   try {
     // The handler was declared for this cursor schema.
-    return await leader.handler.prepare(createPrepareContext(serviceContext, subject, call, timed) as never)
+    return await leader.handler.prepare(
+      createPrepareContext(serviceContext, subject, call, timed) as never,
+    )
   } finally {
     timed.release()
   }
@@ -104,7 +109,12 @@ async function commit(
   const cursor = await parseCursor(leader, progress)
   await executeTransaction(serviceContext, leader.ttlMs, async (tx, context) => {
     await begin(tx)
-    const round = { ...context, lease, cursor: copyForAttempt(cursor), prepared: copyForAttempt(prepared) }
+    const round = {
+      ...context,
+      lease,
+      cursor: copyForAttempt(cursor),
+      prepared: copyForAttempt(prepared),
+    }
     // The handler was declared for this cursor schema, contract and database.
     const next = await leader.handler.run(round as never)
     if (next !== undefined) tx.beforeCommit(await saveCursor(leader, next))

@@ -166,4 +166,16 @@ export type {
 } from './saga-client.ts'
 export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './saga-steps.ts'
 export type { Upcasters } from './contract.ts'
-export { leader, leaderOperation, resolveLeaderTtlMs, type FencedCall, type Leader, type LeaderContext, type LeaderEffect, type LeaderLease, type LeaderOptions, type LeaderPrepareContext, type LeaderRound } from './leader.ts'
+export {
+  leader,
+  leaderOperation,
+  resolveLeaderTtlMs,
+  type FencedCall,
+  type Leader,
+  type LeaderContext,
+  type LeaderEffect,
+  type LeaderLease,
+  type LeaderOptions,
+  type LeaderPrepareContext,
+  type LeaderRound,
+} from './leader.ts'

@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { command, contract, query } from './contract.ts'
 import { edge } from './edge.ts'
 import { sql } from './executor.ts'
+import { withPrepare } from './handler.ts'
 import { type Leader, leader } from './leader.ts'
 import { service } from './service.ts'
 
@@ -18,7 +19,8 @@ const bank = edge(
   { deadline: '1s' },
 )
 
-const declare = (options: object, name = 'job'): Leader => leader(name, { every: '1s', ...options }, () => {})
+const declare = (options: object, name = 'job'): Leader =>
+  leader(name, { every: '1s', ...options }, () => {})
 
 test('a leader lists each effect with its protection', () => {
   const { effects } = declare({
@@ -55,5 +57,31 @@ test('a service rejects leaders with the same name, and calls over edges that it
     })
 
   assert.throws(() => withLeaders({}, {}), /two leaders are named 'job'/)
-  assert.throws(() => withLeaders({ uses: [bank.pay] }), /calls 'bank.pay' over an edge that is not/)
+  assert.throws(
+    () => withLeaders({ uses: [bank.pay] }),
+    /calls 'bank.pay' over an edge that is not/,
+  )
+})
+
+test('the compiler checks the cursor and the phases of a round', () => {
+  const options = { every: '1s', cursor: z.int() } as const
+  const { leaders } = service(contract('ledger', {}), sql({ migrations: new URL('file:///') }), {
+    handlers: {},
+    leaders: [
+      leader(
+        'a',
+        options,
+        withPrepare(
+          async ({ cursor = 0 }) => cursor + 1,
+          ({ prepared }) => prepared,
+        ),
+      ),
+      // @ts-expect-error -- the cursor is a number.
+      leader('b', options, () => 'next'),
+      // @ts-expect-error -- a transaction has no `call`.
+      leader('c', options, ({ call }) => void call),
+    ],
+  })
+
+  assert.equal(leaders.length, 3)
 })

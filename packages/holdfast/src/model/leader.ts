@@ -81,8 +81,7 @@ export interface LeaderRound<Cursor> {
 }
 
 /** The context of a round's prepare phase. `signal` aborts when the leadership ends. */
-export interface LeaderPrepareContext<Cursor>
-  extends LeaderRound<Cursor>, BasePrepareContext {}
+export interface LeaderPrepareContext<Cursor> extends LeaderRound<Cursor>, BasePrepareContext {}
 
 /** The context of a round's fenced transaction. */
 export interface LeaderContext<C extends Contract, Cursor, Tx>
@@ -123,7 +122,9 @@ export interface Leader<C extends Contract = Contract, Tx = unknown> {
 }
 
 /** The type of the cursor that the options declare. */
-export type CursorOf<Options> = Options extends { readonly cursor: infer S extends Schema } ? OutputOf<S> : undefined
+export type CursorOf<Options> = Options extends { readonly cursor: infer S extends Schema }
+  ? OutputOf<S>
+  : undefined
 
 const TTL_MS = { min: 1_000, max: 600_000 }
 const TIMEOUT_MS_MAX = 86_400_000

@@ -275,7 +275,9 @@ export class DatabaseServer {
       this.#latencyUs * (1 + randomFor(this.#seed, `${direction} ${this.name}`, ordinal))
     const edge = `${session.client.process.name}>db`
     const pause = { edge, ordinal, weight: pauseWeight(statement) }
-    const pausedUs = maybePauseLeaderStatement(session.client, this.#faults, { statement, ordinal }) || maybePauseSender(session.client, this.#faults, pause)
+    const pausedUs =
+      maybePauseLeaderStatement(session.client, this.#faults, { statement, ordinal }) ||
+      maybePauseSender(session.client, this.#faults, pause)
     const extraUs = pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, ordinal)
     const arrivesAtUs = session.nextArrivalUs(this.#scheduler.nowUs, oneWayUs('there') + extraUs)
     const responseUs = oneWayUs('back')

@@ -129,7 +129,10 @@ const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> =
     `service discovery gave ${splitEndpoints(target)[0]} an incorrect list of ${splitEndpoints(target)[1]} instances`,
   crash: (target) =>
     `${target.replace(/ at commit$/, '')} crashed${target.endsWith(' at commit') ? ' at a commit' : ''}`,
-  'process-pause': (target) => target.includes(' as leader ') ? target.replace(' as leader ', ' was paused as leader ') : `${target.replace(/>.* sending$/, '')} was paused`,
+  'process-pause': (target) =>
+    target.includes(' as leader ')
+      ? target.replace(' as leader ', ' was paused as leader ')
+      : `${target.replace(/>.* sending$/, '')} was paused`,
   partition: linkFault('was down'),
   'one-way-partition': (target) =>
     `traffic from ${splitEndpoints(target)[0]} to ${splitEndpoints(target)[1].replace(/ at .*/, '')} was blocked`,

@@ -33,7 +33,9 @@ export async function simulateExhaustively(
   const startedMs = stopwatchMs()
   const { kind, runsMax } = options
   const [baseline] = await simulateEach(system, { ...options, plan: [] })
-  const points = (baseline?.injectionPoints ?? []).filter((name) => kind === 'process-pause' ? LEADER_PAUSE.test(name) : name.startsWith(`${kind}:`))
+  const points = (baseline?.injectionPoints ?? []).filter((name) =>
+    kind === 'process-pause' ? LEADER_PAUSE.test(name) : name.startsWith(`${kind}:`),
+  )
   const results: SeedResult[] = baseline === undefined ? [] : [baseline]
   const tried = sampleEvenly(points, runsMax)
   for (const plan of tried) {

@@ -29,7 +29,11 @@ export class FencingMonitor {
   }
 
   /** Examines an executed statement. `result` is `undefined` if it failed. */
-  onStatement(session: object, { text, params = [] }: Query, result: QueryResult | undefined): void {
+  onStatement(
+    session: object,
+    { text, params = [] }: Query,
+    result: QueryResult | undefined,
+  ): void {
     const { commits, rollsBack } = classifyStatement(text)
     if (result === undefined || rollsBack) {
       this.#open.delete(session)

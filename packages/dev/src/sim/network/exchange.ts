@@ -231,7 +231,9 @@ export class Exchange implements AbortListener {
     const rangeUs = DELAY_US.max - DELAY_US.min
     const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
     const injectedDelayUs = isDelayed ? faults.scaleDuration(`delay:${this.#id}`, delayUs) : 0
-    const pausedUs = maybePauseLeaderCall(from, faults, ordinal) || maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
+    const pausedUs =
+      maybePauseLeaderCall(from, faults, ordinal) ||
+      maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
     this.#transmit(this.#latencyUs('request') + injectedDelayUs + pausedUs, false)
   }
 

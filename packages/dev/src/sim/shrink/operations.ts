@@ -11,7 +11,9 @@ import {
   scheduleOperation,
   type System,
   type OutgoingRequest,
-  EVENTS_PATH, leaderOperation } from 'holdfast/internal'
+  EVENTS_PATH,
+  leaderOperation,
+} from 'holdfast/internal'
 
 /**
  * Lists the commands and queries of all services, including external ones, and all subscriptions.

@@ -54,7 +54,12 @@ export class PartitionLeases {
       clock,
       ttlMs: LEASE_MS,
       onChange: (name, change) =>
-        serviceContext.onTelemetry({ type: 'lease', service: serviceContext.service.name, name, change }),
+        serviceContext.onTelemetry({
+          type: 'lease',
+          service: serviceContext.service.name,
+          name,
+          change,
+        }),
     })
   }
 
