@@ -1,5 +1,5 @@
 /**
- * A2 paused-leader: a leader pauses for longer than its lease, resumes and writes.
+ * A2: a leader pauses for longer than its lease, resumes and writes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
 /**
- * A1 split-brain: two processes both believe that they lead, and both write.
+ * A1: two processes both believe that they lead, and both write.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

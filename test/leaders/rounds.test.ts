@@ -2,8 +2,8 @@
  * Tests declared leaders and campaigns on PostgreSQL, in real time.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { type Leader, leader, service, type SqlExecutor, system, withPrepare } from 'holdfast'
 import {
   campaign,
@@ -74,9 +74,16 @@ test('a campaign renews its lease while its pg pool is exhausted, and after its 
   await using candidate = await startCandidate({ database: pool, ttl: '3s' })
   await candidate.term(1)
 
-  const kill = `select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'campaign'`
-  assert.equal((await queryOnce(url, kill)).length, 1)
-  await pause(100)
+  const sessions = `from pg_stat_activity where application_name = 'campaign'`
+  const [killed] = await queryOnce<{ pid: number }>(
+    url,
+    `select pid, pg_terminate_backend(pid) ${sessions}`,
+  )
+  assert.ok(killed)
+  await waitFor(
+    'the campaign reconnects',
+    async () => (await queryOnce(url, `select ${sessions} and pid <> ${killed.pid}`)).length > 0,
+  )
   await waitForRenewal(url)
   const other = await pool.connect()
   const waiting = pool.connect()
@@ -174,7 +181,7 @@ test('a prepare phase that exceeds its timeout is aborted, and the lease is rele
       'job',
       { every: '1h', timeout: '50ms' },
       withPrepare(
-        ({ signal }) => pause(600_000, undefined, { signal }),
+        ({ signal }) => once(signal, 'abort'),
         () => {},
       ),
     ),
