@@ -23,7 +23,7 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
-import { NO_SAGAS, type ServiceContext } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
 import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
@@ -224,7 +224,7 @@ async function handleQuery(
 
 /** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
 async function runQueryHandler(
-  { service, sagas }: ServiceContext,
+  serviceContext: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
@@ -232,8 +232,9 @@ async function runQueryHandler(
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: service.db.wrapExecutor(tx),
-    sagas: sagas?.inTransaction(tx) ?? NO_SAGAS,
+    tx: serviceContext.service.db.wrapExecutor(tx),
+    sagas: serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS,
+    use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
     prepared: copyForAttempt(prepared),

@@ -10,10 +10,10 @@ test('the signal aborts with the request, and a copy of the context has the same
   const timed = new TimedSignal({ reason }, undefined)
   const call = (() => {}) as unknown as Call // This function is never called.
   const context: PrepareContext<{ sku: string }> = createPrepareContext(
-    {},
     { input: { sku: 'a' } },
     call,
     timed,
+    { serviceContext: {} } as never, // The test uses neither `read` nor `use`.
   )
   const copy = { ...context, more: 1 }
 
