@@ -136,7 +136,8 @@ test('D2: a round does not commit if its cursor has advanced since it was read',
       'job',
       { every: '5ms', cursor: z.int() },
       withPrepare(
-        async ({ cursor }) => {
+        async ({ cursor, read }) => {
+          await read((tx) => tx.query('select 1 from line'))
           if (cursor === 1)
             await write(url, undefined, `update hf.leader set round = round + 1, cursor = '2'`)
         },

@@ -95,6 +95,9 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  client,
+  listPermissions,
+  type Permission,
   type EdgePolicy,
   event,
   FIRST_ATTEMPT_RATIO,
@@ -154,6 +157,7 @@ export {
   fnv1aString,
   type IncomingRequest,
   formatTimestamp,
+  toDate,
   type Listener,
   type Network,
   nodeClock,
@@ -170,4 +174,5 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
 export { leaderOperation } from './model/index.ts'

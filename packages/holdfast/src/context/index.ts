@@ -3,5 +3,6 @@
  */
 export type { Credentials, PublicOptions, ServiceContext } from './service-context.ts'
 export type { BackgroundWorker } from './background-worker.ts'
+export type { AccessMode } from './service-context.ts'
 export { NO_SAGAS, type SagaAccess, type SagaEvent } from './saga-access.ts'
 export { throwUnlisted, useOf } from './use.ts'

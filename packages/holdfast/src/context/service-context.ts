@@ -36,6 +36,8 @@ export interface ServiceContext {
   readonly credentials?: Credentials | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   /** The service's sagas. @defaultValue none, so that starting a saga fails */
   readonly sagas?: SagaAccess
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
@@ -47,6 +49,12 @@ export interface ServiceContext {
    */
   readonly wake: (edges?: readonly string[]) => void
 }
+
+/**
+ * What a service does with an internal request that no declared edge allows. Both modes report it
+ * as an `access.denied` telemetry event. `'enforce'` denies it, and `'audit'` lets it proceed.
+ */
+export type AccessMode = 'enforce' | 'audit'
 
 /** Configures how a service handles public requests. See `docs/public-port.md`. */
 export interface PublicOptions {

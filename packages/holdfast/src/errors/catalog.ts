@@ -110,6 +110,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the body is too large',
     fix: 'Send a smaller body, or store the data elsewhere and send a reference to it.',
   },
+  HF_CALLER_DENIED: {
+    effect: 'none',
+    status: 403,
+    title: 'the caller may not make this request',
+    fix: "Declare the edge, and deploy the receiving service with it first. That service's log names the missing declaration.",
+  },
   HF_OPERATION_UNKNOWN: {
     effect: 'none',
     status: 404,
@@ -397,6 +403,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 500,
     title: 'the port is already in use',
     fix: 'Stop the process that is using the port, or set PORT to a different one.',
+  },
+  HF_CERTIFICATE_INVALID: {
+    effect: 'none',
+    status: 500,
+    title: 'a TLS file cannot be used',
+    fix: 'Correct or renew the file. A running service keeps its previous certificate and CAs until then.',
+  },
+  HF_PEER_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 403,
+    title: 'the peer has no identity of this system',
+    fix: 'Check that the peer has a current certificate from a trusted CA, and that its identity matches HOLDFAST_IDENTITY.',
   },
   HF_SYSTEM_NOT_FOUND: {
     effect: 'none',

@@ -13,8 +13,8 @@
  */
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
-import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { EVENTS_PATH, type Permits, type Server } from '../rpc/index.ts'
+import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
@@ -48,6 +48,8 @@ export interface HostOptions extends DependencySources {
   readonly credentials?: ServiceContext['credentials']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
+  /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: ServiceContext['etcd']
   readonly onTelemetry: TelemetryListener
@@ -114,6 +116,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     public: options.public,
+    access: options.access,
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     etcd: options.etcd,
     onTelemetry,
@@ -171,11 +174,11 @@ export function createServiceHost(options: HostOptions): ServiceHost {
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
 
 /** Answers health checks, and passes all other requests to the RPC server. */
-function createHandlers(serviceHealth: Health, rpcServer: RequestHandlers): RequestHandlers {
+function createHandlers(serviceHealth: Health, rpcServer: Server): RequestHandlers {
   return {
     handle: async (request) =>
       (await (isConsumerProbe(request)
-        ? serviceHealth.consumerReadiness()
+        ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
     handlePublic: async (request) =>
       (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),

@@ -21,6 +21,7 @@ import { copyForAttempt, executeTransaction } from '../execution/index.ts'
 import { type Leader, leaderOperation } from '../model/index.ts'
 import { type CallFactory, createPrepareContext } from '../rpc/index.ts'
 import { newTrace, runInContext } from '../telemetry/index.ts'
+import { Deadline } from '../time/index.ts'
 import { withDeadline } from '../world/index.ts'
 import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
 import { restrictCalls } from './restrict-calls.ts'
@@ -83,11 +84,11 @@ async function prepare(
   const timed = withDeadline(world.timers, leader.timeoutMs, resign, term.signal)
   const claim = { scope: leaderOperation(service.name, leader.name), id: progress.round }
   const call = restrictCalls(calls.bind(timed, undefined, claim), leader, term)
+  const deadline = Deadline.in(world.clock, leader.timeoutMs)
+  const context = createPrepareContext(subject, call, timed, { serviceContext, deadline })
   try {
     // The handler was declared for this cursor schema.
-    return await leader.handler.prepare(
-      createPrepareContext(serviceContext, subject, call, timed) as never,
-    )
+    return await leader.handler.prepare(context as never)
   } finally {
     timed.release()
   }

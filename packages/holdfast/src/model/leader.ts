@@ -81,7 +81,8 @@ export interface LeaderRound<Cursor> {
 }
 
 /** The context of a round's prepare phase. `signal` aborts when the leadership ends. */
-export interface LeaderPrepareContext<Cursor> extends LeaderRound<Cursor>, BasePrepareContext {}
+export interface LeaderPrepareContext<Cursor, Tx = unknown>
+  extends LeaderRound<Cursor>, BasePrepareContext<Tx> {}
 
 /** The context of a round's fenced transaction. */
 export interface LeaderContext<C extends Contract, Cursor, Tx>
@@ -153,7 +154,7 @@ export function leader<C extends Contract, Tx, Options extends LeaderOptions>(
   // compiler nothing to infer, and the contexts in `withPrepare` would lose their types.
   options: Options & Record<Exclude<keyof Options, keyof LeaderOptions>, never>,
   definition: HandlerDefinition<
-    LeaderPrepareContext<CursorOf<Options>>,
+    LeaderPrepareContext<CursorOf<Options>, Tx>,
     LeaderContext<C, CursorOf<Options>, Tx>,
     Options extends { readonly cursor: infer S extends Schema } ? InputOf<S> | undefined : void
   >,

@@ -143,6 +143,7 @@ async function probeHealth(
     // The probe uses the delivery path so that a gateway routes it the same way, and GET so that it
     // has no side effects.
     const response = await network.send(pickOrigin(serviceContext.resolve(target), random), {
+      callee: target,
       method: 'GET',
       path: EVENTS_PATH,
       headers: { [header.caller]: serviceContext.service.name },
@@ -150,7 +151,8 @@ async function probeHealth(
       signal: timed.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,
     })
-    return response.status < GATEWAY_STATUS_MIN
+    // An instance that denies the probe says nothing about its health.
+    return response.status < GATEWAY_STATUS_MIN && response.status !== 403
   } catch {
     return false
   } finally {
@@ -188,10 +190,11 @@ function pickOrigin(origins: string | readonly string[], random: Random): string
 
 function buildRequest(
   caller: string,
-  { message, headers, body, timeoutMs }: PushRequest,
+  { target, message, headers, body, timeoutMs }: PushRequest,
   signal: AbortSignal,
 ): OutgoingRequest {
   return {
+    callee: target,
     method: 'POST',
     path: EVENTS_PATH,
     headers: {
