@@ -33,7 +33,7 @@ export const ledger = contract('ledger', {
   booked: event({ payload: Line, orderingKey: () => 'all' }),
 })
 
-export const toBank = edge(bank, { deadline: '60s' })
+export const toBank = edge(bank, { deadline: '60s', only: 'all' })
 
 export const ledgerDatabase = sql({ migrations: new URL('./ledger/', import.meta.url) })
 

@@ -16,7 +16,7 @@ const bank = edge(
     print: command({ input }),
     notify: command({ input }),
   }),
-  { deadline: '1s' },
+  { deadline: '1s', only: 'all' },
 )
 
 const declare = (options: object, name = 'job'): Leader =>
