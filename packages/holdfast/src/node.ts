@@ -6,6 +6,9 @@
  * otherwise use Holdfast.
  */
 export {
+  campaign,
+  type Campaign,
+  type CampaignOptions,
   connectPglite,
   connectPostgres,
   ensureDatabase,
@@ -46,6 +49,7 @@ export {
   type Outbox,
 } from './execution/index.ts'
 export type { AccessMode, PublicOptions } from './context/index.ts'
+export { type EtcdOptions, fence } from './coordination/index.ts'
 export {
   createServiceHost,
   readMigrations,

@@ -6,6 +6,7 @@
  */
 import type { Service, System, Use } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import type { EtcdOptions } from '../coordination/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
 import type { SagaAccess } from './saga-access.ts'
@@ -39,6 +40,8 @@ export interface ServiceContext {
   readonly access?: AccessMode | undefined
   /** The service's sagas. @defaultValue none, so that starting a saga fails */
   readonly sagas?: SagaAccess
+  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
+  readonly etcd?: EtcdOptions | undefined
   readonly onTelemetry: TelemetryListener
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The

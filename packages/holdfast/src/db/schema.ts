@@ -10,6 +10,7 @@ import type { Migration } from './migration.ts'
 import { SAGA_TABLES } from './tables/sagas.ts'
 import { CANCELABLE_EVENT_TABLE } from './tables/cancelable-event.ts'
 import { SCHEDULE_TABLE } from './tables/schedule.ts'
+import { LEADER_TABLES } from './tables/leader.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -147,4 +148,5 @@ create trigger publish after insert or delete or truncate or update of edge, eve
   { number: 2, name: 'sagas', sql: SAGA_TABLES },
   { number: 3, name: 'schedule', sql: SCHEDULE_TABLE },
   { number: 4, name: 'cancelable_event', sql: CANCELABLE_EVENT_TABLE },
+  { number: 5, name: 'leader', sql: LEADER_TABLES },
 ]

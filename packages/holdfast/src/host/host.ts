@@ -50,6 +50,8 @@ export interface HostOptions extends DependencySources {
   readonly public?: PublicOptions | undefined
   /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
+  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
+  readonly etcd?: ServiceContext['etcd']
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -116,6 +118,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     public: options.public,
     access: options.access,
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
+    etcd: options.etcd,
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
   }

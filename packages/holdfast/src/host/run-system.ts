@@ -213,6 +213,7 @@ async function startAll(
       credentials: config.credentials,
       public: config.public,
       access: config.access,
+      etcd: config.etcd,
       onTelemetry,
       broker,
       environment,
