@@ -13,6 +13,29 @@ export {
   type Effect,
   type ExternalResponse,
 } from './errors/index.ts'
+export {
+  apiKey,
+  type ApiKeyOptions,
+  gatewayHeader,
+  type GatewayHeaderOptions,
+  sessionCookie,
+  type SessionCookieOptions,
+} from './auth/index.ts'
+export {
+  type Authenticator,
+  type AuthorizationContext,
+  type AuthorizationRule,
+  type AuthorizationRules,
+  type CredentialContext,
+  type IdempotencyScope,
+  type Principal,
+  type PrincipalContext,
+  type PrincipalOf,
+  requirePrincipal,
+  type SecurityScheme,
+  type Tenancy,
+  type ToPrincipal,
+} from './model/index.ts'
 export type { Duration } from './time/index.ts'
 export {
   command,

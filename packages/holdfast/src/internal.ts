@@ -14,6 +14,8 @@ export {
   serve,
   toListenError,
 } from './adapters/index.ts'
+export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
+export type { AnyPrincipal, Environment, PrincipalOf } from './model/index.ts'
 export {
   formatCount,
   formatDuration,

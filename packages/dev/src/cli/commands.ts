@@ -44,6 +44,15 @@ export function addCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .addHelpText('after', DEV_SETTINGS)
     .action(async (folder, options) => (await import('./dev/dev.ts')).dev(folder, options))
+  cli
+    .command('token')
+    .description('print a token for a user, which `holdfast dev` accepts')
+    .argument('<user>', 'the `sub` claim')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--claims <json>', 'further claims, such as \'{"org":"acme"}\'')
+    .action(async (user, folder, options) =>
+      (await import('./token.ts')).token(user, folder, options),
+    )
   addTestingCommands(cli)
   addAnalysisCommands(cli)
 }

@@ -10,6 +10,7 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { createTestIssuer } from '../tokens/index.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
 import { never } from './current-process.ts'
 import type { SimulatedBroker } from './network/broker.ts'
@@ -52,6 +53,7 @@ export interface ClusterOptions {
   readonly system: System
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
+  readonly environment?: SimulateOptions['environment']
   readonly instances?: SimulateOptions['instances']
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
@@ -232,6 +234,9 @@ function chooseClockError(
   }
 }
 
+/** Makes `jwt()` trust the tokens of the workload. */
+const ISSUER_VARIABLES = createTestIssuer().environment
+
 /** The parts of the cluster that a service's process uses. */
 interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
@@ -247,7 +252,7 @@ interface ServiceEnvironment {
 /** Creates the main function of a service's processes. */
 function createMain(
   tenant: DatabaseUser,
-  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules'>,
+  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules' | 'environment'>,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules } = clusterOptions
@@ -258,7 +263,8 @@ function createMain(
       const isIsolated = version === current && modules instanceof URL
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
-    return createServiceMain({ versionOf, broker, ...environment })
+    const variables = { ...ISSUER_VARIABLES, ...clusterOptions.environment }
+    return createServiceMain({ versionOf, broker, variables, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -271,7 +277,10 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker'> & { readonly versionOf: (process: string) => Promise<Version> },
+    Pick<ClusterOptions, 'broker'> & {
+      readonly versionOf: (process: string) => Promise<Version>
+      readonly variables: Readonly<Record<string, string>>
+    },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
     options
@@ -290,6 +299,7 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
+      environment: options.variables,
       onTelemetry: createTelemetryListener(name),
       broker: options.broker?.connect(incarnation),
     })

@@ -90,6 +90,12 @@ export interface SimulateOptions {
   readonly recoveryTimeout?: Duration
   /** Stubs for the system's external services, by name. */
   readonly stubs?: Readonly<Record<string, Stub>>
+  /**
+   * The environment variables from which the services' authenticators read their settings.
+   *
+   * @defaultValue `HOLDFAST_JWT_*` variables that trust the workload's `token`
+   */
+  readonly environment?: Readonly<Record<string, string>>
   /** Programs that do not use Holdfast, by name. Each runs as a separate simulated process. */
   readonly programs?: Readonly<Record<string, Program>>
   /**

@@ -267,6 +267,7 @@ export class Run {
       try {
         const workloadDone = this.#options.workload(
           createWorkloadContext({
+            system: this.#system,
             world,
             typedNetwork: this.#network.connect(incarnation),
             record: (operation, outcome) => this.#recorder.record(operation, outcome),

@@ -21,6 +21,7 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   faultDuration: true,
   recoveryTimeout: true,
   stubs: true,
+  environment: true,
   programs: true,
   modules: true,
   instances: true,

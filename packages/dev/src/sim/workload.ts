@@ -5,6 +5,9 @@
  * That process never crashes, so it can remember which requests were acknowledged.
  */
 import {
+  type AnyPrincipal,
+  type PrincipalOf,
+  type System,
   type Duration,
   durationMs,
   createClient,
@@ -26,6 +29,8 @@ import {
   withDeadline,
   type World,
 } from 'holdfast/internal'
+import { createTestIssuer, type TokenClaims } from '../tokens/index.ts'
+import { asEndUser } from './network/end-user.ts'
 import { lowercaseHeaders } from './network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from './process/process.ts'
 import type { OperationLimiter } from './shrink/operation-limiter.ts'
@@ -78,8 +83,19 @@ export type ResolvedOutcome<Op> = Extract<Outcome<Op>, { readonly kind: 'ok' | '
 
 /** The workload's interface to the simulation. */
 export interface WorkloadContext {
-  /** Creates a typed client that calls a service with the given deadline. @defaultValue '5s' */
-  client<C extends Contract>(contract: C, options?: { readonly deadline?: Duration }): Client<C>
+  /**
+   * Creates a typed client that calls a service with the given deadline. With a `principal`, it
+   * calls as that authenticated user, and the rules in `authorize` apply. Without one, it calls as
+   * another service.
+   *
+   * @defaultValue a deadline of 5 s
+   */
+  client<C extends Contract>(
+    contract: C,
+    options?: { readonly deadline?: Duration; readonly principal?: PrincipalOf<C> & AnyPrincipal },
+  ): Client<C>
+  /** Returns a token that `jwt()` accepts, for the `Authorization` header of a raw request. */
+  token(claims: TokenClaims): string
   /** Sends one raw HTTP request to a service. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   request(service: string | { readonly name: string }, request: RawRequest): Promise<RawResponse>
   /**
@@ -147,6 +163,7 @@ const RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 
 /** Creates the context that is passed to the workload. */
 export function createWorkloadContext(options: {
+  readonly system: System
   readonly world: World
   /**
    * The network for typed calls. The network of `world` would record each of their attempts as a
@@ -166,14 +183,24 @@ export function createWorkloadContext(options: {
 }): WorkloadContext {
   const { world, resolve, onTelemetry, limiter, pendingTasks, onClientCount } = options
   const only = options.only && new Set(options.only)
-  const caller = { world: { ...world, network: options.typedNetwork }, resolve, onTelemetry }
   // Each client has its own circuit breakers and retry budgets, as independent users would.
-  const createCall = (): Call =>
-    instrumentCall(createClient({ ...caller, name: 'client' }), limiter, options.record)
+  const createCall = (principal: AnyPrincipal | undefined): Call => {
+    const { typedNetwork } = options
+    const network = principal === undefined ? typedNetwork : asEndUser(typedNetwork, principal)
+    const call = createClient({
+      world: { ...world, network },
+      resolve,
+      onTelemetry,
+      name: 'client',
+    })
+    return instrumentCall(call, limiter, options.record)
+  }
   const getOperations = createOperationCache()
   return {
-    client: (contract, { deadline = DEADLINE_DEFAULT } = {}) =>
-      createTypedClient(createCall(), getOperations(contract, deadline)),
+    client: (contract, { deadline = DEADLINE_DEFAULT, principal } = {}) =>
+      createTypedClient(createCall(principal), getOperations(contract, deadline)),
+    token: (claims) =>
+      createTestIssuer({ system: options.system, clock: world.clock }).token(claims),
     request: async (service, request) => {
       // Address the service by name, as a browser would, so that any instance may receive the
       // request.

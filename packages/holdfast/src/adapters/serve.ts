@@ -64,6 +64,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       system,
       world,
       config,
+      environment,
       connect: async (service) => connectService(config, service),
       onTelemetry,
       broker: options.broker ?? (await loadBroker(config)),

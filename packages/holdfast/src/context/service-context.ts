@@ -4,7 +4,7 @@
  * The host builds one context per service, in production and in the simulator. The RPC and
  * messaging code accesses the process only through it.
  */
-import type { Service, System } from '../model/index.ts'
+import type { Environment, Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
@@ -30,6 +30,8 @@ export interface ServiceContext {
   readonly unreachable?: (target: string) => void
   /** The credentials for external services. @defaultValue none */
   readonly credentials?: Credentials | undefined
+  /** The variables from which authenticators read their settings. @defaultValue none */
+  readonly environment?: Environment | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
   readonly onTelemetry: TelemetryListener

@@ -176,6 +176,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the caller exceeded its quota',
     fix: "Retry after `Retry-After`, or ask the service's owner for a higher `quota`.",
   },
+  HF_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 401,
+    title: 'the request is not authenticated',
+    fix: 'Send a valid credential. `WWW-Authenticate` lists the accepted kinds.',
+  },
+  HF_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the user may not do this',
+    fix: 'Use the credential of a user who has this permission.',
+  },
+  HF_AUTHENTICATION_UNAVAILABLE: {
+    effect: 'none',
+    status: 503,
+    title: 'the credential cannot be checked now',
+    fix: 'Retry later. If the error persists, check that the service can reach the JWKS URL.',
+  },
   HF_DB_UNREACHABLE: {
     effect: 'none',
     status: 503,

@@ -21,6 +21,7 @@
  * Source: IETF draft idempotency-key-header; ADR 0017.
  */
 import type { Database, Executor, Statement } from '../db/index.ts'
+import type { IdempotencyScope } from '../model/index.ts'
 
 /** Identifies an inbox row. `id` is unique within `scope` while the row is retained. */
 export interface Claim {
@@ -29,6 +30,8 @@ export interface Claim {
   readonly id: string
   /** The input's fingerprint. Set it if a different input with the same ID must be rejected. */
   readonly fingerprint?: Uint8Array | undefined
+  /** Which requests share the ID, if that is more than those of one principal. */
+  readonly sharedBy?: IdempotencyScope | undefined
 }
 
 /** Describes the inbox row of an earlier claim. */

@@ -11,6 +11,7 @@
  *       releases its leases, and only then are the broker connection and the database closed. The
  *       response to an accepted request is never cut off.
  */
+import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
@@ -44,6 +45,8 @@ export interface HostOptions {
   readonly onUnreachable?: (target: string) => void
   /** The credentials for external services. @defaultValue none */
   readonly credentials?: ServiceContext['credentials']
+  /** The variables from which authenticators read their settings. @defaultValue none */
+  readonly environment?: ServiceContext['environment']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
   readonly onTelemetry: TelemetryListener
@@ -103,6 +106,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     resolve,
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
+    environment: options.environment,
     public: options.public,
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
@@ -140,7 +144,9 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
+      rpcServer.verify()
       const migrated = await migrate(database, migrations)
+      await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
       for (const worker of workers) await worker.verify?.()

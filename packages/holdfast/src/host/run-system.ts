@@ -30,6 +30,8 @@ export interface SystemOptions {
   readonly system: System
   readonly world: World
   readonly config: Config
+  /** The variables from which authenticators read their settings. @defaultValue none */
+  readonly environment?: ServiceContext['environment']
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
@@ -172,7 +174,7 @@ interface StartupState {
 }
 
 async function startAll(
-  { system, world, config, connect, onTelemetry, broker }: SystemOptions,
+  { system, world, config, environment, connect, onTelemetry, broker }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
@@ -188,6 +190,7 @@ async function startAll(
       resolve,
       onUnreachable,
       credentials: config.credentials,
+      environment,
       public: config.public,
       onTelemetry,
       broker,

@@ -4,6 +4,7 @@
 import type { Contract, Event, NamedOperation } from './contract.ts'
 import type { TransactionContext } from './handler.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
+import type { PrincipalContext } from './principal.ts'
 import {
   type ReceivedEvent,
   resolveDelivery,
@@ -12,12 +13,15 @@ import {
 } from './subscription.ts'
 
 /** The context of a batch subscription's handler. The whole batch shares `tx`. */
-export interface BatchContext<C extends Contract, E, Tx> extends TransactionContext<C, Tx> {
+export interface BatchContext<C extends Contract, E, Tx> extends Omit<
+  TransactionContext<C, Tx>,
+  'principal'
+> {
   /**
    * From 1 to `maxSize` events that were not consumed before. Events with the same key are in
-   * order.
+   * order. Each has its own principal, and the events that the handler emits have none.
    */
-  readonly events: readonly ReceivedEvent<E>[]
+  readonly events: readonly (ReceivedEvent<E> & PrincipalContext<C>)[]
 }
 
 /** Options of a batch subscription. */

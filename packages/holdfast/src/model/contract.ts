@@ -16,6 +16,7 @@ import { HoldfastError } from '../errors/index.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
+import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './principal.ts'
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
@@ -74,6 +75,8 @@ export interface Command<
   readonly refuses: R
   readonly keyed: Keyed
   readonly idempotencyKey: IdempotencyKeySource<never> | undefined
+  /** Which requests share a derived key. @defaultValue 'principal' */
+  readonly idempotencyScope?: IdempotencyScope
   /**
    * How long the idempotency key is retained, in milliseconds. After that, a request with the same
    * key runs the command again.
@@ -156,6 +159,8 @@ export type Upcasters = Readonly<Record<number, (payload: unknown) => unknown>>
 export type NamedOperation<Op, Name extends string = string> = Op & {
   readonly contract: string
   readonly name: Name
+  /** Present if the contract declares a principal. Only then do calls carry one. */
+  readonly acceptsPrincipal?: true
 }
 
 /**
@@ -176,12 +181,22 @@ export interface Contract {
   readonly '~contract': {
     readonly name: string
     readonly operations: Readonly<Record<string, Operation>>
+    /** The schema of the principal, if the service acts for end users. */
+    readonly principal?: Schema
   }
 }
 
 /** A contract with each of its operations as a typed property. */
 export type ContractOf<Ops extends Operations> = Contract & {
   readonly [K in keyof Ops & string]: NamedOperation<Ops[K], K>
+}
+
+/** Records in an operation's type that it has a public route, which `authorize` must cover. */
+type Routed<Route> = [Route] extends [never] ? unknown : { readonly http: object }
+
+/** Infers `Route` if the options declare a public route. */
+interface RouteOption<Route> {
+  readonly http?: { readonly route: Route }
 }
 
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
@@ -213,6 +228,15 @@ interface IdempotencyOptions<I extends Schema> {
    */
   readonly idempotencyKey: IdempotencyKeySource<OutputOf<I>>
   /**
+   * Which requests share a key that is derived from the input, if the contract declares a
+   * principal. With `'principal'`, each user has separate keys, and so does work without a user.
+   * Choose `'tenant'` or `'service'` if the command must take effect once even when different users
+   * or a background job send it. They then receive the same stored response.
+   *
+   * @defaultValue 'principal'
+   */
+  readonly idempotencyScope?: IdempotencyScope
+  /**
    * How long the idempotency key and the stored response are retained. Choose a period longer than
    * any retry, including the redrive of a dead letter.
    *
@@ -240,15 +264,20 @@ export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R> & IdempotencyOptions<I>): Command<I, O, R, true>
+  Route extends string = never,
+>(
+  options: CommandOptions<I, O, R> & IdempotencyOptions<I> & RouteOption<Route>,
+): Command<I, O, R, true> & Routed<Route>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R>): Command<I, O, R, false>
+  Route extends string = never,
+>(options: CommandOptions<I, O, R> & RouteOption<Route>): Command<I, O, R, false> & Routed<Route>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
     readonly idempotencyKey?: IdempotencyKeySource<never>
+    readonly idempotencyScope?: IdempotencyScope
     readonly retention?: Duration
   },
 ): Command {
@@ -258,10 +287,12 @@ export function command(
     'refuses',
     'http',
     'idempotencyKey',
+    'idempotencyScope',
     'retention',
   ])
   assertKnownOptions('command: http', options.http ?? {}, HTTP_OPTIONS)
-  const { retention } = options
+  const { retention, idempotencyScope } = options
+  checkIdempotencyScope(idempotencyScope, options.idempotencyKey)
   return {
     kind: 'command',
     input: options.input,
@@ -269,6 +300,7 @@ export function command(
     refuses: options.refuses ?? {},
     keyed: options.idempotencyKey !== undefined,
     idempotencyKey: options.idempotencyKey,
+    ...(idempotencyScope === undefined ? {} : { idempotencyScope }),
     retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
     http: options.http,
   }
@@ -283,6 +315,7 @@ export function query<
   I extends Schema,
   O extends Schema,
   R extends Refusals = NoRefusals,
+  Route extends string = never,
 >(options: {
   /** The schema of the input, from any Standard Schema library. */
   readonly input: I
@@ -300,11 +333,11 @@ export function query<
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string>
-}): Query<I, O, R> {
+  readonly http?: HttpRoute<keyof NoInfer<R> & string> & { readonly route: Route }
+}): Query<I, O, R> & Routed<Route> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)
-  return {
+  const declared: Query<I, O, R> = {
     kind: 'query',
     input: options.input,
     output: options.output,
@@ -312,6 +345,8 @@ export function query<
     freshness: options.freshness ?? 'latest',
     http: options.http,
   }
+  // `Route` is inferred only if `http` is present.
+  return declared as Query<I, O, R> & Routed<Route>
 }
 
 /**
@@ -406,6 +441,9 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
 /**
  * Declares a contract: the named set of commands, queries and events that a service provides.
  *
+ * With `options.principal`, the schema of an end user, the service's handlers receive the user that
+ * they act for, and pass it on with their calls and events (`docs/authentication.md`).
+ *
  * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
  *   `http.errorStatus` is invalid.
  * @example
@@ -413,7 +451,19 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (c) => c.orderId }),
  * })
  */
-export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops> {
+export function contract<Ops extends Operations, P extends Schema<unknown, Principal>>(
+  name: string,
+  operations: Ops,
+  options: { readonly principal: P },
+): ContractOf<Ops> & { readonly '~contract': { readonly principal: P } }
+export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops>
+export function contract<Ops extends Operations>(
+  name: string,
+  operations: Ops,
+  options: { readonly principal?: Schema } = {},
+): ContractOf<Ops> {
+  assertKnownOptions(`contract '${name}'`, options, ['principal'])
+  const marker = options.principal === undefined ? {} : { acceptsPrincipal: true }
   for (const each of [name, ...Object.keys(operations)]) {
     if (!NAME_PATTERN.test(each))
       throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
@@ -430,12 +480,15 @@ export function contract<Ops extends Operations>(name: string, operations: Ops):
   if (duplicate !== undefined)
     throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
-    Object.entries(operations).map(([key, op]) => [key, { ...op, contract: name, name: key }]),
+    Object.entries(operations).map(([key, op]) => [
+      key,
+      { ...op, ...marker, contract: name, name: key },
+    ]),
   )
   // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...named,
-    '~contract': { name, operations: named },
+    '~contract': { name, operations: named, ...options },
   }) as unknown as ContractOf<Ops>
 }
 

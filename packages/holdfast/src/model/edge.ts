@@ -206,7 +206,7 @@ export interface BaseEdgeOptions<C extends Contract> {
 /** One operation of an edge, with its resolved policy. Pass it to `call`. */
 export interface EdgeOperation<Op = Command | Query> {
   readonly target: string
-  readonly operation: Op & { readonly name: string }
+  readonly operation: Op & { readonly name: string; readonly acceptsPrincipal?: true }
   readonly policy: ResolvedPolicy
 }
 

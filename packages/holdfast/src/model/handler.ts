@@ -21,6 +21,7 @@ import type {
 } from './contract.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { Outcome } from './outcome.ts'
+import type { AnyPrincipal, PrincipalContext } from './principal.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
@@ -103,6 +104,13 @@ export interface CallOptions {
    * rejected first change every hour. The value itself is not sent.
    */
   readonly user?: string
+  /**
+   * The principal that the call acts for. It is sent only if the callee's contract declares one,
+   * and never to an external service.
+   *
+   * @defaultValue the principal of the current handler
+   */
+  readonly principal?: AnyPrincipal
 }
 
 /** The context that every prepare phase receives. It has no transaction. */
@@ -120,7 +128,7 @@ export interface PrepareContext<Input> extends BasePrepareContext {
 }
 
 /** The context that every handler with a read-write transaction receives. */
-export interface TransactionContext<C extends Contract, Tx> {
+export interface TransactionContext<C extends Contract, Tx> extends PrincipalContext<C> {
   /** The transaction. It commits when the handler returns, unless it returns a business error. */
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
@@ -162,8 +170,16 @@ export type ResultOf<Op, Output = Sendable<HandlerOutput<Op>>> =
 
 /** The type of the handler for an operation. */
 export type HandlerFor<C extends Contract, Op, Tx> = Op extends { readonly kind: 'command' }
-  ? HandlerDefinition<PrepareContext<HandlerInput<Op>>, CommandContext<C, Op, Tx>, ResultOf<Op>>
-  : HandlerDefinition<PrepareContext<HandlerInput<Op>>, QueryContext<Op, Tx>, ResultOf<Op>>
+  ? HandlerDefinition<
+      PrepareContext<HandlerInput<Op>> & PrincipalContext<C>,
+      CommandContext<C, Op, Tx>,
+      ResultOf<Op>
+    >
+  : HandlerDefinition<
+      PrepareContext<HandlerInput<Op>> & PrincipalContext<C>,
+      QueryContext<Op, Tx> & PrincipalContext<C>,
+      ResultOf<Op>
+    >
 
 /** One handler for each command and query of the contract. */
 export type HandlersOf<C extends Contract, Tx> = {

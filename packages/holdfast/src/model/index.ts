@@ -3,6 +3,33 @@
  * and do no I/O.
  */
 export {
+  type Authenticator,
+  type AuthenticatorHost,
+  type CredentialContext,
+  type Environment,
+  readSetting,
+  type SecurityScheme,
+  type Setting,
+  type ToPrincipal,
+  Unverified,
+  type Verifier,
+} from './authenticator.ts'
+export type {
+  AuthorizationContext,
+  AuthorizationRule,
+  AuthorizationRules,
+  Tenancy,
+} from './authorization.ts'
+export {
+  type AnyPrincipal,
+  IDEMPOTENCY_SCOPES,
+  type IdempotencyScope,
+  type Principal,
+  type PrincipalContext,
+  type PrincipalOf,
+  requirePrincipal,
+} from './principal.ts'
+export {
   BATCH_SIZE_MAX,
   type BatchContext,
   type BatchSubscriptionOptions,
@@ -82,7 +109,12 @@ export {
   FIRST_ATTEMPT_RATIO,
   REQUESTS_IN_FLIGHT_MAX,
 } from './limits.ts'
-export { assertKnownOptions, describeUnknownOption } from './options.ts'
+export {
+  assertKnownOptions,
+  assertOneOf,
+  describeUnknownOption,
+  invalidDeclaration,
+} from './options.ts'
 export { type Outcome, Refused } from './outcome.ts'
 export type {
   BreakerOption,

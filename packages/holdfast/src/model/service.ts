@@ -8,6 +8,12 @@
  *   S2. Each command and query of the contract has exactly one handler.
  */
 import { HoldfastError } from '../errors/index.ts'
+import {
+  type AuthenticationOptions,
+  type AuthorizeOption,
+  resolveAuth,
+  type ServiceAuth,
+} from './authorization.ts'
 import type { Contract } from './contract.ts'
 import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
@@ -19,11 +25,11 @@ import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */
-export interface ServiceOptions<C extends Contract, Tx> {
+export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
   /**
-   * The rate limit for each internal caller and each public client address.
+   * The rate limit for each internal caller, each principal and each anonymous client address.
    *
    * @defaultValue no rate limit
    */
@@ -63,7 +69,7 @@ export interface Quota {
 }
 
 /** A declared service. The host, the map and the simulator all work from this value. */
-export interface Service {
+export interface Service extends ServiceAuth {
   readonly name: string
   readonly contract: Contract
   readonly db: DatabaseDeclaration
@@ -87,18 +93,21 @@ export interface Service {
  * and `subscribe` (ADR 0014).
  *
  * @throws HF_DECLARATION_INVALID if a handler is missing or matches no command or query (S2), or if
- *   two routes differ only in the names of their parameters.
+ *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`.
  */
 export function service<C extends Contract, Tx>(
   contract: C,
   db: DatabaseDeclaration<Tx>,
-  options: ServiceOptions<C, Tx>,
+  options: ServiceOptions<C, Tx> & AuthorizeOption<NoInfer<C>>,
 ): Service {
   const where = `service '${contract['~contract'].name}'`
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
     'uses',
+    'authenticate',
+    'authorize',
+    'tenancy',
     'quota',
     'serverTiming',
     'team',
@@ -113,6 +122,7 @@ export function service<C extends Contract, Tx>(
     contract,
     db,
     uses: options.uses ?? [],
+    ...resolveAuth(contract, options),
     ...(options.quota === undefined ? {} : { quota: resolveQuota(where, options.quota) }),
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),

@@ -11,6 +11,7 @@ import {
   type TransactionContext,
 } from './handler.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
+import type { PrincipalContext } from './principal.ts'
 
 /** An event as its subscriber receives it. */
 export interface ReceivedEvent<E> {
@@ -93,7 +94,11 @@ export interface SubscriptionOptions {
  */
 export function subscribe<E extends NamedOperation<Event>, C extends Contract, Tx>(
   event: E,
-  definition: HandlerDefinition<EventPrepareContext<E>, EventContext<C, E, Tx>, void>,
+  definition: HandlerDefinition<
+    EventPrepareContext<E> & PrincipalContext<C>,
+    EventContext<C, E, Tx>,
+    void
+  >,
   options: SubscriptionOptions = {},
 ): Subscription<C, Tx> {
   const where = `subscription to '${event.contract}.${event.name}'`

@@ -12,6 +12,7 @@ import {
   type NamedOperation,
 } from '../model/index.ts'
 import { currentContext, type Trace } from '../telemetry/index.ts'
+import { encodePrincipal } from '../auth/index.ts'
 import { unstorable, jsonOf, type Serialization, serialize } from '../serialization/index.ts'
 
 /** A validated event that has not been written to the outbox yet. */
@@ -29,6 +30,8 @@ export interface PendingEvent {
    * the row is written.
    */
   readonly trace?: Trace | undefined
+  /** The encoded principal of the operation that emitted the event, if it has one. */
+  readonly principal?: string
 }
 
 /**
@@ -96,8 +99,12 @@ export function createEmitter(contract: Contract): Emitter {
   )
   const collect = async (): Promise<readonly PendingEvent[]> => {
     isOpen = false
-    const trace = currentContext()?.trace
-    return Promise.all(emitted.map(async (pendingEvent) => ({ ...(await pendingEvent()), trace })))
+    const { trace, principal } = currentContext() ?? {}
+    const origin =
+      principal === undefined ? { trace } : { trace, principal: encodePrincipal(principal) }
+    return Promise.all(
+      emitted.map(async (pendingEvent) => ({ ...(await pendingEvent()), ...origin })),
+    )
   }
   return { emit, collect }
 }

@@ -61,6 +61,8 @@ export interface OutboxHeaders {
   readonly since?: string
   /** The HLC timestamp of the emission, as text. Rows written by older versions have none. */
   readonly hlc?: string
+  /** The encoded principal that the event was emitted for, if any. */
+  readonly principal?: string
   /** The schema version of the payload. @defaultValue 1 */
   readonly version?: number
   /**

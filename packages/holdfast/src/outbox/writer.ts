@@ -261,6 +261,7 @@ function createHeaderBuilder({
       traceparent: formatTraceparent(trace),
       time: formatTimestamp(computeDueTimeMs(pendingEvent, wallMs)),
       hlc,
+      ...(pendingEvent.principal === undefined ? {} : { principal: pendingEvent.principal }),
       ...(event.version === 1 ? {} : { version: event.version }),
       ...buildSizeHeader(payloadJson),
     }

@@ -51,6 +51,12 @@ export function clientKey(
   return keyOf(address)
 }
 
+/** Returns true if the text is an IP address in one of the ranges. */
+export function isInRanges(text: string | undefined, ranges: readonly AddressRange[]): boolean {
+  const address = parseAddress(text ?? '')
+  return address !== undefined && isInAny(address, ranges)
+}
+
 function isInAny(address: bigint, ranges: readonly AddressRange[]): boolean {
   return ranges.some(({ network, hostBits }) => address >> hostBits === network)
 }

@@ -76,6 +76,12 @@ export class RateLimiter {
     this.#keysMax = keysMax
   }
 
+  /** Returns how long `key` must wait until a request is allowed, without counting one. */
+  waitMs(key: string, nowMs: number): number {
+    const overMs = (this.#fullAtMs.get(key) ?? nowMs) - nowMs - (this.#burst - 1) * this.#intervalMs
+    return overMs > ROUNDING_MS ? overMs : 0
+  }
+
   /** Decides whether to allow one request for `key`. */
   take(key: string, nowMs: number): RateLimitDecision {
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs)

@@ -1,13 +1,14 @@
 /**
- * The async-local context of the current request or event: its trace, deadline, priority and
- * client.
+ * The async-local context of the current request or event: its trace, deadline, priority, client
+ * and principal.
  *
  * Only these values propagate implicitly. Transactions are always passed explicitly, so that a
  * statement that runs in the wrong transaction is visible in the code (ADR 0016).
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { assert } from '../errors/index.ts'
 import type { Deadline } from '../time/index.ts'
-import type { Criticality } from '../model/index.ts'
+import type { Criticality, Principal } from '../model/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */
@@ -43,6 +44,8 @@ export interface OperationContext {
    * public request or an event.
    */
   readonly client?: PublicClient | undefined
+  /** The end user, as plain JSON. Outgoing calls and emitted events inherit it. */
+  readonly principal?: Principal | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
 }
@@ -57,4 +60,20 @@ export function currentContext(): OperationContext | undefined {
 /** Runs `work` with `context` as the current context, including in any task that it starts. */
 export function runInContext<T>(context: OperationContext, work: () => T): T {
   return storage.run(context, work)
+}
+
+/** Returns the principal of the current operation. It is plain JSON and holds no credential. */
+export function currentPrincipal(): Principal | undefined {
+  return storage.getStore()?.principal
+}
+
+/**
+ * Runs `work` in the current context, but on behalf of `principal`, or of no user if it is
+ * `undefined`. Call it inside `runInContext`.
+ */
+export function runWithPrincipal<T>(principal: Principal | undefined, work: () => T): T {
+  const context = storage.getStore()
+  if (context?.principal === principal) return work()
+  assert(context !== undefined, 'a principal can be restored only inside an operation context')
+  return storage.run({ ...context, principal }, work)
 }

@@ -3,7 +3,9 @@
  */
 export {
   currentContext,
+  currentPrincipal,
   runInContext,
+  runWithPrincipal,
   type PublicClient,
   type OperationContext,
 } from './context.ts'

@@ -27,6 +27,12 @@ export {
   utf8,
 } from './node.ts'
 export { randomHex, randomInteger, uuid } from './random.ts'
-export { formatTimestamp, parseDateMs, parseHttpDateMs, parseTimestamp } from './timestamp.ts'
+export {
+  formatTimestamp,
+  parseDateMs,
+  parseHttpDateMs,
+  parseTimestamp,
+  toDate,
+} from './timestamp.ts'
 export { type TimeoutReason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
 export type { Clock, Network, Random, Timers, World } from './world.ts'

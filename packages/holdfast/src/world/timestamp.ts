@@ -7,6 +7,11 @@ export function formatTimestamp(wallMs: number): string {
   return new Date(wallMs).toISOString()
 }
 
+/** Converts milliseconds since the Unix epoch to a `Date`, for libraries that need one. */
+export function toDate(wallMs: number): Date {
+  return new Date(wallMs)
+}
+
 /**
  * Matches the preferred HTTP date format and the obsolete RFC 850 format (RFC 9110, section 5.6.7).
  */

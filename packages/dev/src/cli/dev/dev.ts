@@ -30,6 +30,7 @@ import { openLogFiles } from './log-files.ts'
 import { type NetworkAccess, watchNetworkAccess } from './network-watch.ts'
 import { startStubs } from './stubs.ts'
 import { onSignal } from '../signals.ts'
+import { devIssuerVariables } from '../token.ts'
 
 /** Runs the system until SIGINT or SIGTERM. */
 export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
@@ -52,7 +53,8 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
   const stubs = await startStubs(system, config, onTelemetry)
   try {
-    const environment = { ...process.env, ...stubs.variables }
+    const issuer = devIssuerVariables(system, config.directory)
+    const environment = { ...process.env, ...stubs.variables, ...issuer }
     const running = await serve(system, { environment, onTelemetry, guardPgPools: true })
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,

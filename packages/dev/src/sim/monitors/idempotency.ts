@@ -9,14 +9,16 @@
  * Invariants:
  *   E1. Only Holdfast services are checked. External services may treat keys differently.
  *   E2. A key chosen by the caller is scoped to that caller. A derived key is scoped to the
- *       operation.
+ *       operation. Both are also scoped to the end user, as the command's `idempotencyScope` says.
  *   E3. A refusal does not count as an effect.
  *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
  *       even if a paused process responds to it afterward.
  */
 import {
+  decodePrincipal,
   header,
   type Operation,
+  readCredential,
   type System,
   type TelemetryEvent,
   type WireResponse,
@@ -65,7 +67,8 @@ export class IdempotencyMonitor implements Monitor {
     if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
     const owner =
       operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
-    return this.#recordExecution(message.target.service, `${name} ${owner} ${key}`, {
+    const user = this.#identifyUser(message, operation)
+    return this.#recordExecution(message.target.service, `${name} ${owner} ${user} ${key}`, {
       edge: edgeOf(message),
       description: `${message.target.service}.${name} was executed twice for the key ${key}`,
     })
@@ -86,6 +89,22 @@ export class IdempotencyMonitor implements Monitor {
   onFailover(service: string): void {
     this.#executions.delete(service)
     this.#failoverAtMs.set(service, this.#nowMs())
+  }
+
+  /** Distinguishes users by their principal or credentials. The result must never be reported. */
+  #identifyUser(
+    { target, request: { headers } }: ObservedMessage,
+    { acceptsPrincipal, idempotencyScope }: Operation & { readonly kind: 'command' },
+  ): string {
+    if (acceptsPrincipal !== true || idempotencyScope === 'service') return ''
+    const principal = decodePrincipal(headers[header.principal] ?? '') ?? {}
+    const tenant: unknown = Reflect.get(principal, 'tenant')
+    const isPerTenant = idempotencyScope === 'tenant' && tenant !== undefined
+    const service = this.#system.services.find(({ name }) => name === target.service)
+    const credentials = service?.authenticators.map(({ securityScheme }) =>
+      readCredential(securityScheme, headers),
+    )
+    return JSON.stringify([tenant, isPerTenant || Reflect.get(principal, 'id'), credentials])
   }
 
   #isLost(service: string, startedAtMs = Infinity): boolean {

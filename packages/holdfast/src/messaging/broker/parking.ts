@@ -73,6 +73,7 @@ export class Parking {
       traceparent,
       ...(ageFrom === undefined ? {} : { since: ageFrom }),
       ...(hlc === undefined ? {} : { hlc }),
+      ...(envelope.principal === undefined ? {} : { principal: envelope.principal }),
       ...(version === undefined ? {} : { version }),
       ...buildSizeHeader(payloadJson),
     }

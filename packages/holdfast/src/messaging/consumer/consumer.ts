@@ -18,7 +18,8 @@
  */
 import { Deadline, getHybridClock, formatHlc } from '../../time/index.ts'
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import { describeIssues, type Subscription } from '../../model/index.ts'
+import { receivePrincipal } from '../../auth/index.ts'
+import { describeIssues, type Principal, type Subscription } from '../../model/index.ts'
 import {
   childTrace,
   runInContext,
@@ -127,12 +128,27 @@ async function parseReceivedEvent(
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
+  const principal = await validatePrincipal(serviceContext, envelope)
   return {
     envelope,
     subscription,
     event,
-    context: { trace, deadline, client, operation },
+    context: { trace, deadline, client, principal, operation },
   }
+}
+
+/** Returns the event's principal, if it has one and this service's contract declares one. */
+async function validatePrincipal(
+  { service }: ServiceContext,
+  { event, principal }: Envelope,
+): Promise<Principal | undefined> {
+  const schema = service.contract['~contract'].principal
+  if (schema === undefined || principal === undefined) return undefined
+  const parsed = await receivePrincipal(schema, principal)
+  if ('principal' in parsed) return parsed.principal
+  throw new HoldfastError('HF_EVENT_INVALID', {
+    detail: `${event}: its principal is invalid: ${parsed.problem}`,
+  })
 }
 
 /**
@@ -244,14 +260,17 @@ async function runHandler(
   const [first] = receivedEvents
   assert(first !== undefined, 'a handler must receive at least one event')
   const { handler, maxBatchSize } = first.subscription
-  const events = receivedEvents.map(({ event, envelope: { id, hlc } }) => ({
+  const events = receivedEvents.map(({ event, envelope: { id, hlc }, context }) => ({
+    principal: context.principal,
     event: copyForAttempt(event),
     id,
     hlc: hlc ?? formatHlc(getHybridClock(serviceContext.world.clock).tick()),
   }))
   const received =
     maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
-  return runInContext(first.context, async () => {
+  // The events of a batch belong to different users, so the batch as a whole acts for none.
+  const principal = maxBatchSize === undefined ? first.context.principal : undefined
+  return runInContext({ ...first.context, principal }, async () => {
     const scope = openHandlerScope(serviceContext, tx)
     // The cast is safe because the handler was declared for this payload, contract and database.
     await handler.run({ ...scope.context, ...received } as never)

@@ -61,6 +61,7 @@ function toCloudEvent(message: Message, source: string): CloudEvent {
     holdfastedge: message.edge,
     ...(message.ageFrom === undefined ? {} : { holdfastagefrom: message.ageFrom }),
     ...(message.hlc === undefined ? {} : { holdfasthlc: message.hlc }),
+    ...(message.principal === undefined ? {} : { holdfastprincipal: message.principal }),
     ...(message.version === undefined ? {} : { holdfastversion: message.version }),
     datacontenttype: 'application/json',
     data: message.payload ?? null,
@@ -131,6 +132,9 @@ function parseEnvelope(document: unknown): Envelope {
       ? { ageFrom: readAttribute('holdfastagefrom', TIME) }
       : {}),
     ...(attributes.has('holdfasthlc') ? { hlc: readAttribute('holdfasthlc', HLC) } : {}),
+    ...(attributes.has('holdfastprincipal')
+      ? { principal: readAttribute('holdfastprincipal', PRINCIPAL) }
+      : {}),
     ...(attributes.has('holdfastversion')
       ? { version: readPayloadVersion(attributes, issues) }
       : {}),
@@ -174,6 +178,7 @@ const TIME: AttributeRule = {
 }
 const TRACEPARENT: AttributeRule = { pattern: /^[0-9a-f-]{55,100}$/, expected: 'a W3C traceparent' }
 const HLC: AttributeRule = { pattern: /^[0-9a-f]{16}$/, expected: '16 hexadecimal digits' }
+const PRINCIPAL: AttributeRule = { pattern: /^[\w-]{1,4096}$/, expected: 'JSON in base64url' }
 const SPEC_VERSION: AttributeRule = { pattern: /^1\.0$/, expected: "'1.0'" }
 
 function createMalformedError(issues: readonly string[]): HoldfastError {

@@ -23,6 +23,8 @@ export interface Message {
   readonly traceparent: string
   /** The HLC timestamp of the emission, as text. Events from external producers have none. */
   readonly hlc?: string
+  /** The encoded principal that the event was emitted for, if any. */
+  readonly principal?: string
   /** The schema version of the payload. @defaultValue 1 */
   readonly version?: number
   /** The attempt number, starting at 1. */

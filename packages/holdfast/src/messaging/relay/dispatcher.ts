@@ -452,6 +452,7 @@ function toMessage(edge: string, { id, key, payload, headers, attempts }: Outbox
     traceparent: headers.traceparent,
     ...(headers.since === undefined ? {} : { ageFrom: headers.since }),
     ...(headers.hlc === undefined ? {} : { hlc: headers.hlc }),
+    ...(headers.principal === undefined ? {} : { principal: headers.principal }),
     ...(headers.version === undefined ? {} : { version: headers.version }),
     attempt: attempts + 1,
   }

@@ -16,8 +16,8 @@
  *       a caller error. A caller that can be served a stale response gets it before its deadline.
  *   F5. Two inputs that the callee can distinguish have different keys, or are not cached.
  *
- * Each cache belongs to one operation of one caller, so the key is the input as it is sent, plus
- * the result of `varyBy`. That covers anything else that the response depends on, such as the
+ * Each cache belongs to one operation of one caller, so the key is the input as it is sent, the
+ * principal if the callee receives it, and the result of `varyBy`. That covers anything else that the response depends on, such as the
  * tenant whose credentials the call carries.
  */
 import { types } from 'node:util'
@@ -108,14 +108,16 @@ class CachingClient {
    * Computes the key in the caller's async context, because a coalesced request can serve many
    * callers.
    */
-  #computeKey({ input, validated }: CallContext): string | undefined {
+  #computeKey({ input, validated, principal }: CallContext): string | undefined {
     const { caller, reference } = this.#runtime
     // A Holdfast service receives only JSON. A wrapped function or an external route may receive
     // values that JSON cannot represent.
     const isInternal = !caller.isExternal(reference.target)
     const candidates = isInternal ? [input] : [input, validated].filter(isRepresentableAsJson)
     if (candidates.length === 0) return undefined
-    const sent = canonicalJson(candidates[0])
+    const request = canonicalJson(candidates[0])
+    // JSON has no raw line break, so no input can imitate another principal's key.
+    const sent = principal === undefined ? request : `${canonicalJson(principal)}\n${request}`
     const { varyBy } = reference.policy.cache ?? {}
     return varyBy === undefined ? sent : canonicalJson([varyBy(), sent])
   }

@@ -44,6 +44,10 @@ export function startCall(
   const { deadlineMs, edge } = reference.policy
   const parent = currentContext()
   const beganMs = clock.monotonicMs()
+  // A wrapped function runs in this process, where it can make calls for the principal.
+  const passesPrincipal =
+    caller.isInProcess === true ||
+    (reference.operation.acceptsPrincipal === true && !caller.isExternal(reference.target))
   const availableMs =
     parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
   return new CallContext({
@@ -59,6 +63,7 @@ export function startCall(
         ? parent?.userPriority
         : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
+    principal: passesPrincipal ? (options.principal ?? parent?.principal) : undefined,
   })
 }
 
@@ -115,7 +120,7 @@ export function declaredEdgeStage(runtime: EdgeRuntime): Interceptor | undefined
   return { onRequest: (call) => createFailure(runtime, call, 'HF_CALL_UNDECLARED', { detail }) }
 }
 
-const CALL_OPTIONS: readonly string[] = ['idempotencyKey', 'signal', 'user']
+const CALL_OPTIONS: readonly string[] = ['idempotencyKey', 'signal', 'user', 'principal']
 
 /** Captures the input, and rejects one that breaks the contract or cannot be serialized. */
 export function inputStage(runtime: EdgeRuntime): Interceptor {

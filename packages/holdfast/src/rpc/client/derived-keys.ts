@@ -9,12 +9,19 @@
  * Invariants:
  *   K1. A repeated run produces the same keys for the same requests, in any order.
  *   K2. No two calls in one run have the same key, so two identical orders remain two orders.
+ *   K3. A run on behalf of another principal does not repeat a call's effect. If users share the
+ *       handler's key, they must share the keys of the commands that it calls.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
  */
 import { createHash } from 'node:crypto'
-import type { CallOptions, EdgeOperation } from '../../model/index.ts'
+import {
+  type CallOptions,
+  type EdgeOperation,
+  IDEMPOTENCY_SCOPES,
+  invalidDeclaration,
+} from '../../model/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { capture, canonicalJson } from '../../serialization/index.ts'
 
@@ -34,6 +41,7 @@ export class IdempotencyKeyDeriver {
    * caller passed none.
    */
   withKey({ target, operation }: EdgeOperation, input: unknown, options: CallOptions): CallOptions {
+    if (options.principal === undefined) this.#assertSharedAsWidely({ target, operation })
     const needsKey = operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
     if (!needsKey || options.idempotencyKey !== undefined) return options
     // Undeclared fields are not sent and may differ between runs, so they must not change the key.
@@ -47,5 +55,18 @@ export class IdempotencyKeyDeriver {
     const { scope, id } = this.#claim
     const hashInput = JSON.stringify([scope, id, request, occurrence])
     return { ...options, idempotencyKey: createHash('sha256').update(hashInput).digest('hex') }
+  }
+
+  /** @throws HF_DECLARATION_INVALID if the call would break K3. */
+  #assertSharedAsWidely({ target, operation }: Omit<EdgeOperation, 'policy'>): void {
+    const { sharedBy } = this.#claim
+    if (sharedBy === undefined || operation.kind !== 'command') return
+    const { keyed, acceptsPrincipal, idempotencyScope = 'principal' } = operation
+    if (!keyed || acceptsPrincipal !== true) return
+    if (IDEMPOTENCY_SCOPES.indexOf(idempotencyScope) >= IDEMPOTENCY_SCOPES.indexOf(sharedBy)) return
+    throw invalidDeclaration(
+      `call to ${target}.${operation.name}`,
+      `its idempotencyScope is '${idempotencyScope}', but the calling command's is '${sharedBy}', so a retry by another user would repeat it. Widen its scope, or pass the same \`principal\` on every run`,
+    )
   }
 }

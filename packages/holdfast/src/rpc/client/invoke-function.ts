@@ -133,6 +133,7 @@ async function invoke(
     criticality,
     userPriority,
     client,
+    principal: call.principal,
     operation: runtime.name,
   }
   return runInContext(context, () =>

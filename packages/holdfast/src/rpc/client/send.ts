@@ -5,6 +5,7 @@
  *   X1. An attempt leaves no timer behind.
  *   X2. A timeout has the outcome `failed` only if the network reports that nothing was sent.
  */
+import { encodePrincipal } from '../../auth/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { childTraceparent, formatTraceparent, type TraceBaggage } from '../../telemetry/index.ts'
 import {
@@ -80,6 +81,8 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       addTraceHeaders(fields, call, world.random)
       if (call.client !== undefined && isInternal)
         fields['holdfast-client'] = writePublicClient(call.client)
+      if (call.principal !== undefined)
+        fields['holdfast-principal'] = encodePrincipal(call.principal)
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
       const request = { method, path, headers: fields, body, transport: edgeTransport }

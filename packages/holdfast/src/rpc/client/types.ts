@@ -3,7 +3,7 @@
  * and its result.
  */
 import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../errors/index.ts'
-import type { CallOptions, Criticality, EdgeOperation } from '../../model/index.ts'
+import type { CallOptions, Criticality, EdgeOperation, Principal } from '../../model/index.ts'
 import type { TelemetryListener, PublicClient, Trace } from '../../telemetry/index.ts'
 import type {
   BreakerPermit,
@@ -99,6 +99,8 @@ export interface CallInit {
    * deadline limits this call.
    */
   readonly client: PublicClient | undefined
+  /** The principal to pass on. It is unset if the callee must not receive one. */
+  readonly principal?: Principal | undefined
 }
 
 /** A request with the signal that aborts it when its attempt times out. */
@@ -137,6 +139,7 @@ export class CallContext implements CallInit {
   readonly criticality: Criticality
   readonly userPriority: number | undefined
   readonly client: PublicClient | undefined
+  readonly principal: Principal | undefined
   /**
    * The most recent clock reading for this call. Stages reuse it, and read the clock again after a
    * wait.
@@ -187,6 +190,7 @@ export class CallContext implements CallInit {
     this.criticality = init.criticality
     this.userPriority = init.userPriority
     this.client = init.client
+    this.principal = init.principal
     this.nowMs = init.beganMs
     this.attemptBeganMs = init.beganMs
     this.attemptUntilMs = init.untilMs
@@ -204,7 +208,8 @@ export class CallContext implements CallInit {
   #toInit(): CallInit {
     const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
       this
-    return { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client }
+    const inherited = { criticality, userPriority, client, principal: this.principal }
+    return { input, options, abort, trace, beganMs, untilMs, ...inherited }
   }
 
   /**

@@ -12,6 +12,8 @@ import { parseHttpDateMs } from '../../world/index.ts'
 /** The lowercase names of Holdfast's headers and of the standard headers that it uses. */
 export const header = {
   attempt: 'holdfast-attempt',
+  /** Asks for the public route's rule to be applied to an internal call. The simulator sends it. */
+  authorize: 'holdfast-authorize',
   callId: 'holdfast-call-id',
   caller: 'holdfast-caller',
   client: 'holdfast-client',
@@ -22,6 +24,7 @@ export const header = {
   degraded: 'holdfast-degraded',
   fault: 'holdfast-fault',
   key: 'idempotency-key',
+  principal: 'holdfast-principal',
   rateLimit: 'ratelimit',
   rateLimitPolicy: 'ratelimit-policy',
   replayed: 'idempotency-replayed',

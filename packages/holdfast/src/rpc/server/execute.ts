@@ -25,6 +25,9 @@ import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
+import { confineToTenant } from '../../auth/index.ts'
+import { runWithPrincipal } from '../../telemetry/index.ts'
+import { inboxScopeOf } from './idempotency-scope.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
 import type { LoadMonitor } from './load-monitor.ts'
@@ -40,7 +43,7 @@ export function execution(server: ServerContext): Interceptor {
       const handler = handlers[operation.name]
       assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
       const perform = operation.kind === 'query' ? handleQuery : handleCommand
-      return perform(server, incoming, handler)
+      return runWithPrincipal(incoming.principal, () => perform(server, incoming, handler))
     },
   }
 }
@@ -131,22 +134,14 @@ async function runTimedPrepare(
 /**
  * Returns the inbox claim that deduplicates the command, or `undefined` if the command has no
  * idempotency key.
- *
- * A key that the caller chose is scoped to that caller. Otherwise a caller could read another
- * caller's response by guessing the key. A key that the contract derives from the input identifies
- * an entity, so it is shared by all callers.
  */
 function buildClaim(incoming: RequestContext): Claim | undefined {
-  const { key, caller, rawInput, input } = incoming
-  if (key === undefined) return undefined
+  const { key, rawInput, input } = incoming
   const operation = operationOf(incoming)
-  // The scope omits a public client's address, because a client that retries from another network
-  // must get the stored response.
-  const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
-  const owner =
-    operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''
-  const scope = `call:${operation.contract}.${operation.name}${owner}`
-  return { scope, id: key, fingerprint: fingerprint(rawInput, input) }
+  if (key === undefined || operation.kind !== 'command') return undefined
+  const scope = inboxScopeOf(operation, incoming)
+  const sharedBy = operation.idempotencyScope
+  return { scope, id: key, fingerprint: fingerprint(rawInput, input), sharedBy }
 }
 
 /** Runs a command handler once, inside its transaction. */
@@ -197,7 +192,7 @@ async function handleQuery(
 
 /** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
 async function runQueryHandler(
-  { db }: ServiceContext['service'],
+  service: ServiceContext['service'],
   incoming: RequestContext,
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
@@ -205,7 +200,8 @@ async function runQueryHandler(
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: db.wrapExecutor(tx),
+    tx: service.db.wrapExecutor(confineToTenant(service, tx, incoming.principal)),
+    principal: incoming.principal,
     input: copyForAttempt(incoming.input),
     refuse,
     prepared: copyForAttempt(prepared),

@@ -2,6 +2,7 @@
  * The context passed to a handler's prepare phase.
  */
 import type { BasePrepareContext, Call } from '../../model/index.ts'
+import { currentPrincipal } from '../../telemetry/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 
 /**
@@ -15,6 +16,7 @@ export function createPrepareContext<Subject extends object>(
 ): Subject & BasePrepareContext {
   return {
     ...subject,
+    principal: currentPrincipal(),
     call,
     get signal() {
       return timed.signal

@@ -24,21 +24,52 @@ import { type PrebuiltRejection, prebuildRejection } from '../protocol/prebuilt-
 export const SHARED_QUOTA_WAIT_MS_MAX = 250
 
 /** Rejects a caller that exceeds its quota on this instance. */
-export function quota({ serviceContext }: ServerContext): Interceptor | undefined {
-  const { quota: declared } = serviceContext.service
+export function quota(server: ServerContext): Interceptor | undefined {
+  const take = getLocalQuota(server)
+  if (take === undefined) return undefined
+  return {
+    onRequest: (incoming) => {
+      // Counting a new credential by its address would make users behind one proxy share a quota.
+      const isDeferred = incoming.credentials !== undefined && incoming.account === undefined
+      return isDeferred ? undefined : take(incoming)
+    },
+  }
+}
+
+/** Counts the requests whose account was unknown in the `quota` stage. */
+export function deferredQuota(server: ServerContext): Interceptor | undefined {
+  const take = getLocalQuota(server)
+  if (take === undefined || server.serviceContext.service.authenticators.length === 0)
+    return undefined
+  return {
+    onRequest: (incoming) => (incoming.quotaRemaining === undefined ? take(incoming) : undefined),
+  }
+}
+
+type LocalQuota = (incoming: RequestContext) => Reply | undefined
+
+/** The counts of each server, which both stages share. */
+const localQuotas = new WeakMap<ServerContext, LocalQuota>()
+
+function getLocalQuota(server: ServerContext): LocalQuota | undefined {
+  const { quota: declared } = server.serviceContext.service
   if (declared === undefined) return undefined
+  const take = localQuotas.get(server) ?? createLocalQuota(declared)
+  localQuotas.set(server, take)
+  return take
+}
+
+function createLocalQuota(declared: { perSecond: number; burst: number }): LocalQuota {
   // Public clients have a separate limiter, so that requests from many addresses cannot evict the
   // counts of internal callers.
   const internalRate = new RateLimiter(declared)
   const publicRate = new RateLimiter(declared)
   const reject = prebuildQuotaRejection(declared)
-  return {
-    onRequest: (incoming) => {
-      const rate = incoming.publicAddress === undefined ? internalRate : publicRate
-      const result = rate.take(accountOf(incoming), incoming.startedMs)
-      incoming.quotaRemaining = result.remaining
-      return result.isAllowed ? undefined : reject(result.retryAfterMs)
-    },
+  return (incoming) => {
+    const rate = incoming.publicAddress === undefined ? internalRate : publicRate
+    const result = rate.take(accountOf(incoming), incoming.startedMs)
+    incoming.quotaRemaining = result.remaining
+    return result.isAllowed ? undefined : reject(result.retryAfterMs)
   }
 }
 

@@ -16,12 +16,14 @@
  */
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, REQUESTS_IN_FLIGHT_MAX } from '../../model/index.ts'
 import { ADMISSION_CONSTANTS } from '../../policy/index.ts'
+import { authenticate, authorize, credentials } from './auth-stages.ts'
+import { FAILURE_BUDGET } from './authentication.ts'
 import { BODY_BYTES_MAX } from './body.ts'
 import { execution, scheduling } from './execute.ts'
 import type { ServerContext, Stage, ServerPipeline } from './types.ts'
 import { admission, limit, inFlightSlot, UPLOADS_MAX } from './load-shedding.ts'
 import { composePipeline } from './run-pipeline.ts'
-import { quota, SHARED_QUOTA_WAIT_MS_MAX, sharedQuota } from './rate-limit.ts'
+import { deferredQuota, quota, SHARED_QUOTA_WAIT_MS_MAX, sharedQuota } from './rate-limit.ts'
 import {
   body,
   deadline,
@@ -94,6 +96,12 @@ export const serverStages: readonly Stage[] = [
     create: deadline,
   },
   {
+    name: 'credentials',
+    why: 'runs before the quota, which counts by principal, and before admission, so requests without a credential add no load',
+    fixed: { failuresPerSecond: FAILURE_BUDGET.perSecond, failuresBurst: FAILURE_BUDGET.burst },
+    create: credentials,
+  },
+  {
     name: 'quota',
     why: 'runs before admission, so a caller that exceeds its quota cannot take capacity from other callers',
     create: quota,
@@ -121,6 +129,16 @@ export const serverStages: readonly Stage[] = [
     create: inFlightSlot,
   },
   {
+    name: 'authenticate',
+    why: 'runs inside the timeout and a slot, because it may query the database, and before the body of an unknown user is read',
+    create: authenticate,
+  },
+  {
+    name: 'deferred quota',
+    why: 'runs as soon as the principal of a new credential is known, which the quota stage could not count',
+    create: deferredQuota,
+  },
+  {
     name: 'shared quota',
     why: 'runs inside the timeout and a slot, because it queries the database, and before the body of a rate-limited request is read',
     fixed: { waitMsMax: SHARED_QUOTA_WAIT_MS_MAX },
@@ -136,6 +154,11 @@ export const serverStages: readonly Stage[] = [
     name: 'input',
     why: 'runs before the key stage, because the idempotency key is derived from the validated input',
     create: input,
+  },
+  {
+    name: 'authorize',
+    why: 'runs after the input stage, because rules read the input, and before the key is used, so a denied request gets no stored response',
+    create: authorize,
   },
   {
     name: 'key',

@@ -4,6 +4,7 @@
 import type { WireHandler } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type CallFactory, createServiceCallFactory, type Permits } from '../client/client.ts'
+import { Authentication } from './authentication.ts'
 import { DrainState } from './drain.ts'
 import { createRequestContext, type EventReceiver } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
@@ -13,6 +14,8 @@ import { createRouter } from './router.ts'
 
 /** The receiving end of a service's edges. */
 export interface Server {
+  /** Reads the settings of the authenticators. @throws HF_CONFIG_INVALID */
+  verify(): void
   /** Handles a request from another service in the system. Never rejects. */
   readonly handle: WireHandler
   /**
@@ -40,6 +43,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   const dependencies = createServiceCallFactory(serviceContext)
   const server = {
     serviceContext,
+    authentication: new Authentication(serviceContext),
     drainState,
     loadMonitor,
     router: createRouter(serviceContext.service),
@@ -50,10 +54,13 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   const publicServer = { ...server, router: createRouter(serviceContext.service, 'public') }
   const pipeline = createServerPipeline(server)
   return {
+    verify: () => void server.authentication.start(),
     handle: (request) => pipeline(createRequestContext(server, request)),
     handlePublic: (untrusted) => {
       const { request, address } = restrict(untrusted, server.publicPolicy)
-      return pipeline(createRequestContext(publicServer, request, address))
+      const incoming = createRequestContext(publicServer, request, address)
+      incoming.unrestricted = untrusted
+      return pipeline(incoming)
     },
     drain: async () => {
       await drainState.drain()

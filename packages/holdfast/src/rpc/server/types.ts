@@ -10,13 +10,14 @@ import {
   type PublicClient,
   type Trace,
 } from '../../telemetry/index.ts'
-import { type Criticality, DEADLINE_MS_MAX } from '../../model/index.ts'
+import { type Criticality, DEADLINE_MS_MAX, type Principal } from '../../model/index.ts'
 import { criticalities } from '../../policy/index.ts'
 import type { IncomingRequest, TimedSignal, WireResponse } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { CallFactory } from '../client/client.ts'
 import { readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import type { Degradation } from '../protocol/degraded.ts'
+import type { Authentication, PresentedCredentials } from './authentication.ts'
 import type { DrainState } from './drain.ts'
 import type { PendingRequest, LoadMonitor, AdmittedRequest } from './load-monitor.ts'
 import type { PublicPolicy } from './public-request.ts'
@@ -29,6 +30,7 @@ export interface ServerContext {
   readonly serviceContext: ServiceContext
   readonly router: Router
   readonly publicPolicy: PublicPolicy
+  readonly authentication: Authentication
   readonly drainState: DrainState
   readonly loadMonitor: LoadMonitor
   /** Makes the service's outgoing calls. */
@@ -60,6 +62,14 @@ export interface RequestContext {
   client: PublicClient | undefined
   /** The name of the caller. Set by the `identity` stage. */
   caller: string
+  /** The request with all of its headers. Only authentication may read it. */
+  unrestricted: IncomingRequest
+  /** The end user's credentials, if there are any. Set by the `credentials` stage. */
+  credentials: PresentedCredentials | undefined
+  /** The name under which an authenticated user's requests are counted, once it is known. */
+  account: string | undefined
+  /** The end user. Set by the `authenticate` stage. */
+  principal: Principal | undefined
   /** The criticality that the caller sent. Outgoing calls inherit it. */
   readonly criticality: Criticality
   /**
@@ -173,6 +183,10 @@ export function createRequestContext(
     publicAddress,
     client: undefined,
     caller: ANONYMOUS,
+    unrestricted: request,
+    credentials: undefined,
+    account: undefined,
+    principal: undefined,
     criticality: readCriticality(criticalityHeader),
     userPriority: readUserPriority(criticalityHeader),
     startedMs,
@@ -194,7 +208,8 @@ export function createRequestContext(
  * address, unless the server authenticated it. The `public:` prefix cannot collide with an internal
  * caller's name, because those names contain no colon.
  */
-export function accountOf({ caller, publicAddress, request }: RequestContext): string {
+export function accountOf({ account, caller, publicAddress, request }: RequestContext): string {
+  if (account !== undefined) return account
   return publicAddress === undefined ? caller : `public:${request.caller ?? publicAddress}`
 }
 

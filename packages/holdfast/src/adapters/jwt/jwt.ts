@@ -1,0 +1,149 @@
+/**
+ * `holdfast/jwt` authenticates public requests with JSON Web Tokens. It is a separate entry point,
+ * so that only programs that use it load jose.
+ */
+import type { JWTVerifyGetKey } from 'jose'
+import { JWTClaimValidationFailed, JWTExpired } from 'jose/errors'
+import { jwtVerify } from 'jose/jwt/verify'
+import { HoldfastError } from '../../errors/index.ts'
+import {
+  assertKnownOptions,
+  assertOneOf,
+  type Authenticator,
+  type AuthenticatorHost,
+  type CredentialContext,
+  readSetting,
+  type Setting,
+  Unverified,
+  type Verifier,
+} from '../../model/index.ts'
+import { toDate, utf8 } from '../../world/index.ts'
+import { KeysUnavailable, parseKeySet, RemoteKeySet } from './key-set.ts'
+
+/** The claims of a verified token. */
+export interface JwtClaims {
+  readonly [claim: string]: unknown
+  readonly sub: string
+}
+
+/** Options for `jwt`. A function reads its value from the environment when the service starts. */
+export interface JwtOptions {
+  /** A value that the `aud` claim must contain. @defaultValue `HOLDFAST_JWT_AUDIENCE` */
+  readonly audience?: Setting<string>
+  /** The exact value of the `iss` claim. @defaultValue `HOLDFAST_JWT_ISSUER` */
+  readonly issuer?: Setting<string>
+  /**
+   * The HTTPS URL of the issuer's JSON Web Key Set, or the key set itself as JSON text.
+   *
+   * @defaultValue `HOLDFAST_JWT_JWKS`
+   */
+  readonly jwks?: Setting<string>
+  /** Allows a plain HTTP URL for a host other than this machine. @defaultValue false */
+  readonly allowInsecureJwks?: boolean
+  /** The accepted algorithms. @defaultValue all RS, PS and ES algorithms, EdDSA and Ed25519 */
+  readonly algorithms?: readonly string[]
+  /**
+   * Converts the claims to a principal, or returns `undefined` to reject the token. The result is
+   * parsed with the contract's `principal` schema.
+   *
+   * @defaultValue `{ id: claims.sub }`
+   */
+  readonly toPrincipal?: (
+    claims: JwtClaims,
+    context: Omit<CredentialContext, 'credential'>,
+  ) => Promise<object | undefined> | object | undefined
+}
+
+/** HMAC is excluded, because anyone could sign a token with a public key as the secret. */
+const ALGORITHMS = [
+  ...['RS', 'PS', 'ES'].flatMap((family) => [256, 384, 512].map((bits) => `${family}${bits}`)),
+  'EdDSA',
+  'Ed25519',
+]
+
+/** The allowed difference between the issuer's clock and ours. */
+const CLOCK_TOLERANCE_SECONDS = 5
+
+/**
+ * Authenticates with `Authorization: Bearer <token>`. The token must be signed with a key of the
+ * issuer and have valid `iss`, `aud`, `exp` and `sub` claims. Any other token gets a 401.
+ *
+ * Keys are fetched again after 5 minutes, or when a token names an unknown key, but at most once in
+ * 10 seconds. Known keys stay valid while the issuer is unreachable. A missing or invalid setting
+ * stops the service from starting, with HF_CONFIG_INVALID.
+ *
+ * @throws HF_DECLARATION_INVALID if an option or algorithm is unknown.
+ * @see RFC 7519, RFC 8725 (best current practices) and RFC 6750
+ */
+export function jwt(options: JwtOptions = {}): Authenticator {
+  const valid = ['audience', 'issuer', 'jwks', 'allowInsecureJwks', 'algorithms', 'toPrincipal']
+  assertKnownOptions('jwt', options, valid)
+  for (const each of options.algorithms ?? []) assertOneOf('jwt', 'an algorithm', each, ALGORITHMS)
+  return {
+    kind: 'jwt',
+    securityScheme: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },
+    audience: typeof options.audience === 'string' ? options.audience : undefined,
+    start: (host) => createVerifier(options, host),
+  }
+}
+
+function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier {
+  const read = (name: 'audience' | 'issuer' | 'jwks'): string => {
+    const variable = `HOLDFAST_JWT_${name.toUpperCase()}`
+    const setting = options[name] ?? ((environment) => environment[variable])
+    const remedy = options[name] === undefined ? `. Set ${variable}` : ''
+    return readSetting(setting, host.environment) || throwInvalid(`${name} has no value${remedy}`)
+  }
+  const checks = {
+    issuer: read('issuer'),
+    audience: read('audience'),
+    algorithms: [...(options.algorithms ?? ALGORITHMS)],
+    requiredClaims: ['exp', 'sub'],
+    clockTolerance: CLOCK_TOLERANCE_SECONDS,
+  }
+  const findKey = openKeySet(read('jwks'), options, host)
+  const { toPrincipal = ({ sub }) => ({ id: sub }) } = options
+  return {
+    verify: async ({ credential, ...context }) => {
+      const currentDate = toDate(host.world.clock.wallMs())
+      const result = await jwtVerify(credential, findKey, { ...checks, currentDate }).catch(explain)
+      if (result instanceof Unverified) return result
+      const { sub } = result.payload
+      if (typeof sub !== 'string') return new Unverified('invalid', "the 'sub' claim is invalid")
+      return toPrincipal({ ...result.payload, sub }, context)
+    },
+  }
+}
+
+/** The errors of jose hold the token's claims, so they are neither logged nor passed on. */
+function explain(error: unknown): Unverified {
+  if (error instanceof KeysUnavailable)
+    return new Unverified('unavailable', "the token's signing key cannot be fetched")
+  if (error instanceof JWTExpired) return new Unverified('invalid', 'the token has expired')
+  if (error instanceof JWTClaimValidationFailed)
+    return new Unverified('invalid', `the '${error.claim}' claim is missing or invalid`)
+  return new Unverified('invalid', 'the token is not signed with a key of the issuer')
+}
+
+function openKeySet(jwks: string, options: JwtOptions, host: AuthenticatorHost): JWTVerifyGetKey {
+  const url = URL.parse(jwks)
+  if (url === null) {
+    try {
+      return parseKeySet(utf8(jwks))
+    } catch {
+      return throwInvalid('jwks is neither a URL nor a JSON Web Key Set')
+    }
+  }
+  const isLoopback = ['localhost', '127.0.0.1', '[::1]'].includes(url.hostname)
+  const allowsHttp = isLoopback || options.allowInsecureJwks === true
+  if (url.protocol !== 'https:' && !(url.protocol === 'http:' && allowsHttp))
+    throwInvalid('jwks must be an https:// URL, unless `allowInsecureJwks` is set')
+  if (url.username !== '' || url.password !== '')
+    throwInvalid('the jwks URL must not contain a user name or password')
+  const keySet = new RemoteKeySet(url, host)
+  return async (...token) => keySet.find(...token)
+}
+
+function throwInvalid(problem: string): never {
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail: `jwt: ${problem}` })
+}

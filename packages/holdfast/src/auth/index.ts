@@ -1,0 +1,22 @@
+/**
+ * End users: authenticators, credentials, the principal and its tenant.
+ */
+export {
+  apiKey,
+  type ApiKeyOptions,
+  gatewayHeader,
+  type GatewayHeaderOptions,
+  sessionCookie,
+  type SessionCookieOptions,
+} from './authenticators.ts'
+export { isCrossOrigin, readCredential } from './credential.ts'
+export {
+  decodePrincipal,
+  encodePrincipal,
+  ownerOf,
+  parsePrincipal,
+  type ParsedPrincipal,
+  receivePrincipal,
+} from './principal.ts'
+export { redactError } from './redact-error.ts'
+export { confineToTenant, verifyTenancy } from './tenancy.ts'

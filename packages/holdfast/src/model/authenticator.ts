@@ -1,0 +1,81 @@
+/**
+ * An authenticator finds a credential in a public request and converts it to a principal.
+ */
+import type { HoldfastError } from '../errors/index.ts'
+import type { World } from '../world/index.ts'
+import type { SqlExecutor } from './executor.ts'
+
+/** Environment variables, by name. */
+export type Environment = Readonly<Record<string, string | undefined>>
+
+/** A value, or a function that reads it from the environment when the service starts. */
+export type Setting<T> = T | ((environment: Environment) => T | undefined)
+
+/** Where a credential is sent, as an OpenAPI 3.1 Security Scheme Object. */
+export type SecurityScheme =
+  | { readonly type: 'http'; readonly scheme: 'bearer'; readonly bearerFormat?: string }
+  | { readonly type: 'apiKey'; readonly in: 'header' | 'cookie'; readonly name: string }
+
+/** The context in which a credential is checked. */
+export interface CredentialContext {
+  /** The token, the API key, or the value of the cookie or header: 1 to 8,192 characters. */
+  readonly credential: string
+  /** Reads the service's database. Each statement runs in its own read-only transaction. */
+  readonly db: SqlExecutor
+  /** Aborts at the request's deadline. */
+  readonly signal: AbortSignal
+}
+
+/**
+ * Returns the principal that a credential belongs to, or `undefined` if the credential is invalid.
+ * The result is parsed with the contract's `principal` schema.
+ */
+export type ToPrincipal = (
+  context: CredentialContext,
+) => Promise<object | undefined> | object | undefined
+
+/** What an authenticator receives when its service starts. */
+export interface AuthenticatorHost {
+  readonly world: World
+  readonly environment: Environment
+  /** Logs a failure that no request is waiting for. The error must not contain a secret. */
+  readonly report: (error: HoldfastError) => void
+}
+
+/** An authenticator of one running service. */
+export interface Verifier {
+  /** Like `ToPrincipal`, but can also explain to the client why the credential is invalid. */
+  readonly verify: (context: CredentialContext) => ReturnType<ToPrincipal> | Promise<Unverified>
+  /** For a cookie: the other origins whose pages may send commands. @defaultValue none */
+  readonly trustedOrigins?: readonly string[]
+}
+
+/** Says why a credential was not accepted. The reason is sent to the client. */
+export class Unverified {
+  /** `'unavailable'` means that the credential could not be checked and may be valid. */
+  readonly kind: 'invalid' | 'unavailable'
+  readonly reason: string
+
+  constructor(kind: Unverified['kind'], reason: string) {
+    this.kind = kind
+    this.reason = reason
+  }
+}
+
+/** A way to authenticate. Create one with `jwt`, `apiKey`, `sessionCookie` or `gatewayHeader`. */
+export interface Authenticator {
+  readonly kind: 'jwt' | 'apiKey' | 'sessionCookie' | 'gatewayHeader'
+  readonly securityScheme: SecurityScheme
+  /** For `jwt`: the audience, if the declaration states it. Development tokens include it. */
+  readonly audience?: string | undefined
+  /** Reads the settings and creates the state of one running service. @throws HF_CONFIG_INVALID */
+  readonly start: (host: AuthenticatorHost) => Verifier
+}
+
+/** Returns the value of a setting. */
+export function readSetting<T extends string | readonly string[]>(
+  setting: Setting<T>,
+  environment: Environment,
+): T | undefined {
+  return typeof setting === 'function' ? setting(environment) : setting
+}

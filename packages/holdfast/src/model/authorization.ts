@@ -1,0 +1,153 @@
+/**
+ * The options with which a service authenticates end users and states who may call each public
+ * route.
+ *
+ * Invariants:
+ *   U1. Each operation with a public route has exactly one rule, and no other operation has one.
+ *   U2. A public command whose idempotency keys are shared by all users has a rule that examines
+ *       the request, because the key alone no longer separates them.
+ */
+import type { Authenticator } from './authenticator.ts'
+import type { Contract, HandlerInput } from './contract.ts'
+import type { SqlExecutor } from './executor.ts'
+import { assertKnownOptions, invalidDeclaration } from './options.ts'
+import type { PrincipalOf } from './principal.ts'
+import type { Subscription } from './subscription.ts'
+
+/** The context of an authorization rule. */
+export interface AuthorizationContext<P, Input> {
+  readonly principal: P
+  /** The input, as parsed by the operation's schema. */
+  readonly input: Input
+  /**
+   * Reads the service's database, within the principal's tenant if the service declares `tenancy`.
+   * Each statement runs in its own read-only transaction.
+   */
+  readonly db: SqlExecutor
+}
+
+/**
+ * Who may call a public route. `'authenticated'` and a function respond with 401 if there is no
+ * principal. A function that returns anything but `true` responds with 403.
+ */
+export type AuthorizationRule<P = never, Input = never> =
+  | 'anyone'
+  | 'authenticated'
+  | ((context: AuthorizationContext<P, Input>) => Promise<boolean> | boolean)
+
+type PublicName<C> = {
+  [K in keyof C & string]: C[K] extends { readonly http: object } ? K : never
+}[keyof C & string]
+
+/** One rule for each operation of the contract that has a public route. */
+export type AuthorizationRules<C extends Contract> = {
+  readonly [K in PublicName<C>]: [PrincipalOf<C>] extends [never]
+    ? 'anyone'
+    : AuthorizationRule<PrincipalOf<C>, HandlerInput<C[K]>>
+}
+
+/** Requires `authorize` if the contract has a public route. */
+export type AuthorizeOption<C extends Contract> = [PublicName<C>] extends [never]
+  ? // The operations of a contract that is typed only as `Contract` are checked at run time.
+    { readonly authorize?: Contract extends C ? Readonly<Record<string, 'anyone'>> : never }
+  : {
+      /** Who may call each public route. The rule runs before a stored response is replayed. */
+      readonly authorize: AuthorizationRules<C>
+    }
+
+/** Confines every statement of a service's handlers to the principal's tenant. */
+export interface Tenancy {
+  /** The PostgreSQL role that the statements run as. Row-level security must apply to it. */
+  readonly role: string
+}
+
+/** The service options that concern end users, apart from `authorize`. */
+export interface AuthenticationOptions {
+  /**
+   * How public requests are authenticated. With several authenticators, the first one that accepts
+   * a credential decides.
+   *
+   * @defaultValue none, so all public requests are anonymous
+   */
+  readonly authenticate?: Authenticator | readonly Authenticator[]
+  /**
+   * Runs the handlers' statements as `role`, with the setting `holdfast.tenant` set to
+   * `principal.tenant`, or to the empty string if there is none (`docs/multi-tenancy.md`).
+   *
+   * @defaultValue none
+   */
+  readonly tenancy?: Tenancy
+}
+
+/** The resolved end-user options of a service. */
+export interface ServiceAuth {
+  readonly authenticators: readonly Authenticator[]
+  /** The rule of each operation that has a public route, by operation name. */
+  readonly authorize: Readonly<Record<string, AuthorizationRule>>
+  readonly tenancy: Tenancy | undefined
+}
+
+/** Checks the end-user options of a service (U1, U2). @throws HF_DECLARATION_INVALID */
+export function resolveAuth(
+  contract: Contract,
+  options: AuthenticationOptions & {
+    readonly authorize?: object
+    readonly subscriptions?: readonly Subscription[]
+  },
+): ServiceAuth {
+  const where = `service '${contract['~contract'].name}'`
+  const { authenticate = [], tenancy, subscriptions = [] } = options
+  assertKnownOptions(`${where}: tenancy`, tenancy ?? {}, ['role'])
+  const authorize = Object.fromEntries(Object.entries(options.authorize ?? {}))
+  const auth: ServiceAuth = { authenticators: [authenticate].flat(), authorize, tenancy }
+  const problems = [
+    ...findRuleProblems(contract, auth),
+    ...findSetupProblems(contract, auth, subscriptions),
+  ]
+  if (problems.length > 0) throw invalidDeclaration(where, problems.join('; '))
+  return auth
+}
+
+function findRuleProblems(contract: Contract, auth: ServiceAuth): readonly string[] {
+  const rules = new Map<string, unknown>(Object.entries(auth.authorize))
+  const routed = Object.values(contract['~contract'].operations).filter(
+    (each) => each.kind !== 'event' && each.http !== undefined,
+  )
+  const unused = [...rules.keys()]
+    .filter((name) => !routed.some((each) => each.name === name))
+    .map((name) => `authorize.${name} matches no operation with a public route`)
+  const invalid = routed.flatMap((operation) => {
+    const { name } = operation
+    const rule = rules.get(name)
+    const isFunction = typeof rule === 'function'
+    if (!isFunction && rule !== 'anyone' && rule !== 'authenticated')
+      return `'${name}' has a public route, so set authorize.${name} to 'anyone', 'authenticated' or a function`
+    if (rule !== 'anyone' && auth.authenticators.length === 0)
+      return `authorize.${name} needs a principal, but the service has no \`authenticate\``
+    if (operation.kind === 'command' && operation.idempotencyScope === 'service' && !isFunction)
+      return `all users share the idempotency keys of '${name}', so authorize.${name} must be a function that checks the input`
+    return []
+  })
+  return [...unused, ...invalid]
+}
+
+const ROLE_NAME = /^(?!none$)[A-Za-z_][\w-]{0,62}$/
+
+function findSetupProblems(
+  contract: Contract,
+  { authenticators, tenancy }: ServiceAuth,
+  subscriptions: readonly Subscription[],
+): readonly string[] {
+  const problems: string[] = []
+  const needsPrincipal = authenticators.length > 0 || tenancy !== undefined
+  if (needsPrincipal && contract['~contract'].principal === undefined)
+    problems.push('`authenticate` and `tenancy` need `contract(name, operations, { principal })`')
+  if (authenticators.some((each) => typeof each.start !== 'function'))
+    problems.push('`authenticate` takes jwt(), apiKey(), sessionCookie() or gatewayHeader()')
+  if (tenancy === undefined) return problems
+  if (typeof tenancy.role !== 'string' || !ROLE_NAME.test(tenancy.role))
+    problems.push(`tenancy.role must match ${ROLE_NAME.source}`)
+  if (subscriptions.some(({ maxBatchSize }) => maxBatchSize !== undefined))
+    problems.push('a batch mixes tenants, so with `tenancy` use subscribe(), not subscribeBatch()')
+  return problems
+}

@@ -1,0 +1,200 @@
+/**
+ * The authentication state of one service: its authenticators, and what bounds the cost of invalid
+ * credentials.
+ *
+ * Checking a credential costs a signature check or a query, so each client address has a budget of
+ * failures. An address can be shared by many users, so credentials that were valid recently are
+ * exempt from the budget. They are still verified on every request.
+ *
+ * Invariants:
+ *   A1. Only a hash of a credential outlives its request.
+ *   A2. Once an address has used its budget, its unknown credentials are not verified.
+ */
+import { createHash } from 'node:crypto'
+import {
+  isCrossOrigin,
+  ownerOf,
+  parsePrincipal,
+  readCredential,
+  redactError,
+} from '../../auth/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { assert, HoldfastError } from '../../errors/index.ts'
+import {
+  type Authenticator,
+  type CredentialContext,
+  type Principal,
+  Unverified,
+  type Verifier,
+} from '../../model/index.ts'
+import { type AddressRange, isInRanges, RateLimiter } from '../../policy/index.ts'
+import type { IncomingRequest } from '../../world/index.ts'
+
+/** The failed authentications that one client address may cause. */
+export const FAILURE_BUDGET = { perSecond: 10, burst: 100 } as const
+
+const REMEMBERED_MAX = 10_000
+const CREDENTIAL_CHARS_MAX = 8_192
+/** A shorter credential could be part of a principal by coincidence. */
+const SECRET_CHARS_MIN = 16
+
+interface Presented extends Verifier {
+  readonly kind: Authenticator['kind']
+  readonly credential: string
+}
+
+/** The credentials of one request. */
+export interface PresentedCredentials {
+  readonly presented: readonly Presented[]
+  readonly hash: string
+}
+
+type Lookup = Omit<CredentialContext, 'credential'>
+
+/** Returns the name under which a principal's requests are counted. */
+export function accountOfPrincipal(principal: Principal): string {
+  return `user:${ownerOf(principal)}`
+}
+
+/** Authenticates the requests of one service. */
+export class Authentication {
+  readonly #serviceContext: ServiceContext
+  readonly #failures = new RateLimiter(FAILURE_BUDGET)
+  /** The accounts of recently valid credentials by their hash, least recently used first. */
+  readonly #accounts = new Map<string, string>()
+  #verifiers: readonly (Authenticator & Verifier)[] | undefined
+
+  constructor(serviceContext: ServiceContext) {
+    this.#serviceContext = serviceContext
+  }
+
+  /** Starts the authenticators, unless they have started. @throws HF_CONFIG_INVALID */
+  start(): readonly (Authenticator & Verifier)[] {
+    if (this.#verifiers !== undefined) return this.#verifiers
+    const { service, world, environment = {}, onTelemetry } = this.#serviceContext
+    const source = { service: service.name, operation: 'authentication', traceId: undefined }
+    const report = (error: HoldfastError): void =>
+      onTelemetry({ type: 'error', ...source, code: error.code, error })
+    this.#verifiers = service.authenticators.map((each) => ({
+      ...each,
+      ...each.start({ world, environment, report }),
+    }))
+    return this.#verifiers
+  }
+
+  /** Returns the credentials of a request, or `undefined` if it has none. */
+  find({ headers }: IncomingRequest): PresentedCredentials | undefined {
+    const presented = this.start().flatMap((verifier) => {
+      const credential = readCredential(verifier.securityScheme, headers)
+      return credential === undefined ? [] : { ...verifier, credential }
+    })
+    if (presented.length === 0) return undefined
+    const text = JSON.stringify(presented.map(({ kind, credential }) => [kind, credential]))
+    return { presented, hash: createHash('sha256').update(text).digest('base64') }
+  }
+
+  /** Returns the account that these credentials belonged to when they were last verified. */
+  recall({ hash }: PresentedCredentials): string | undefined {
+    return this.#accounts.get(hash)
+  }
+
+  /** Returns how long an address must wait before it may present unknown credentials (A2). */
+  blockedMs(address: string): number {
+    return this.#failures.waitMs(address, this.#serviceContext.world.clock.monotonicMs())
+  }
+
+  /**
+   * Returns the principal, the reason for a rejection, or `undefined` if the request has only an
+   * unknown session.
+   *
+   * @throws the redacted error of an authenticator.
+   */
+  async verify(
+    { presented, hash }: PresentedCredentials,
+    address: string,
+    lookup: Lookup,
+  ): Promise<Principal | Unverified | undefined> {
+    let result: Principal | Unverified | undefined
+    try {
+      result = await this.#verifyAny(presented, lookup)
+      return result
+    } finally {
+      this.#accounts.delete(hash)
+      if (result !== undefined && !(result instanceof Unverified)) this.#remember(hash, result)
+      else if (result?.kind !== 'unavailable')
+        this.#failures.take(address, this.#serviceContext.world.clock.monotonicMs())
+    }
+  }
+
+  #remember(hash: string, principal: Principal): void {
+    this.#accounts.set(hash, accountOfPrincipal(principal))
+    const [oldest = ''] = this.#accounts.keys()
+    if (this.#accounts.size > REMEMBERED_MAX) this.#accounts.delete(oldest)
+  }
+
+  async #verifyAny(
+    presented: readonly Presented[],
+    lookup: Lookup,
+  ): Promise<Principal | Unverified | undefined> {
+    let rejection: Unverified | undefined
+    for (const each of presented) {
+      // oxlint-disable-next-line no-await-in-loop -- the first authenticator that accepts decides.
+      const result = await this.#verifyOne(each, lookup)
+      if (!(result instanceof Unverified)) return result
+      if (each.kind === 'sessionCookie') continue
+      if (rejection === undefined || result.kind === 'unavailable') rejection = result
+    }
+    return rejection
+  }
+
+  async #verifyOne(presented: Presented, lookup: Lookup): Promise<Principal | Unverified> {
+    const { kind, credential, verify } = presented
+    const schema = this.#serviceContext.service.contract['~contract'].principal
+    assert(schema !== undefined, 'a service with an authenticator declares a principal')
+    if (credential.length > CREDENTIAL_CHARS_MAX)
+      return new Unverified('invalid', `the credential has over ${CREDENTIAL_CHARS_MAX} characters`)
+    let found: unknown
+    try {
+      found = await verify({ ...lookup, credential })
+    } catch (error) {
+      throw redactError(error)
+    }
+    if (found instanceof Unverified) return found
+    if (typeof found !== 'object' || found === null)
+      return new Unverified('invalid', 'the credential is not valid')
+    const parsed = await parsePrincipal(schema, found)
+    if ('problem' in parsed)
+      return new Unverified('invalid', `the credential's principal is invalid: ${parsed.problem}`)
+    const isSecret = kind !== 'gatewayHeader' && credential.length >= SECRET_CHARS_MIN
+    if (isSecret && JSON.stringify(parsed.principal).includes(credential)) throw leakError()
+    return parsed.principal
+  }
+}
+
+function leakError(): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: 'the principal contains the credential, which would travel with calls and events',
+    fix: "Remove it from the result of `toPrincipal` or from the contract's `principal` schema.",
+  })
+}
+
+/** Returns true if a command with these credentials may be a cross-site request forgery. */
+export function mayBeForged(
+  { presented }: PresentedCredentials,
+  request: IncomingRequest,
+): boolean {
+  return presented.some(
+    ({ kind, trustedOrigins = [] }) =>
+      kind === 'sessionCookie' && isCrossOrigin(request, trustedOrigins),
+  )
+}
+
+/** Returns true if a gateway's header was sent by anything but a trusted proxy. */
+export function isSpoofed(
+  { presented }: PresentedCredentials,
+  { remoteAddress }: IncomingRequest,
+  trustedProxies: readonly AddressRange[],
+): boolean {
+  const hasGatewayHeader = presented.some(({ kind }) => kind === 'gatewayHeader')
+  return hasGatewayHeader && !isInRanges(remoteAddress, trustedProxies)
+}
