@@ -19,6 +19,7 @@ const greetings = contract('greetings', {
 })
 
 const greeter = service(greetings, sql({ migrations: new URL('file:///unused/') }), {
+  authorize: { hello: 'anyone' },
   handlers: {
     hello: async ({ tx }) => {
       const { rows } = await tx.query<{ hello: string }>('select $1::text as hello', ['world'])

@@ -14,6 +14,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 /** Creates the bank service with the given transfer implementation. */
 export function createBankService(moveMoney: MoveMoney): Service {
   return service(bank, database, {
+    authorize: { transfer: 'anyone', balance: 'anyone' },
     handlers: {
       transfer: async ({ tx, input, refuse }) => {
         const { id, source, target, cents } = input

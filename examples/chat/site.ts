@@ -25,6 +25,7 @@ const database = sql({
 /** Creates the service for one site, subscribed to the other sites. */
 export function siteService(own: Site, others: readonly Site[]): Service {
   return service(own, database, {
+    authorize: { write: 'anyone', read: 'anyone' },
     handlers: {
       write: async ({ tx, input, emit, refuse }) => {
         const { replyTo } = input

@@ -46,6 +46,7 @@ function buildChain(hasFallback: boolean): System {
     const uses = next === undefined ? [] : [edge(next, { deadline: '1s', ops })]
     return service(own, tables, {
       uses,
+      authorize: { get: 'anyone' },
       handlers: {
         get: withPrepare(
           async ({ input, call }) => {

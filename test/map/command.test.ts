@@ -48,6 +48,7 @@ function writeProject(name: string, services: string): string {
      const db = (of: string) => sql({ migrations: new URL(of, 'file:///') })
      const calls = (...to: object[]) => ({
        uses: to.map((each) => edge(each, { deadline: '1s' })),
+       authorize: { get: 'anyone' },
        handlers: { get: withPrepare(async () => {}, () => ({})) },
      })
      export const shop = system('shop', { services: [${services}] })`,

@@ -83,6 +83,7 @@ function randomSystem(seed: number, onWait: WaitListener): System {
     mkdirSync(migrations, { recursive: true })
     return service(own, sql({ migrations: pathToFileURL(`${migrations}/`) }), {
       uses: edges,
+      authorize: { get: 'anyone' },
       handlers: {
         get: withPrepare(
           async ({ input, call }) => {

@@ -26,6 +26,7 @@ import { market } from '../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
 import { findBrokenReferences } from '../support/references.ts'
+import { openToAnyone } from '../support/authorize.ts'
 
 /** Returns the object at a path in a document. */
 function at(document: unknown, ...keys: readonly (string | number)[]): JsonObject {
@@ -43,10 +44,11 @@ function singleServiceSystem(operations: Operations): ReturnType<typeof system> 
     kind === 'event' ? [] : [[name, () => undefined]],
   )
   const database = sql({ migrations: new URL('file:///nowhere/') })
-  const options = { handlers: Object.fromEntries(handle) }
+  const lone = contract('lone', operations)
+  const options = { authorize: openToAnyone(lone), handlers: Object.fromEntries(handle) }
   // Each test defines its own operations, so the handlers cannot be typed.
   return system('lone', {
-    services: [service(contract('lone', operations), database, options as never)],
+    services: [service(lone, database, options as never)],
   })
 }
 

@@ -51,6 +51,7 @@ function shop(uses: readonly Edge[], callers: readonly string[] = ['orders']): S
           db,
           {
             uses,
+            authorize: { place: 'anyone' },
             handlers: {
               place: withPrepare(
                 async () => {},

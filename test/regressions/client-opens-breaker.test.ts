@@ -72,6 +72,7 @@ async function start() {
   const running = await startServices(world, [
     service(front, noDatabase, {
       uses: [toBack, toMiddle, toCache],
+      authorize: { near: 'anyone', far: 'anyone', cached: 'anyone' },
       handlers: {
         near: withPrepare(
           ({ call, input }) => call(toBack.read, input),
@@ -269,6 +270,7 @@ async function startWithProvider(t: TestContext) {
   const services = [
     service(front, noDatabase, {
       uses: [toGeo, toIntake],
+      authorize: { near: 'anyone', far: 'anyone', cached: 'anyone' },
       handlers: {
         near,
         far: { prepare: ({ call, input }) => call(toIntake.read, input), run: () => null },

@@ -156,7 +156,10 @@ test('an invalid errorStatus is rejected where it is declared', () => {
   }
   const pay = command({ ...base, http: { route, errorStatus: { declined: 402 } } })
   const own = contract('own', { pay })
-  assert.throws(() => service(own, database, { handlers: { pay: () => {} } }), /only for external/)
+  assert.throws(
+    () => service(own, database, { authorize: { pay: 'anyone' }, handlers: { pay: () => {} } }),
+    /only for external/,
+  )
 })
 
 test('over HTTP, a retry, a redirect and gzip work, and no internal header is sent', async (t) => {

@@ -41,6 +41,7 @@ const prices = contract('prices', {
 })
 const events: unknown[] = []
 const provider = service(prices, database, {
+  authorize: { price: 'anyone', charge: 'anyone' },
   handlers: {
     echo: ({ input }) => input,
     price: () => row,

@@ -24,6 +24,7 @@ async function start() {
   const world = new ManualWorld()
   const runs: unknown[] = []
   const own = service(notes, noDatabase, {
+    authorize: { check: 'anyone', wait: 'anyone' },
     handlers: {
       check: ({ input }) => {
         runs.push(input)

@@ -48,6 +48,7 @@ async function voucherService(
 ): Promise<ManualServices> {
   const own = service(vouchers, noDatabase, {
     ...options,
+    authorize: { issue: 'anyone' },
     handlers: { issue: async () => crypto.randomUUID() },
   })
   const world = new ManualWorld()
@@ -94,6 +95,7 @@ const pages = contract('pages', {
 })
 const limited = service(pages, noDatabase, {
   quota: { perSecond: 1, burst: 2 },
+  authorize: { read: 'anyone' },
   handlers: { read: () => null },
 })
 

@@ -50,7 +50,11 @@ async function observe(
   const running = await startServices(
     world,
     [
-      service(front, noDatabase, { uses: [toBack], handlers: { work } }),
+      service(front, noDatabase, {
+        uses: [toBack],
+        authorize: { work: 'anyone' },
+        handlers: { work },
+      }),
       service(back, noDatabase, { handlers: { work: () => null } }),
     ],
     { public: options },

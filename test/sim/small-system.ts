@@ -24,6 +24,7 @@ const bankService = service(
   bank,
   sql({ migrations: new URL('./bank/migrations/', import.meta.url) }),
   {
+    authorize: { tick: 'anyone' },
     handlers: {
       deposit: async ({ tx, input, emit }) => {
         await tx.query('insert into deposit (id, cents) values ($1, $2)', [input.id, input.cents])

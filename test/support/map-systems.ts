@@ -18,6 +18,7 @@ import {
   type System,
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
+import { openToAnyone } from './authorize.ts'
 
 /** How a service calls another one. */
 interface CallPlan {
@@ -84,6 +85,7 @@ export function buildSystem(plan: Plan): System {
       {
         uses,
         ...(each.team === undefined ? {} : { team: each.team }),
+        authorize: openToAnyone(findContract(name)),
         handlers: { get: hasDependencies ? callingHandler : () => undefined },
         subscriptions: (each.subscribesTo ?? []).map((other) =>
           subscribe(

@@ -82,6 +82,7 @@ export function paymentsService(hooks: PaymentsHooks = {}): Service {
   const { afterAuthorize, pong, balance, beforePay } = hooks
   return service(payments, sql({ migrations: new URL('file:///nowhere/') }), {
     uses: [audit],
+    authorize: { authorize: 'anyone', balance: 'anyone' },
     handlers: {
       authorize: async ({ tx, input, refuse }) => {
         const { rows } = await tx.query<{ n: number }>(

@@ -27,6 +27,7 @@ const Shape = z.object({ id: z.string(), cents: z.int() })
 /** Valid handlers, so that each case below has only one error. */
 const place = (): { status: 'pending' } => ({ status: 'pending' })
 const get = (): { status: string } => ({ status: 'pending' })
+const authorize = { place: 'anyone' } as const
 
 /** Invalid edge options. */
 export function edges(): void {
@@ -93,20 +94,24 @@ export function commandsWithoutOutput(): void {
 /** Services with missing, extra or mistyped members. */
 export function services(): void {
   // @ts-expect-error every operation has a handler: get
-  service(orders, database, { handlers: { place } })
+  service(orders, database, { authorize, handlers: { place } })
   // @ts-expect-error a handler belongs to an operation of the contract: cancel
-  service(orders, database, { handlers: { place, get, cancel: place } })
+  service(orders, database, { authorize, handlers: { place, get, cancel: place } })
   // @ts-expect-error a handler returns the declared output type: "paid"
-  service(orders, database, { handlers: { get, place: async () => ({ status: 'paid' }) } })
+  service(orders, database, {
+    authorize,
+    handlers: { get, place: async () => ({ status: 'paid' }) },
+  })
   // @ts-expect-error a handler with a declared output returns a value: void
-  service(orders, database, { handlers: { place, get: async () => {} } })
+  service(orders, database, { authorize, handlers: { place, get: async () => {} } })
   // @ts-expect-error a service uses edges, not contracts: ~edge
-  service(orders, database, { handlers: { place, get }, uses: [payments] })
+  service(orders, database, { authorize, handlers: { place, get }, uses: [payments] })
 }
 
 /** Invalid uses of a command's context. */
 export function commands(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       get,
       place: async (context) => {
@@ -128,6 +133,7 @@ export function commands(): void {
 /** Invalid uses of a query's context. */
 export function queries(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       place,
       get: async (context) => {
@@ -144,6 +150,7 @@ export function queries(): void {
 /** Invalid uses of the prepare step, which runs before the transaction. */
 export function prepareSteps(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       get,
       place: withPrepare(
@@ -170,6 +177,7 @@ export function subscriptions(): void {
   // @ts-expect-error only events can be subscribed to: authorize
   subscribe(payments.authorize, async () => {})
   service(orders, database, {
+    authorize,
     handlers: { place, get },
     subscriptions: [
       subscribe(payments.authorized, async (context) => {

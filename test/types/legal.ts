@@ -39,6 +39,7 @@ const pay = edge(payments, {
 /** A query builder's type is inferred for `tx` in plain handlers, `withPrepare` and `subscribe`. */
 export const ordersService: Service = service(orders, kysely<Tables>({ migrations }), {
   uses: [pay],
+  authorize: { place: 'anyone' },
   handlers: {
     place: async ({ tx, input, emit, refuse, idempotencyKey }) => {
       if (input.cents > 100_000) return refuse.tooMuch({ limitCents: 100_000 })

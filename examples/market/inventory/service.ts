@@ -24,6 +24,7 @@ interface Tables {
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const inventoryService = service(inventory, database, {
+  authorize: { stock: 'anyone', restock: 'anyone' },
   handlers: {
     stock: async ({ tx, input, refuse }) => {
       const stock = await tx

@@ -11,6 +11,7 @@ import { ledger } from './contract.ts'
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const ledgerService = service(ledger, database, {
+  authorize: { balance: 'anyone' },
   handlers: {
     balance: async ({ tx, input }) => {
       // The sum is a bigint, which the driver returns as a string. These totals fit in a number.

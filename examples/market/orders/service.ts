@@ -27,6 +27,7 @@ interface Tables {
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const ordersService = service(orders, database, {
+  authorize: { place: 'anyone', get: 'anyone' },
   handlers: {
     place: async ({ tx, input, emit, refuse }) => {
       const price = await tx

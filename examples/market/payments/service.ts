@@ -28,6 +28,7 @@ const providerEdge = edge(provider, { deadline: '2s', ops: { charge: { maxAttemp
 export const paymentsService = service(payments, database, {
   uses: [providerEdge],
 
+  authorize: { get: 'anyone' },
   handlers: {
     get: async ({ tx, input, refuse }) => {
       const payment = await tx

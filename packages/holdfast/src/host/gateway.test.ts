@@ -16,14 +16,17 @@ const orders = service(
     cancel: command({ input: any, output: any }),
   }),
   store,
-  { handlers: { show: () => 1, place: () => 1, cancel: () => 1 } },
+  {
+    authorize: { show: 'anyone', place: 'anyone' },
+    handlers: { show: () => 1, place: () => 1, cancel: () => 1 },
+  },
 )
 const prices = service(
   contract('prices', {
     newest: query({ input: any, output: any, http: { route: 'GET /orders/newest' } }),
   }),
   store,
-  { handlers: { newest: () => 1 } },
+  { authorize: { newest: 'anyone' }, handlers: { newest: () => 1 } },
 )
 
 /** A fake host that responds with its name and the handler that was used. */

@@ -58,6 +58,7 @@ const queryAt = (route: `GET /${string}`): ReturnType<typeof query> =>
 
 const declareService = (other: `GET /${string}`): Service =>
   service(contract('shop', { a: queryAt('GET /orders/:id'), b: queryAt(other) }), db, {
+    authorize: { a: 'anyone', b: 'anyone' },
     handlers: { a: () => ({}), b: () => ({}) },
   })
 

@@ -21,6 +21,7 @@ const kioskService = service(
   sql({ migrations: new URL('./migrations/', import.meta.url) }),
   {
     uses: [toBooks],
+    authorize: { buy: 'anyone' },
     handlers: {
       join: withPrepare(
         async () => {},

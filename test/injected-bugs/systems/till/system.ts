@@ -6,6 +6,7 @@ import { service, sql, system, subscribe } from 'holdfast'
 import { audit, till } from './contract.ts'
 
 const tillService = service(till, sql({ migrations: new URL('./migrations/', import.meta.url) }), {
+  authorize: { tick: 'anyone' },
   handlers: {
     deposit: async ({ tx, input, emit }) => {
       const { id, account, cents } = input

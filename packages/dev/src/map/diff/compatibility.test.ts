@@ -21,6 +21,7 @@ import type { Operations } from '../../../../holdfast/src/model/contract.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'
+import { openToAnyone } from '../../../../../test/support/authorize.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
@@ -41,7 +42,7 @@ function shop(operations: Operations): System {
   )
   return system('shop', {
     services: [
-      service(named, db, { handlers: handle as never }),
+      service(named, db, { authorize: openToAnyone(named), handlers: handle as never }),
       service(contract('web', {}), db, {
         handlers: {},
         uses: [edge(named, { deadline: '1s' })],

@@ -54,6 +54,7 @@ async function startFailingOnce(cardsHandler: WireHandler = json(200, null)): Pr
   }
   const provider = service(till, unusedDatabase, {
     uses: [pay],
+    authorize: { sell: 'anyone' },
     handlers: {
       sell: withPrepare(async ({ call, input: sale }) => chargeTwice(call, sale.cents), run),
     },

@@ -13,6 +13,7 @@ const shop = contract('shop', {
 })
 const handlers = { item: () => 1, newest: () => 1, part: () => 1 }
 const shopService = service(shop, sql({ migrations: new URL('file:///nowhere/') }), {
+  authorize: { item: 'anyone', newest: 'anyone', part: 'anyone' },
   handlers,
 })
 const find = createRouter(shopService)
