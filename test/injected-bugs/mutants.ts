@@ -313,9 +313,9 @@ function totalBytes(`,
     description: 'the caller is not part of the scope',
     patches: [
       {
-        file: 'packages/holdfast/src/rpc/server/execute.ts',
-        original: '${operation.name}${owner}`',
-        replacement: '${operation.name}`; void owner',
+        file: 'packages/holdfast/src/rpc/server/idempotency-scope.ts',
+        original: "if (command.idempotencyKey === 'from-caller')",
+        replacement: 'if (false)',
       },
     ],
     killedBy: {

@@ -97,9 +97,9 @@ export function services(): void {
   service(orders, database, { authorize, handlers: { place } })
   // @ts-expect-error a handler belongs to an operation of the contract: cancel
   service(orders, database, { authorize, handlers: { place, get, cancel: place } })
-  // @ts-expect-error a handler returns the declared output type: "paid"
   service(orders, database, {
     authorize,
+    // @ts-expect-error a handler returns the declared output type: "paid"
     handlers: { get, place: async () => ({ status: 'paid' }) },
   })
   // @ts-expect-error a handler with a declared output returns a value: void
@@ -218,5 +218,27 @@ export function values(): void {
         },
       ),
     },
+  })
+}
+
+/** Missing or invalid authorization rules. */
+export function authorization(): void {
+  const handlers = { place, get }
+  // @ts-expect-error a service with a public route has rules: authorize
+  service(orders, database, { handlers })
+  // @ts-expect-error every public route has a rule: place
+  service(orders, database, { handlers, authorize: {} })
+  // @ts-expect-error only a public route has a rule: get
+  service(orders, database, { handlers, authorize: { place: 'anyone', get: 'anyone' } })
+  // @ts-expect-error a rule about users needs a principal: "authenticated"
+  service(orders, database, { handlers, authorize: { place: 'authenticated' } })
+  // @ts-expect-error a principal has a string ID: id
+  contract('shop', {}, { principal: z.object({ name: z.string() }) })
+  const look = query({ input: Shape, output: z.string(), http: { route: 'GET /look' } })
+  service(contract('shop', { look }, { principal: Shape }), database, {
+    // @ts-expect-error a rule receives the declared principal: roles
+    authorize: { look: ({ principal }) => principal.roles === 'admin' },
+    // @ts-expect-error a handler can run without a principal: undefined
+    handlers: { look: ({ principal }) => principal.id },
   })
 }

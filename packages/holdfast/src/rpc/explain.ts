@@ -64,13 +64,19 @@ export function explainServer({
   quota,
   declared: declaredPaths,
   serverTiming,
-}: Pick<Service, 'quota' | 'declared' | 'serverTiming'>): readonly ExplainedStage[] {
+  authenticators = [],
+  contract,
+}: Pick<Service, 'quota' | 'declared' | 'serverTiming'> &
+  Partial<Pick<Service, 'authenticators' | 'contract'>>): readonly ExplainedStage[] {
   const from = (name: string) =>
     declaredPaths.includes(name) ? ('service' as const) : ('default' as const)
   const declared = numbersAt('quota', quota).map((each) => ({ ...each, from: from(each.name) }))
   const inactive = [
     ...(quota === undefined ? ['quota'] : []),
     ...(quota === undefined && !serverTiming ? ['response headers'] : []),
+    ...(authenticators.length === 0 ? ['credentials', 'authorize'] : []),
+    ...(authenticators.length === 0 || quota === undefined ? ['deferred quota'] : []),
+    ...(contract?.['~contract'].principal === undefined ? ['authenticate'] : []),
     ...(quota?.scope === 'global' ? [] : ['shared quota']),
   ]
   return serverStages.map(({ name, why, fixed }) => {

@@ -42,7 +42,7 @@ function shop(operations: Operations): System {
   )
   return system('shop', {
     services: [
-      service(named, db, { authorize: openToAnyone(named), handlers: handle as never }),
+      service(named, db, { authorize: openToAnyone(named) as never, handlers: handle as never }),
       service(contract('web', {}), db, {
         handlers: {},
         uses: [edge(named, { deadline: '1s' })],

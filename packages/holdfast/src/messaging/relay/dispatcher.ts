@@ -95,6 +95,7 @@ export class Dispatcher {
   readonly #batchSizers = new Map<number | 'all', BatchSizer>()
   readonly #canCombinePartitions: boolean
   readonly #canBatch: boolean
+  readonly #sendsPrincipal: boolean
   readonly #unreachable: FailureStreaks
   /** The event types on this edge whose subscription is abandoned (`subscription-monitor.ts`). */
   readonly #abandoned: () => readonly string[]
@@ -125,6 +126,7 @@ export class Dispatcher {
       broker.deliverAll !== undefined &&
       !isOneByOne &&
       !hasPreparePhase(serviceContext.system, edge)
+    this.#sendsPrincipal = acceptsPrincipal(serviceContext.system, edge)
     // A queued broker has a separate queue for each partition.
     this.#canCombinePartitions = this.#canBatch && broker.receiver === undefined
     this.#splitUntil = Deadline.in(clock, 0)
@@ -254,12 +256,18 @@ export class Dispatcher {
         isRecoveringFromCrash() ? () => this.#sendWithCrashRecord(messages, deliver) : deliver,
       )
     const sendOne = (message: OutboxRow): Promise<void> =>
-      send([message], () => this.#broker.deliver(target, toMessage(name, message), DELIVERY_MS_MAX))
+      send([message], () =>
+        this.#broker.deliver(
+          target,
+          toMessage(name, message, this.#sendsPrincipal),
+          DELIVERY_MS_MAX,
+        ),
+      )
     const sendMany = async (messages: readonly OutboxRow[]): Promise<void> => {
       const [first] = messages
       if (first !== undefined && messages.length === 1) return sendOne(first)
       const startedMs = clock.monotonicMs()
-      const all = messages.map((each) => toMessage(name, each))
+      const all = messages.map((each) => toMessage(name, each, this.#sendsPrincipal))
       try {
         await send(messages, async () => this.#broker.deliverAll?.(target, all, DELIVERY_MS_MAX))
         batchSizer.recordSuccess(clock.monotonicMs() - startedMs)
@@ -441,7 +449,20 @@ function hasPreparePhase({ services }: System, { source, target }: EventEdge): b
   )
 }
 
-function toMessage(edge: string, { id, key, payload, headers, attempts }: OutboxRow): Message {
+/**
+ * Returns false if the subscriber's contract declares no principal. A subscriber that this release
+ * does not know may need it.
+ */
+function acceptsPrincipal({ services }: System, { target }: EventEdge): boolean {
+  const subscriber = services.find(({ name }) => name === target)
+  return subscriber === undefined || subscriber.contract['~contract'].principal !== undefined
+}
+
+function toMessage(
+  edge: string,
+  { id, key, payload, headers, attempts }: OutboxRow,
+  sendsPrincipal: boolean,
+): Message {
   return {
     id,
     edge,
@@ -452,7 +473,7 @@ function toMessage(edge: string, { id, key, payload, headers, attempts }: Outbox
     traceparent: headers.traceparent,
     ...(headers.since === undefined ? {} : { ageFrom: headers.since }),
     ...(headers.hlc === undefined ? {} : { hlc: headers.hlc }),
-    ...(headers.principal === undefined ? {} : { principal: headers.principal }),
+    ...(headers.principal === undefined || !sendsPrincipal ? {} : { principal: headers.principal }),
     ...(headers.version === undefined ? {} : { version: headers.version }),
     attempt: attempts + 1,
   }

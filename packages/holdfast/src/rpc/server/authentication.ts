@@ -114,16 +114,20 @@ export class Authentication {
     address: string,
     lookup: Lookup,
   ): Promise<Principal | Unverified | undefined> {
-    let result: Principal | Unverified | undefined
-    try {
-      result = await this.#verifyAny(presented, lookup)
-      return result
-    } finally {
-      this.#accounts.delete(hash)
-      if (result !== undefined && !(result instanceof Unverified)) this.#remember(hash, result)
-      else if (result?.kind !== 'unavailable')
-        this.#failures.take(address, this.#serviceContext.world.clock.monotonicMs())
-    }
+    const result = await this.#verifyAny(presented, lookup).catch((error: unknown) => {
+      // A malformed credential can make an authenticator throw, but a known one is not to blame.
+      if (!this.#accounts.has(hash)) this.#recordFailure(address)
+      throw error
+    })
+    if (result instanceof Unverified && result.kind === 'unavailable') return result
+    this.#accounts.delete(hash)
+    if (result === undefined || result instanceof Unverified) this.#recordFailure(address)
+    else this.#remember(hash, result)
+    return result
+  }
+
+  #recordFailure(address: string): void {
+    this.#failures.take(address, this.#serviceContext.world.clock.monotonicMs())
   }
 
   #remember(hash: string, principal: Principal): void {

@@ -1,0 +1,142 @@
+/**
+ * Tests the recipe in `docs/multi-tenancy.md` on PostgreSQL, with real ports and tokens.
+ */
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { serve } from 'holdfast/node'
+import { createTestIssuer } from 'holdfast-dev/tokens'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { confineToTenant, verifyTenancy } from '../../packages/holdfast/src/auth/index.ts'
+import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { notesSystem } from '../auth/notes-system.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+
+interface Running {
+  /** The database of `notes`, as the user that the service connects with. */
+  readonly database: Database
+  readonly send: (
+    tenant: string,
+    path: string,
+    note?: { id: string; tenant?: string },
+  ) => Promise<[number, unknown]>
+}
+
+async function start(t: TestContext, system = notesSystem()): Promise<Running> {
+  const issuer = createTestIssuer({ system })
+  const url = await freshPostgresUrl()
+  const environment = {
+    ...issuer.environment,
+    PORT: '0',
+    DATABASE_URL_NOTES: url,
+    DATABASE_URL_AUDIT: await freshPostgresUrl(),
+    HOLDFAST_DB_POOL_SIZE: '4',
+    HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+  }
+  const running = await serve(system, { environment })
+  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+  const database = openDatabase(connectPostgres({ url, poolSize: 1 }), world)
+  t.after(async () => Promise.all([running.drain(), database.close()]))
+  const send: Running['send'] = async (org, path, note) => {
+    const headers = {
+      authorization: `Bearer ${issuer.token({ sub: 'ada', org })}`,
+      'content-type': 'application/json',
+      'idempotency-key': note?.id ?? 'none',
+    }
+    const write = note === undefined ? {} : { method: 'POST', body: JSON.stringify(note) }
+    const response = await fetch(running.origin + path, { headers, ...write })
+    const body: unknown = await response.json()
+    // A loaded machine can make the service shed load, and every request here is safe to retry.
+    if (response.status > 500) return sleep(100).then(async () => send(org, path, note))
+    return [response.status, body]
+  }
+  return { database, send }
+}
+
+async function until(isDone: () => Promise<boolean>): Promise<void> {
+  // oxlint-disable-next-line no-await-in-loop -- polling.
+  while (!(await isDone())) await sleep(50)
+}
+
+const lengthOf = ([, rows]: [number, unknown]): number => (Array.isArray(rows) ? rows.length : -1)
+
+test(
+  'T1: concurrent tenants see only their rows in commands, queries, calls and subscriptions',
+  { timeout: 120_000 },
+  async (t) => {
+    const { send, database } = await start(t)
+    const ids = ['n1', 'n2', 'n3', 'n4']
+
+    await Promise.all(
+      ['a', 'b', "c'; --"].map(async (tenant) => {
+        await Promise.all(ids.map(async (id) => send(tenant, '/notes', { id })))
+        assert.equal((await send(tenant, '/notes', { id: 'reserved' }))[0], 422)
+        await until(async () => lengthOf(await send(tenant, '/history')) >= ids.length)
+        const expected = [200, ids.map((id) => ({ id, author: 'ada', tenant }))]
+        assert.deepEqual(await send(tenant, '/notes'), expected)
+        assert.deepEqual(await send(tenant, '/history'), expected)
+      }),
+    )
+
+    assert.equal((await send('a', '/notes', { id: 'planted', tenant: 'b' }))[0], 500)
+    assert.equal((await database.query('select from note')).rowCount, 12)
+  },
+)
+
+test('a dead letter keeps its principal when it is redriven', { timeout: 120_000 }, async (t) => {
+  let isBroken = true
+  const onEvent = (): void => assert.ok(!isBroken)
+  const { send, database } = await start(t, notesSystem({ onEvent }))
+  await send('a', '/notes', { id: 'n1' })
+  // Skip the remaining attempts, which would take hours.
+  const exhaust = `update hf.outbox set due_at = 'infinity' where last_error is not null`
+  await until(async () => (await database.query(exhaust)).rowCount === 1)
+
+  isBroken = false
+  await redrive(database)
+
+  await until(async () => lengthOf(await send('a', '/history')) === 1)
+  assert.deepEqual(await send('a', '/history'), [200, [{ id: 'n1', author: 'ada', tenant: 'a' }]])
+})
+
+test('T1, T2: savepoints, role changes and a missing tenant do not widen access', async (t) => {
+  const { send, database } = await start(t)
+  await Promise.all(['a', 'b'].map(async (tenant) => send(tenant, '/notes', { id: 'n1' })))
+  const service = { tenancy: { role: 'notes_tenant' } }
+
+  await database.transaction({ timeoutMs: 60_000 }, async (tx) => {
+    const confined = confineToTenant(service, tx, { id: 'ada', tenant: 'a' })
+    const count = async (executor = confined): Promise<number> =>
+      (await executor.query('select from note')).rowCount
+    await confined.query('savepoint mine')
+    await assert.rejects(confined.query('select from hf.inbox'))
+    await confined.query('rollback to savepoint mine')
+    assert.deepEqual(await Promise.all([count(tx), count(), count(tx), count()]), [2, 1, 2, 1])
+    await confined.query('set local role none')
+    assert.equal(await count(), 1)
+    assert.equal(await count(confineToTenant(service, tx, undefined)), 0)
+  })
+
+  const { rows } = await database.query(
+    `select current_setting('role') as role, current_setting('holdfast.tenant') as tenant`,
+  )
+  assert.deepEqual(rows, [{ role: 'none', tenant: '' }])
+})
+
+test('T3: a role that row-level security does not restrict stops the service from starting', async (t) => {
+  const { database } = await start(t)
+  const [notes] = notesSystem().services
+  assert.ok(notes !== undefined)
+  const verify = async (role: string): Promise<void> =>
+    verifyTenancy({ ...notes, tenancy: { role } }, database)
+  const { rows } = await database.query<{ name: string }>('select current_user::text as name')
+
+  await assert.rejects(verify('missing'), /does not exist/)
+  await assert.rejects(verify(rows[0]?.name ?? ''), /superuser/)
+  await database.query('alter table note owner to notes_tenant')
+  await assert.rejects(verify('notes_tenant'), /owns the table note/)
+  await database.query('alter table note disable row level security')
+  await assert.rejects(verify('notes_tenant'), /does not enable row-level security/)
+})
