@@ -7,6 +7,9 @@
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
 import type { Migration } from './migration.ts'
+import { SAGA_TABLES } from './tables/sagas.ts'
+import { CANCELABLE_EVENT_TABLE } from './tables/cancelable-event.ts'
+import { SCHEDULE_TABLE } from './tables/schedule.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -141,4 +144,7 @@ create trigger publish after insert or delete or truncate or update of edge, eve
   for each statement execute function hf.publish_subscriptions();
 `,
   },
+  { number: 2, name: 'sagas', sql: SAGA_TABLES },
+  { number: 3, name: 'schedule', sql: SCHEDULE_TABLE },
+  { number: 4, name: 'cancelable_event', sql: CANCELABLE_EVENT_TABLE },
 ]

@@ -13,6 +13,7 @@
  */
 import { type Duration, durationMs } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
+import { type Compensation, type CompensationRules, findCompensated } from './compensation.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
@@ -68,6 +69,7 @@ export interface Command<
   O extends Schema = Schema,
   R extends Refusals = Refusals,
   Keyed extends boolean = boolean,
+  Compensates extends string | undefined = string | undefined,
 > {
   readonly kind: 'command'
   readonly input: I
@@ -82,6 +84,8 @@ export interface Command<
    * key runs the command again.
    */
   readonly retentionMs: number
+  /** The name of the command that this one undoes, if it was declared with `compensation`. */
+  readonly compensates: Compensates
   readonly http: HttpRoute | undefined
 }
 
@@ -168,7 +172,9 @@ export type NamedOperation<Op, Name extends string = string> = Op & {
  * compiler would infer an omitted `refuses` or `output` from it, and a command inside `contract({ …
  * })` could return any business error.
  */
-export type Operations = Readonly<Record<string, Pick<Command | Query | Event, 'kind'>>>
+export type Operations = Readonly<
+  Record<string, Pick<Command | Query | Event | Compensation, 'kind'>>
+>
 
 /** Any command, query or event of a contract. */
 export type Operation = NamedOperation<Command | Query | Event>
@@ -188,8 +194,16 @@ export interface Contract {
 
 /** A contract with each of its operations as a typed property. */
 export type ContractOf<Ops extends Operations> = Contract & {
-  readonly [K in keyof Ops & string]: NamedOperation<Ops[K], K>
+  readonly [K in keyof Ops & string]: NamedOperation<Resolved<Ops, Ops[K]>, K>
 }
+
+/** Turns a compensation into its command, and leaves other operations unchanged. */
+type Resolved<Ops, Op> =
+  Op extends Compensation<infer Name>
+    ? Ops extends { readonly [N in Name]: { readonly input: infer I extends Schema } }
+      ? Command<I, Schema<void>, NoRefusals, true, Name>
+      : never
+    : Op
 
 /** Records in an operation's type that it has a public route, which `authorize` must cover. */
 type Routed<Route> = [Route] extends [never] ? unknown : { readonly http: object }
@@ -267,13 +281,13 @@ export function command<
   Route extends string = never,
 >(
   options: CommandOptions<I, O, R> & IdempotencyOptions<I> & RouteOption<Route>,
-): Command<I, O, R, true> & Routed<Route>
+): Command<I, O, R, true, undefined> & Routed<Route>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
   Route extends string = never,
->(options: CommandOptions<I, O, R> & RouteOption<Route>): Command<I, O, R, false> & Routed<Route>
+>(options: CommandOptions<I, O, R> & RouteOption<Route>): Command<I, O, R, false, undefined> & Routed<Route>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
     readonly idempotencyKey?: IdempotencyKeySource<never>
@@ -302,6 +316,7 @@ export function command(
     idempotencyKey: options.idempotencyKey,
     ...(idempotencyScope === undefined ? {} : { idempotencyScope }),
     retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
+    compensates: undefined,
     http: options.http,
   }
 }
@@ -389,7 +404,7 @@ export function event<P extends Schema>(options: {
 }): Event<P> {
   assertKnownOptions('event', options, ['payload', 'orderingKey', 'version', 'upcast', 'backlog'])
   const { payload, orderingKey, version = 1, upcast = {}, backlog = {} } = options
-  const problem = checkVersions(version, upcast)
+  const problem = checkVersions(version, upcast, 'an event')
   if (problem !== undefined) throw new HoldfastError('HF_DECLARATION_INVALID', { detail: problem })
   return { kind: 'event', payload, orderingKey, version, upcast, backlog: resolveBacklog(backlog) }
 }
@@ -414,12 +429,16 @@ function resolveBacklog(backlog: BacklogOptions): ResolvedBacklog {
 }
 
 /**
- * Describes what is wrong with an event's versions, if anything. Each version from the oldest
+ * Describes what is wrong with the versions of an event or a saga's state, if anything. Each version from the oldest
  * supported one needs an upcaster to the next.
  */
-function checkVersions(version: number, upcast: Upcasters): string | undefined {
+export function checkVersions(
+  version: number,
+  upcast: Upcasters,
+  subject: string,
+): string | undefined {
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
-    return `the version of an event must be an integer from 1 to ${VERSION_MAX}, but is ${version}`
+    return `the version of ${subject} must be an integer from 1 to ${VERSION_MAX}, but is ${version}`
   }
   const upcastVersions = Object.keys(upcast).map(Number)
   const oldest = Math.min(version, ...upcastVersions)
@@ -427,10 +446,10 @@ function checkVersions(version: number, upcast: Upcasters): string | undefined {
     (each) => !(each in upcast),
   )
   if (missing !== undefined)
-    return `an event of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
+    return `${subject} of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
   const tooNew = upcastVersions.find((each) => each >= version)
   if (tooNew === undefined) return undefined
-  return `an event of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
+  return `${subject} of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
 }
 
 /** The highest event version. No real schema should change this often. */
@@ -445,7 +464,7 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  * they act for, and pass it on with their calls and events (`docs/authentication.md`).
  *
  * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
- *   `http.errorStatus` is invalid.
+ *   `http.errorStatus` or a `compensation` is invalid.
  * @example
  * const payments = contract('payments', {
  *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (c) => c.orderId }),
@@ -453,10 +472,10 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  */
 export function contract<Ops extends Operations, P extends Schema<unknown, Principal>>(
   name: string,
-  operations: Ops,
+  operations: Ops & NoInfer<CompensationRules<Ops>>,
   options: { readonly principal: P },
 ): ContractOf<Ops> & { readonly '~contract': { readonly principal: P } }
-export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops>
+export function contract<Ops extends Operations>(name: string, operations: Ops & NoInfer<CompensationRules<Ops>>): ContractOf<Ops>
 export function contract<Ops extends Operations>(
   name: string,
   operations: Ops,
@@ -468,8 +487,7 @@ export function contract<Ops extends Operations>(
     if (!NAME_PATTERN.test(each))
       throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
   }
-  // Only `command`, `query` and `event` create values with these kinds.
-  const entries = Object.entries(operations) as [string, Command | Query | Event][]
+  const entries = resolveCompensations(name, operations)
   for (const [key, op] of entries) {
     const problem =
       op.kind === 'event' ? undefined : checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses)
@@ -480,16 +498,34 @@ export function contract<Ops extends Operations>(
   if (duplicate !== undefined)
     throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
-    Object.entries(operations).map(([key, op]) => [
-      key,
-      { ...op, ...marker, contract: name, name: key },
-    ]),
+    entries.map(([key, op]) => [key, { ...op, ...marker, contract: name, name: key }]),
   )
   // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...named,
     '~contract': { name, operations: named, ...options },
   }) as unknown as ContractOf<Ops>
+}
+
+/** Lists the operations, with each compensation replaced by its command. */
+function resolveCompensations(
+  name: string,
+  operations: Operations,
+): readonly (readonly [string, Command | Query | Event])[] {
+  // Only `command`, `query`, `event` and `compensation` create values with these kinds.
+  const declared = new Map(
+    Object.entries(operations) as [string, Command | Query | Event | Compensation][],
+  )
+  return [...declared].map(([key, op]) => {
+    if (op.kind !== 'compensation') return [key, op]
+    // `findCompensated` has checked the kind.
+    const { input, idempotencyKey, retentionMs } = findCompensated(name, declared, [
+      key,
+      op,
+    ]) as Command
+    const { compensates } = op
+    return [key, { ...command({ input }), keyed: true, idempotencyKey, retentionMs, compensates }]
+  })
 }
 
 function throwInvalidContract(name: string, detail: string): never {

@@ -8,8 +8,12 @@
  *
  * Invariants:
  *   K1. A repeated run produces the same keys for the same requests, in any order.
- *   K2. No two calls in one run have the same key, so two identical orders remain two orders.
- *   K3. A run on behalf of another principal does not repeat a call's effect. If users share the
+ *   K2. No two calls of a command in one run have the same key, so two identical orders remain two
+ *       orders.
+ *   K3. The nth call of a compensation gets the key of the nth call of its command with that input.
+ *       A compensation's handler runs under the original's claim, so this also holds between the
+ *       prepare phases of the two.
+ *   K4. A run on behalf of another principal does not repeat a call's effect. If users share the
  *       handler's key, they must share the keys of the commands that it calls.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
@@ -48,16 +52,21 @@ export class IdempotencyKeyDeriver {
     const sent = capture(operation.input, input, 'external input')
     // An invalid input needs no key, because the `input` stage will reject the call.
     if (sent.issues !== undefined) return options
-    const request = `${target}.${operation.name} ${canonicalJson(sent.json)}`
+    const { name, compensates } = operation
+    const request = `${target}.${compensates ?? name} ${canonicalJson(sent.json)}`
+    const counter = compensates === undefined ? request : `undo ${request}`
     this.#counts ??= new Map()
-    const occurrence = (this.#counts.get(request) ?? 0) + 1
-    this.#counts.set(request, occurrence)
-    const { scope, id } = this.#claim
+    const occurrence = (this.#counts.get(counter) ?? 0) + 1
+    const { scope, id, isCompensation = false } = this.#claim
+    const isUnmatched = compensates !== undefined && occurrence > (this.#counts.get(request) ?? 0)
+    // No call can have had this key, so the `key` stage must reject the compensation.
+    if (isUnmatched && !isCompensation) return options
+    this.#counts.set(counter, occurrence)
     const hashInput = JSON.stringify([scope, id, request, occurrence])
     return { ...options, idempotencyKey: createHash('sha256').update(hashInput).digest('hex') }
   }
 
-  /** @throws HF_DECLARATION_INVALID if the call would break K3. */
+  /** @throws HF_DECLARATION_INVALID if the call would break K4. */
   #assertSharedAsWidely({ target, operation }: Omit<EdgeOperation, 'policy'>): void {
     const { sharedBy } = this.#claim
     if (sharedBy === undefined || operation.kind !== 'command') return

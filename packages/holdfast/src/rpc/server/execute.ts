@@ -23,11 +23,12 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
 import { confineToTenant } from '../../auth/index.ts'
 import { runWithPrincipal } from '../../telemetry/index.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'
+import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
 import type { LoadMonitor } from './load-monitor.ts'
@@ -42,8 +43,9 @@ export function execution(server: ServerContext): Interceptor {
       const operation = operationOf(incoming)
       const handler = handlers[operation.name]
       assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
+      const compensates = operation.kind === 'command' ? operation.compensates : undefined
       const perform = operation.kind === 'query' ? handleQuery : handleCommand
-      return runWithPrincipal(incoming.principal, () => perform(server, incoming, handler))
+      return runWithPrincipal(incoming.principal, () => compensates === undefined ? perform(server, incoming, handler) : handleCompensation(server, incoming, handler, compensates))
     },
   }
 }
@@ -114,6 +116,28 @@ async function handleCommand(
   return toReply(incoming, response)
 }
 
+async function handleCompensation(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  compensates: string,
+): Promise<Reply> {
+  const { serviceContext } = server
+  const claim = buildClaim(incoming, compensates)
+  assert(claim !== undefined, 'C3: a compensation has an idempotency key')
+  const response = await compensate(serviceContext, {
+    compensates,
+    claim,
+    handler,
+    remainingMs: () => incoming.deadline.remainingMs(),
+    prepare: (each) => runTimedPrepare(server, incoming, each, { ...claim, isCompensation: true }),
+    awaitConnection: () => trackConnectionWait(server, incoming),
+    run: (each, tx, prepared) =>
+      runCommandHandler(serviceContext, incoming, each, { tx, prepared }),
+  })
+  return toReply(incoming, response)
+}
+
 /**
  * Runs the prepare phase and records its duration, which is subtracted from the estimate of the
  * remaining work.
@@ -134,12 +158,13 @@ async function runTimedPrepare(
 /**
  * Returns the inbox claim that deduplicates the command, or `undefined` if the command has no
  * idempotency key.
+ * A compensation uses the claim of the command that it `compensates`.
  */
-function buildClaim(incoming: RequestContext): Claim | undefined {
+function buildClaim(incoming: RequestContext, compensates?: string): Claim | undefined {
   const { key, rawInput, input } = incoming
   const operation = operationOf(incoming)
   if (key === undefined || operation.kind !== 'command') return undefined
-  const scope = inboxScopeOf(operation, incoming)
+  const scope = inboxScopeOf({ ...operation, name: compensates ?? operation.name }, incoming)
   const sharedBy = operation.idempotencyScope
   return { scope, id: key, fingerprint: fingerprint(rawInput, input), sharedBy }
 }
@@ -177,7 +202,8 @@ async function handleQuery(
   incoming: RequestContext,
   handler: AnyHandler,
 ): Promise<Reply> {
-  const { database, service } = server.serviceContext
+  const { serviceContext } = server
+  const { database, service } = serviceContext
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
   const { isolation = 'read committed' } = service.db
@@ -185,14 +211,14 @@ async function handleQuery(
   const bounds = { timeoutMs, readOnly: true, isolation }
   const encoded = await database.transaction(bounds, (tx) => {
     onBegin()
-    return runQueryHandler(service, incoming, handler, { tx, prepared })
+    return runQueryHandler(serviceContext, incoming, handler, { tx, prepared })
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
 }
 
 /** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
 async function runQueryHandler(
-  service: ServiceContext['service'],
+  { service, sagas }: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
@@ -202,6 +228,7 @@ async function runQueryHandler(
   const context = {
     tx: service.db.wrapExecutor(confineToTenant(service, tx, incoming.principal)),
     principal: incoming.principal,
+    sagas: sagas?.inTransaction(tx) ?? NO_SAGAS,
     input: copyForAttempt(incoming.input),
     refuse,
     prepared: copyForAttempt(prepared),
