@@ -107,6 +107,8 @@ const noSql: Database = {
       queryAll: unsupported,
       script: unsupported,
       beforeCommit: unsupported,
+      afterCommit: unsupported,
+      frameworkQuery: unsupported,
       savepoint: unsupported,
     }),
   close: async () => {},

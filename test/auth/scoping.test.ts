@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test'
 import {
   apiKey,
   command,
+  compensation,
   contract,
   edge,
   event,
@@ -50,6 +51,8 @@ const front = contract(
     tenant: command({ ...derived, idempotencyScope: 'tenant', http: { route: 'POST /tenant' } }),
     shared: command({ ...derived, idempotencyScope: 'service' }),
     unsafe: command({ ...derived, idempotencyScope: 'service' }),
+    undo: compensation('derived'),
+    unshare: compensation('shared'),
     relay: command({ ...shape, http: { route: 'POST /relay' } }),
     cached: query({ ...shape, http: { route: 'GET /cached' } }),
     others: query({ ...shape, http: { route: 'GET /others' } }),
@@ -79,6 +82,12 @@ async function start(
   t.after(async () => pool[Symbol.asyncDispose]())
   const database = openDatabase(pool, world)
   await migrate(database, [{ number: 1, name: 'tables', sql: 'create table banned (id text)' }])
+  const body = Buffer.from('""')
+  await world.network.listen({ host: 'vendor', port: 1 }, async () => ({
+    status: 200,
+    headers: { 'content-type': 'application/json' },
+    body,
+  }))
   let runs = 0
   const run = ({ principal: user }: { principal: { id: string } | undefined }): string =>
     `${user?.id} ${(runs += 1)}`
@@ -99,6 +108,8 @@ async function start(
       derived: run,
       tenant: run,
       shared: run,
+      undo: (context) => void run(context),
+      unshare: (context) => void run(context),
       unsafe: withPrepare(
         async ({ call, input }) => call(toBack.charge, input),
         ({ prepared }) => prepared,
@@ -197,6 +208,23 @@ for (const engine of engines) {
     assert.equal((await running.sendInternal('POST /front/derived', asAda)).text, '"ada 5"')
     assert.equal((await running.sendInternal('POST /front/unsafe', asAda)).status, 500)
     assert.match(running.transcript(), /a retry by another user would repeat it/)
+  })
+
+  test(`${engine.name}: a compensation finds the original call in the same scope`, async (t) => {
+    const running = await start(t, engine)
+    const send = async (name: string, id: string): Promise<string> => {
+      const headers = { 'holdfast-principal': encodePrincipal({ id }) }
+      const { status, text } = await running.sendInternal(`POST /front/${name}`, headers)
+      return status === 200 ? text : (/HF_\w+/.exec(text)?.[0] ?? text)
+    }
+
+    await send('derived', 'ada')
+    await send('undo', 'ben')
+    assert.equal(await send('derived', 'ada'), '"ada 1"')
+    await send('undo', 'ada')
+    assert.equal(await send('shared', 'ada'), '"ada 3"')
+    await send('unshare', 'ben')
+    assert.equal(await send('derived', 'cleo'), '"cleo 5"')
   })
 
   test(`${engine.name}: only services that declare a principal receive it, and they validate it`, async (t) => {

@@ -30,6 +30,7 @@ import {
   type World,
 } from 'holdfast/internal'
 import { createTestIssuer, type TokenClaims } from '../tokens/index.ts'
+import { runOutsideSimulation } from './current-process.ts'
 import { asEndUser } from './network/end-user.ts'
 import { lowercaseHeaders } from './network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from './process/process.ts'
@@ -199,8 +200,7 @@ export function createWorkloadContext(options: {
   return {
     client: (contract, { deadline = DEADLINE_DEFAULT, principal } = {}) =>
       createTypedClient(createCall(principal), getOperations(contract, deadline)),
-    token: (claims) =>
-      createTestIssuer({ system: options.system, clock: world.clock }).token(claims),
+    token: (claims) => issueToken(options.system, world, claims),
     request: async (service, request) => {
       // Address the service by name, as a browser would, so that any instance may receive the
       // request.
@@ -220,6 +220,13 @@ export function createWorkloadContext(options: {
       pick: (from) => from[randomInteger(world.random, from.length)] ?? from[0],
     },
   }
+}
+
+/** Signing is synchronous, but Node.js reports it as I/O, so it runs outside the simulation. */
+function issueToken(system: System, world: World, claims: TokenClaims): string {
+  const nowMs = world.clock.wallMs()
+  const clock = { wallMs: (): number => nowMs }
+  return runOutsideSimulation(() => createTestIssuer({ system, clock }).token(claims))
 }
 
 /** Wraps `call` to apply the operation limit and record each outcome. */
