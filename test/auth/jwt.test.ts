@@ -23,7 +23,7 @@ interface Setup extends Harness {
   readonly issuer: TestIssuer
   /** What the JWKS URL responds with. */
   readonly endpoint: { status: number; body: string; hangs: boolean }
-  statusOf(token: string): Promise<number>
+  readonly statusOf: (token: string) => Promise<number>
 }
 
 async function start(options: JwtOptions = {}): Promise<Setup> {

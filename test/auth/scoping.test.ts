@@ -278,13 +278,11 @@ for (const engine of engines) {
       users: readonly (string | undefined)[],
     ): Promise<number> => {
       const body = users.map((id, index) => ({
-        ...{
-          specversion: '1.0',
-          id: `${type}${index}`,
-          type,
-          subject: 'k',
-          holdfastedge: 'source>sink',
-        },
+        specversion: '1.0',
+        id: `${type}${index}`,
+        type,
+        subject: 'k',
+        holdfastedge: 'source>sink',
         ...(id === undefined ? {} : { holdfastprincipal: encodePrincipal({ id }) }),
       }))
       const headers = { 'content-type': 'application/cloudevents-batch+json' }

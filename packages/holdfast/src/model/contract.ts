@@ -524,12 +524,17 @@ function resolveCompensations(
   return [...declared].map(([key, op]) => {
     if (op.kind !== 'compensation') return [key, op]
     // `findCompensated` has checked the kind.
-    const { input, idempotencyKey, retentionMs } = findCompensated(name, declared, [
-      key,
-      op,
-    ]) as Command
+    const { input, idempotencyKey, idempotencyScope, retentionMs } = findCompensated(
+      name,
+      declared,
+      [key, op],
+    ) as Command
     const { compensates } = op
-    return [key, { ...command({ input }), keyed: true, idempotencyKey, retentionMs, compensates }]
+    const scope = idempotencyScope === undefined ? {} : { idempotencyScope }
+    return [
+      key,
+      { ...command({ input }), keyed: true, idempotencyKey, ...scope, retentionMs, compensates },
+    ]
   })
 }
 

@@ -61,6 +61,13 @@ const ALGORITHMS = [
   'Ed25519',
 ]
 
+/** The variable that holds each setting by default. */
+const VARIABLES = {
+  audience: 'HOLDFAST_JWT_AUDIENCE',
+  issuer: 'HOLDFAST_JWT_ISSUER',
+  jwks: 'HOLDFAST_JWT_JWKS',
+} as const
+
 /** The allowed difference between the issuer's clock and ours. */
 const CLOCK_TOLERANCE_SECONDS = 5
 
@@ -88,8 +95,8 @@ export function jwt(options: JwtOptions = {}): Authenticator {
 }
 
 function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier {
-  const read = (name: 'audience' | 'issuer' | 'jwks'): string => {
-    const variable = `HOLDFAST_JWT_${name.toUpperCase()}`
+  const read = (name: keyof typeof VARIABLES): string => {
+    const variable = VARIABLES[name]
     const setting = options[name] ?? ((environment) => environment[variable])
     const remedy = options[name] === undefined ? `. Set ${variable}` : ''
     return readSetting(setting, host.environment) || throwInvalid(`${name} has no value${remedy}`)
