@@ -79,7 +79,12 @@ export function notesSystem(
       list: async ({ tx }) =>
         Rows.parse(await tx.selectFrom('note').selectAll().orderBy('id').execute()),
       history: withPrepare(
-        async ({ call }) => call(toAudit.list, {}),
+        async ({ call, read, principal: user }) => {
+          const rows = await read(async (tx) => tx.selectFrom('note').select('tenant').execute())
+          if (rows.some(({ tenant }) => tenant !== user?.tenant))
+            throw new Error('`read` saw another tenant')
+          return call(toAudit.list, {})
+        },
         ({ prepared }) => prepared,
       ),
     },

@@ -59,6 +59,7 @@ export {
 export {
   type Config,
   type HostStats,
+  checkOverrides,
   createServiceHost,
   readConfig,
   readMigrations,
@@ -155,6 +156,7 @@ export {
   fnv1aString,
   type IncomingRequest,
   formatTimestamp,
+  toDate,
   type Listener,
   type Network,
   nodeClock,

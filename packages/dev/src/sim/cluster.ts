@@ -54,6 +54,7 @@ export interface ClusterOptions {
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
   readonly environment?: SimulateOptions['environment']
+  readonly overrides?: SimulateOptions['overrides']
   readonly instances?: SimulateOptions['instances']
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
@@ -252,7 +253,10 @@ interface ServiceEnvironment {
 /** Creates the main function of a service's processes. */
 function createMain(
   tenant: DatabaseUser,
-  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules' | 'environment'>,
+  clusterOptions: Pick<
+    ClusterOptions,
+    'rollout' | 'system' | 'broker' | 'modules' | 'environment' | 'overrides'
+  >,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules } = clusterOptions
@@ -263,8 +267,8 @@ function createMain(
       const isIsolated = version === current && modules instanceof URL
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
-    const variables = { ...ISSUER_VARIABLES, ...clusterOptions.environment }
-    return createServiceMain({ versionOf, broker, variables, ...environment })
+    const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
+    return createServiceMain({ versionOf, broker, ...sources, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -277,9 +281,8 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker'> & {
+    Pick<ClusterOptions, 'broker' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
-      readonly variables: Readonly<Record<string, string>>
     },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
@@ -299,9 +302,13 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      environment: options.variables,
       onTelemetry: createTelemetryListener(name),
       broker: options.broker?.connect(incarnation),
+      environment: { ...ISSUER_VARIABLES, ...options.environment },
+      // The previous version of a rolling deploy may not have every dependency yet.
+      overrides: options.overrides?.filter((each) =>
+        service.dependencies.some((listed) => listed.name === each['~override'].name),
+      ),
     })
     const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
     await host.start()

@@ -22,6 +22,7 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   recoveryTimeout: true,
   stubs: true,
   environment: true,
+  overrides: true,
   programs: true,
   modules: true,
   instances: true,

@@ -3,9 +3,9 @@
  */
 import { confineToTenant } from '../auth/index.ts'
 import { currentPrincipal } from '../telemetry/index.ts'
-import { NO_SAGAS, type ServiceContext } from '../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
-import type { Principal, SagaWriter } from '../model/index.ts'
+import type { Principal, SagaWriter, Use } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createEmitter, type Emitter, type OutboxChange } from '../outbox/index.ts'
 
@@ -17,6 +17,7 @@ export interface HandlerScope {
     readonly emit: Emitter['emit']
     readonly principal: Principal | undefined
     readonly sagas: SagaWriter
+    readonly use: Use
   }
   /** Closes the scope after the handler has returned, and returns the events that it emitted. */
   collect(): Promise<readonly OutboxChange[]>
@@ -38,7 +39,13 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
   const principal = currentPrincipal()
   const executor = confineToTenant(service, tx, principal)
   return {
-    context: { tx: service.db.wrapExecutor(executor), emit: emitter.emit, principal, sagas },
+    context: {
+      tx: service.db.wrapExecutor(executor),
+      emit: emitter.emit,
+      principal,
+      sagas,
+      use: useOf(serviceContext),
+    },
     collect: async () => {
       await pending.settle()
       return emitter.collect()

@@ -3,10 +3,8 @@
  */
 import type { HoldfastError } from '../errors/index.ts'
 import type { World } from '../world/index.ts'
+import type { Environment } from './dependency.ts'
 import type { SqlExecutor } from './executor.ts'
-
-/** Environment variables, by name. */
-export type Environment = Readonly<Record<string, string | undefined>>
 
 /** A value, or a function that reads it from the environment when the service starts. */
 export type Setting<T> = T | ((environment: Environment) => T | undefined)
