@@ -50,6 +50,8 @@ export async function startHarness(
       system: system('test', { services, external: options.external ?? [] }),
       world,
       database: noSql,
+      // `sendInternal` stands for any other service. Edges are tested elsewhere.
+      access: 'audit',
       ...options,
       resolve: (target) => `http://${target}:1`,
       onTelemetry: (event) => telemetry.push(event),

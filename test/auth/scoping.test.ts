@@ -59,7 +59,11 @@ const front = contract(
   },
   { principal },
 )
-const toBack = edge(back, { deadline: '5s', ops: { who: { cache: { maxAge: '1m' } } } })
+const toBack = edge(back, {
+  deadline: '5s',
+  only: ['charge', 'who'],
+  ops: { who: { cache: { maxAge: '1m' } } },
+})
 const toPlain = edge(plain, { deadline: '5s' })
 const toVendor = edge(vendor, { deadline: '5s' })
 

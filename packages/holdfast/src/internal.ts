@@ -97,6 +97,9 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  client,
+  listPermissions,
+  type Permission,
   type EdgePolicy,
   event,
   FIRST_ATTEMPT_RATIO,
@@ -173,3 +176,4 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'

@@ -14,8 +14,8 @@
 import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
-import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { EVENTS_PATH, type Permits, type Server } from '../rpc/index.ts'
+import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
@@ -49,6 +49,8 @@ export interface HostOptions extends DependencySources {
   readonly credentials?: ServiceContext['credentials']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
+  /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -114,6 +116,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     credentials: options.credentials,
     environment: options.environment,
     public: options.public,
+    access: options.access,
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
@@ -172,11 +175,11 @@ export function createServiceHost(options: HostOptions): ServiceHost {
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
 
 /** Answers health checks, and passes all other requests to the RPC server. */
-function createHandlers(serviceHealth: Health, rpcServer: RequestHandlers): RequestHandlers {
+function createHandlers(serviceHealth: Health, rpcServer: Server): RequestHandlers {
   return {
     handle: async (request) =>
       (await (isConsumerProbe(request)
-        ? serviceHealth.consumerReadiness()
+        ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
     handlePublic: async (request) =>
       (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),

@@ -9,6 +9,8 @@
  *   G1. Every edge has a deadline.
  *   G2. Only queries and commands with an idempotency key are attempted more than once.
  *   G3. Every accepted option is enforced. An option that this version cannot enforce is rejected.
+ *   G4. An edge has only the operations that `only` lists, in its type and in its value. The
+ *       list is required unless the contract has just one operation.
  */
 import type { Duration } from '../time/index.ts'
 import type { Transport } from '../world/index.ts'
@@ -53,7 +55,7 @@ interface CommonOperationOptions<Op> {
    * A shorter deadline for this operation. It cannot extend the edge's deadline.
    *
    * @example
-   * edge(payments, { deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
+   * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
    * // orders ==authorize==> payments deadline 800 ms, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId
    */
@@ -62,7 +64,7 @@ interface CommonOperationOptions<Op> {
    * The output to return when the outcome is `failed` or `unknown`. It is marked as degraded.
    *
    * @example
-   * edge(payments, { deadline: '3s', ops: { balance: { fallback: { cents: 0 } } } })
+   * edge(payments, { only: 'all', deadline: '3s', ops: { balance: { fallback: { cents: 0 } } } })
    * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out); read-only;
    * //   fallback on failure
    */
@@ -73,7 +75,7 @@ interface CommonOperationOptions<Op> {
    *
    * @defaultValue true: it opens when half of at least 20 calls in the last 10 seconds have failed
    * @example
-   * edge(payments, { deadline: '3s', ops: { authorize: { breaker: { failureRate: 0.3, openFor: '5s' } } } })
+   * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { breaker: { failureRate: 0.3, openFor: '5s' } } } })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId;
    * //   breaker opens for 5 s at 30 % failures in at least 20 calls
@@ -96,7 +98,7 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
          * while there is only one endpoint.
          *
          * @example
-         * edge(payments, { deadline: '3s', ops: { balance: { hedge: '80ms' } } })
+         * edge(payments, { only: 'all', deadline: '3s', ops: { balance: { hedge: '80ms' } } })
          * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out);
          * //   read-only; hedged after 80 ms
          */
@@ -106,7 +108,7 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
          *
          * @defaultValue off
          * @example
-         * edge(payments, { deadline: '3s', ops: { balance: { cache: { maxAge: '1s' } } } })
+         * edge(payments, { only: 'all', deadline: '3s', ops: { balance: { cache: { maxAge: '1s' } } } })
          * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out);
          * //   read-only; cached for 1 s
          */
@@ -120,7 +122,7 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
            *
            * @defaultValue 3 if the command has an idempotency key, otherwise 1
            * @example
-           * edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 2 } } })
+           * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { maxAttempts: 2 } } })
            * // orders ==authorize==> payments deadline 3 s, up to 2 attempts;
            * //   outcome may be UNKNOWN; idempotency key: orderId
            */
@@ -133,20 +135,44 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
 /** The operations of a contract that can be called: its commands and queries. */
 export type Callable<C extends Contract> = OfKind<C, 'command' | 'query'>
 
-/** The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1). */
-export type EdgeOptions<C extends Contract> = BaseEdgeOptions<C> &
+/** True if `T` is a union of several types. */
+type IsUnion<T, All = T> = T extends unknown ? ([All] extends [T] ? false : true) : never
+
+/**
+ * The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1), and
+ * `only` if the contract has several operations (G4).
+ */
+export type EdgeOptions<
+  C extends Contract,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+> = BaseEdgeOptions<C, Only> & {
+  readonly [K in true extends IsUnion<keyof Callable<C>> ? 'only' : never]: unknown
+} &
   // `deadline` comes last because the compiler reports the last member of a union as the missing
   // one.
   ({ readonly preset: TimedPreset } | { readonly deadline: Duration })
 
 /** All the options of an edge, without the rule that requires a deadline. */
-export interface BaseEdgeOptions<C extends Contract> {
+export interface BaseEdgeOptions<
+  C extends Contract,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+> {
+  /**
+   * The operations that the caller may call. The provider denies its calls to any other operation,
+   * and the map draws only these. `'all'` includes operations that are added to the contract later.
+   * It is required if the contract has more than one command or query.
+   *
+   * @example
+   * edge(payments, { deadline: '3s', only: ['balance'] })
+   * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out); read-only
+   */
+  readonly only?: readonly Only[] | 'all'
   /**
    * The maximum duration of a call, including all attempts. If the request that makes the call has
    * less time remaining, the shorter time applies.
    *
    * @example
-   * edge(payments, { deadline: '3s' })
+   * edge(payments, { only: ['authorize'], deadline: '3s' })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId
    */
@@ -161,7 +187,7 @@ export interface BaseEdgeOptions<C extends Contract> {
    *
    * @defaultValue none
    * @example
-   * edge(payments, { preset: 'background' })
+   * edge(payments, { only: ['authorize'], preset: 'background' })
    * // orders ==authorize==> payments deadline 10 s, up to 5 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
@@ -171,7 +197,7 @@ export interface BaseEdgeOptions<C extends Contract> {
    *
    * @defaultValue 64 in flight and 192 queued. If you set this option, the queue defaults to 16.
    * @example
-   * edge(payments, { deadline: '3s', concurrency: 8 })
+   * edge(payments, { only: ['authorize'], deadline: '3s', concurrency: 8 })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; concurrency 8, queue 16
    */
@@ -182,7 +208,7 @@ export interface BaseEdgeOptions<C extends Contract> {
    *
    * @defaultValue the criticality of the request that makes the call, or 'critical'
    * @example
-   * edge(payments, { deadline: '3s', criticality: 'sheddable' })
+   * edge(payments, { only: ['authorize'], deadline: '3s', criticality: 'sheddable' })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
@@ -194,13 +220,13 @@ export interface BaseEdgeOptions<C extends Contract> {
    *
    * @defaultValue 'http'
    * @example
-   * edge(payments, { deadline: '3s', transport: 'mux' })
+   * edge(payments, { only: ['authorize'], deadline: '3s', transport: 'mux' })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; over a multiplexed connection
    */
   readonly transport?: Transport
   /** Options for individual operations, by operation name. @defaultValue none */
-  readonly ops?: { readonly [K in keyof Callable<C>]?: OperationPolicy<Callable<C>[K]> }
+  readonly ops?: NoInfer<{ readonly [K in Only]?: OperationPolicy<Callable<C>[K]> }>
 }
 
 /** One operation of an edge, with its resolved policy. Pass it to `call`. */
@@ -211,11 +237,14 @@ export interface EdgeOperation<Op = Command | Query> {
 }
 
 /**
- * A declared edge. Each command and query is a property, and the metadata is stored under a key
- * that cannot conflict with them.
+ * A declared edge. Each operation that it may call is a property, and the metadata is stored under
+ * a key that cannot conflict with them.
  */
-export type Edge<C extends Contract = Contract> = {
-  readonly [K in keyof Callable<C>]: EdgeOperation<Callable<C>[K]>
+export type Edge<
+  C extends Contract = Contract,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+> = {
+  readonly [K in Only]: EdgeOperation<Callable<C>[K]>
 } & {
   readonly '~edge': {
     readonly target: string
@@ -235,6 +264,7 @@ function isOperation(value: unknown): value is EdgeOperation {
 
 /** The valid options. Any other option is rejected, so that none is silently ignored (G3). */
 const EDGE_OPTIONS: readonly string[] = [
+  'only',
   'deadline',
   'preset',
   'concurrency',
@@ -250,20 +280,27 @@ const QUERY_OPTIONS: readonly string[] = [...OPERATION_OPTIONS, 'hedge', 'cache'
  * `uses`, and pass its operations to `call`.
  *
  * @throws HF_DECLARATION_INVALID if a duration is malformed, a number is out of range, an operation
- *   is not in the contract, or an option is unknown or not allowed for its operation.
+ *   is not in the contract or not in `only`, or an option is unknown or not allowed for its
+ *   operation.
  * @example
- * const pay = edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 3 } } })
+ * const pay = edge(payments, { deadline: '3s', only: ['authorize', 'release'] })
  */
-export function edge<C extends Contract>(contract: C, options: EdgeOptions<C>): Edge<C> {
+export function edge<C extends Contract, Only extends keyof Callable<C> = keyof Callable<C>>(
+  contract: C,
+  options: EdgeOptions<C, Only>,
+): Edge<C, NoInfer<Only>> {
   const { name, operations } = contract['~contract']
   // The options that the compiler allows for each operation are a subset of OperationDeclaration.
   const declared = (options.ops ?? {}) as Readonly<Record<string, OperationDeclaration>>
   assertKnownOptions(`edge to '${name}'`, options, EDGE_OPTIONS)
+  const shared = resolveEdgePolicy(name, options)
+  const selected = selectOperations(contract, options.only)
   for (const each of Object.keys(declared)) {
     if (!(each in operations)) throwInvalidEdge(name, `the contract has no operation '${each}'`)
+    if (!selected.includes(each))
+      throwInvalidEdge(name, `\`ops\` has options for '${each}', which is not in \`only\``)
   }
-  const shared = resolveEdgePolicy(name, options)
-  const callable = Object.keys(operations).flatMap((key) => {
+  const callable = selected.flatMap((key) => {
     const operation = operations[key]
     if (operation === undefined || operation.kind === 'event') return []
     const operationOptions = declared[key] ?? {}
@@ -287,5 +324,20 @@ export function edge<C extends Contract>(contract: C, options: EdgeOptions<C>): 
   return deepFreeze({
     ...Object.fromEntries(callable),
     '~edge': { target: name, contract, location: findCallerLocation() },
-  }) as Edge<C>
+  }) as Edge<C, Only>
+}
+
+/** Returns the names of the operations that `only` selects, in the order of the contract (G4). */
+function selectOperations(contract: Contract, only: unknown): readonly string[] {
+  const { name, operations } = contract['~contract']
+  const callable = Object.keys(operations).filter((each) => operations[each]?.kind !== 'event')
+  if (only === 'all' || (only === undefined && callable.length <= 1)) return callable
+  const choices = `List some of ${callable.map((each) => `'${each}'`).join(', ')}, or use 'all'`
+  if (!Array.isArray(only) || only.length === 0)
+    throwInvalidEdge(name, `\`only\` must name the operations that the caller uses. ${choices}`)
+  for (const each of only) {
+    if (!callable.includes(each))
+      throwInvalidEdge(name, `\`only\` has '${each}', which is not a command or query. ${choices}`)
+  }
+  return callable.filter((each) => only.includes(each))
 }

@@ -14,6 +14,8 @@
  *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
  *       even if a paused process responds to it afterward.
  *   E5. Once a compensation has finished, no later request for its command succeeds with that key.
+ *   E6. The workload may use a key again once its retention has passed. A service that does so has
+ *       retried for longer than the callee can deduplicate, which is a violation.
  */
 import {
   decodePrincipal,
@@ -24,6 +26,7 @@ import {
   type TelemetryEvent,
   type WireResponse,
 } from 'holdfast/internal'
+import { CLIENT } from '../process/process.ts'
 import { findOperationByRoute } from '../shrink/operations.ts'
 import {
   type MonitorViolation,
@@ -32,17 +35,23 @@ import {
   type Monitor,
   setBounded,
   type ObservedMessage,
+  callHeaders,
 } from './observed-message.ts'
 
 const CHECK_NAME = 'each idempotency key has at most one effect'
 const COMPENSATION_CHECK_NAME = 'a compensated call does not succeed'
 
+interface Execution {
+  readonly edge: string
+  readonly atMs: number
+}
+
 /** Monitors executions by idempotency key and event ID. */
 export class IdempotencyMonitor implements Monitor {
   readonly #system: System
   readonly #nowMs: () => number
-  /** For each service, maps each execution to the edge on which it first occurred. */
-  readonly #executions = new Map<string, Map<string, string>>()
+  /** For each service, maps each execution to where and when it first occurred. */
+  readonly #executions = new Map<string, Map<string, Execution>>()
   /** For each service, the time at which each execution was compensated. */
   readonly #compensatedAtMs = new Map<string, Map<string, number>>()
 
@@ -71,7 +80,7 @@ export class IdempotencyMonitor implements Monitor {
     const { name } = operation
     if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
     const owner =
-      operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
+      operation.idempotencyKey === 'from-caller' ? callHeaders(message.request)[header.caller] : '*'
     const user = this.#identifyUser(message, operation)
     const violation = this.#checkNotCompensated(message, `${name} ${owner} ${user} ${key}`)
     if (violation !== undefined || headers[header.replayed] === 'true') return violation
@@ -83,6 +92,7 @@ export class IdempotencyMonitor implements Monitor {
     return this.#recordExecution(message.target.service, `${name} ${owner} ${user} ${key}`, {
       edge: edgeOf(message),
       description: `${message.target.service}.${name} was executed twice for the key ${key}`,
+      retentionMs: operation.retentionMs,
     })
   }
 
@@ -145,15 +155,25 @@ export class IdempotencyMonitor implements Monitor {
   #recordExecution(
     service: string,
     executionKey: string,
-    { edge, description }: { readonly edge: string; readonly description: string },
+    {
+      edge,
+      description,
+      retentionMs = Infinity,
+    }: { readonly edge: string; readonly description: string; readonly retentionMs?: number },
   ): MonitorViolation | undefined {
-    const executions = this.#executions.get(service) ?? new Map<string, string>()
+    const executions = this.#executions.get(service) ?? new Map<string, Execution>()
     this.#executions.set(service, executions)
     const first = executions.get(executionKey)
-    if (first === undefined) setBounded(executions, executionKey, edge)
-    if (first === undefined) return undefined
-    const edges = first === edge ? `both over ${edge}` : `first over ${first}, now over ${edge}`
-    return { edge, check: CHECK_NAME, detail: `${description}, ${edges}` }
+    const atMs = this.#nowMs()
+    const isExpired = first !== undefined && atMs - first.atMs >= retentionMs
+    if (first === undefined || (isExpired && edge.startsWith(`${CLIENT}>`))) {
+      setBounded(executions, executionKey, { edge, atMs })
+      return undefined
+    }
+    const edges =
+      first.edge === edge ? `both over ${edge}` : `first over ${first.edge}, now over ${edge}`
+    const reason = isExpired ? ', because it was sent again after its retention had passed' : ''
+    return { edge, check: CHECK_NAME, detail: `${description}, ${edges}${reason}` }
   }
 
   #findIdempotentCommand({
