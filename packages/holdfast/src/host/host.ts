@@ -97,7 +97,6 @@ export interface HostStats {
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve, onUnreachable, onTelemetry } =
     options
-  const { broker: createBroker = httpPush } = options
   const database = openDatabase(connections, world)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
@@ -123,7 +122,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   }
   const rpcServer = createServiceServer(serviceContext)
   const workers = createWorkers(serviceContext, rpcServer.calls)
-  const broker = createBroker(serviceContext)
+  const broker = (options.broker ?? httpPush)(serviceContext)
   const eventRelay = createRelay(serviceContext, broker)
   const serviceHealth = createHealth(
     database,
