@@ -61,15 +61,22 @@ testOnEachEngine(
     assert.deepEqual(applied, [...HF, { scope: 'service', fileName: '0001_orders.sql' }])
     assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
     assert.deepEqual(await listTables(database), [
+      'hf.accepted_token',
       'hf.active_subscription',
       'hf.cancelable_event',
       'hf.inbox',
+      'hf.leader',
       'hf.lease',
       'hf.migration',
       'hf.outbox',
       'hf.quota',
+      'hf.saga',
+      'hf.saga_audit',
+      'hf.saga_control',
+      'hf.saga_definition',
       'hf.schedule',
       'hf.subscription',
+      'hf.token_epoch',
       'public.orders',
     ])
   },

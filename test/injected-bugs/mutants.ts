@@ -5,6 +5,7 @@
  * replace. Mutants that the simulator can detect are also listed in `framework-bugs.ts`.
  */
 import type { Patch } from './bug.ts'
+import { leaseMutants } from './lease-mutants.ts'
 
 /** An incorrect implementation, and the test that detects it. */
 export interface Mutant {
@@ -81,9 +82,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/messaging/relay/partition-leases.ts',
-        original:
-          'return lease === undefined || lease.deadline.hasPassed() ? undefined : lease.token',
-        replacement: 'return lease?.token ?? 1n',
+        original: 'return this.#leases.get(leaseNameOf(partition))?.token',
+        replacement: 'return this.#leases.get(leaseNameOf(partition))?.token ?? 1n',
       },
     ],
     killedBy: {
@@ -369,6 +369,7 @@ function totalBytes(`,
       test: 'a batch leaves out events that were consumed, canceled or repeated',
     },
   },
+  ...leaseMutants,
 ]
 
 function removeKeyLock(): Patch {

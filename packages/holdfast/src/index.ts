@@ -36,6 +36,7 @@ export {
   type Tenancy,
   type ToPrincipal,
 } from './model/index.ts'
+export { acceptToken } from './coordination/index.ts'
 export type { Duration } from './time/index.ts'
 export {
   command,
@@ -46,6 +47,7 @@ export {
   edge,
   event,
   external,
+  leader,
   override,
   client,
   query,
@@ -91,6 +93,14 @@ export {
   type Handler,
   type HandlerInput,
   type HandlerOutput,
+  type FencedCall,
+  type Leader,
+  type LeaderContext,
+  type LeaderEffect,
+  type LeaderLease,
+  type LeaderOptions,
+  type LeaderPrepareContext,
+  type LeaderRound,
   type Outcome,
   type Override,
   type PrepareContext,

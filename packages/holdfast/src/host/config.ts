@@ -8,6 +8,7 @@
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
 import type { AccessMode, PublicOptions } from '../context/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from '../coordination/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
@@ -52,6 +53,8 @@ export interface Config {
   /** The Redis URLs of individual services, with their credentials, by service name. */
   readonly redisUrlsByService: ReadonlyMap<string, string>
   readonly access: AccessMode
+  /** The etcd cluster, if it grants the leases of leaders. */
+  readonly etcd: EtcdOptions | undefined
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -109,6 +112,7 @@ export function readConfig(environment: Environment, system: System): Config {
     redisUrl: readRedisUrl(environment, problems),
     ...readServiceBrokerUrls(environment, system, problems),
     access: readAccessMode(environment, problems),
+    etcd: readEtcd(environment, problems),
   }
   if (problems.length === 0) return config
   throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
@@ -292,6 +296,20 @@ function readAccessMode(environment: Environment, problems: string[]): AccessMod
 
 function isRedisUrl(text: string): boolean {
   return URL.canParse(text) && /^rediss?:$/.test(new URL(text).protocol)
+}
+
+function readEtcd(environment: Environment, problems: string[]): EtcdOptions | undefined {
+  const text = environment['HOLDFAST_ETCD_URL']
+  const prefix = environment['HOLDFAST_ETCD_PREFIX'] || undefined
+  if (text === undefined || text === '') {
+    if (prefix !== undefined)
+      problems.push('HOLDFAST_ETCD_PREFIX is set, but HOLDFAST_ETCD_URL is not')
+    return undefined
+  }
+  const etcd = { endpoints: splitList(text), prefix }
+  const problem = describeEtcdProblem(etcd)
+  if (problem !== undefined) problems.push(`HOLDFAST_ETCD_URL: ${problem}`)
+  return etcd
 }
 
 function isNatsUrl(text: string): boolean {

@@ -20,6 +20,7 @@ import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
+import { assertLeadersFit, type Leader } from './leader.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import type { Saga } from './saga.ts'
@@ -63,6 +64,8 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
   readonly subscriptions?: readonly Subscription<C, Tx>[]
   /** The sagas that this service runs. It subscribes to the events that they wait for. */
   readonly sagas?: readonly Saga[]
+  /** The work that only one instance does at a time, declared with `leader`. */
+  readonly leaders?: readonly Leader<C, Tx>[]
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -99,6 +102,7 @@ export interface Service extends ServiceAuth {
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
   readonly sagas: readonly Saga[]
+  readonly leaders: readonly Leader[]
 }
 
 /**
@@ -121,6 +125,7 @@ export function service<C extends Contract, Tx>(
     'handlers',
     'subscriptions',
     'sagas',
+    'leaders',
     'uses',
     'schedules',
     'dependencies',
@@ -139,6 +144,7 @@ export function service<C extends Contract, Tx>(
   assertImplementsContract(contract, Object.keys(definitions))
   const { sagas = [] } = options
   assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
+  assertLeadersFit(where, options.leaders ?? [], options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
     contract,
@@ -157,6 +163,7 @@ export function service<C extends Contract, Tx>(
     ),
     subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
     sagas,
+    leaders: options.leaders ?? [],
   })
 }
 

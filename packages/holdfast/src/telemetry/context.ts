@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { assert } from '../errors/index.ts'
 import type { Deadline } from '../time/index.ts'
-import type { Criticality, Principal } from '../model/index.ts'
+import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */
@@ -44,6 +44,8 @@ export interface OperationContext {
    * public request or an event.
    */
   readonly client?: PublicClient | undefined
+  /** The lease under which the operation runs, if it is a round of a leader. */
+  readonly lease?: LeaderLease
   /** The end user, as plain JSON. Outgoing calls and emitted events inherit it. */
   readonly principal?: Principal | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
