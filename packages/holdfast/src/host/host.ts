@@ -97,8 +97,7 @@ export interface HostStats {
 
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
-  const { service, system, world, connections, migrations, resolve, onUnreachable, onTelemetry } =
-    options
+  const { service, system, world, connections, migrations, resolve, onTelemetry } = options
   const database = openDatabase(connections, world)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
@@ -113,7 +112,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     database,
     use: dependencies.use,
     resolve,
-    ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
+    ...(options.onUnreachable === undefined ? {} : { unreachable: options.onUnreachable }),
     credentials: options.credentials,
     environment: options.environment,
     public: options.public,
