@@ -62,6 +62,7 @@ export function accessSystem({
   const pay = edge(payments, { deadline: '5s', only })
   const ordersService = service(orders, db, {
     uses: [pay],
+    authorize: { place: 'anyone' },
     handlers: {
       place: withPrepare(
         async ({ input, call }) => {
@@ -77,6 +78,7 @@ export function accessSystem({
   })
   const paymentsService = service(payments, db, {
     ...(quota === undefined ? {} : { quota }),
+    authorize: { refund: 'anyone' },
     handlers: {
       charge: async ({ tx, input, emit }) => {
         await tx.query(LOG, [`charge ${input.id}`])

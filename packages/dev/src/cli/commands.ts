@@ -51,6 +51,15 @@ export function addCommands(cli: Command): void {
     .option('--client <names...>', 'also issue certificates for programs that are not services')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./certs/certs.ts')).certs(folder, options))
+  cli
+    .command('token')
+    .description('print a token for a user, which `holdfast dev` accepts')
+    .argument('<user>', 'the `sub` claim')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--claims <json>', 'further claims, such as \'{"org":"acme"}\'')
+    .action(async (user, folder, options) =>
+      (await import('./token.ts')).token(user, folder, options),
+    )
   addTestingCommands(cli)
   addAnalysisCommands(cli)
 }

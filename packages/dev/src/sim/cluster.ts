@@ -10,6 +10,7 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { createTestIssuer } from '../tokens/index.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
 import { FencingMonitor } from './monitors/fencing.ts'
 import type { MonitorViolation } from './monitors/observed-message.ts'
@@ -243,6 +244,9 @@ function chooseClockError(
   }
 }
 
+/** Makes `jwt()` trust the tokens of the workload. */
+const ISSUER_VARIABLES = createTestIssuer().environment
+
 /** The parts of the cluster that a service's process uses. */
 interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
@@ -310,7 +314,7 @@ function createServiceMain(
       onTelemetry: createTelemetryListener(name),
       access: options.access,
       broker: options.broker?.connect(incarnation),
-      environment: { ...options.environment },
+      environment: { ...ISSUER_VARIABLES, ...options.environment },
       // The previous version of a rolling deploy may not have every dependency yet.
       overrides: options.overrides?.filter((each) =>
         service.dependencies.some((listed) => listed.name === each['~override'].name),

@@ -13,6 +13,7 @@ const ENTRY_POINT: string = 'holdfast-dev/cli'
 const DEV_COMMANDS = [
   'dev',
   'certs',
+  'token',
   'sim',
   'replay',
   'check',

@@ -17,6 +17,7 @@ import { type Compensation, type CompensationRules, findCompensated } from './co
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
+import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './principal.ts'
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
@@ -76,6 +77,8 @@ export interface Command<
   readonly refuses: R
   readonly keyed: Keyed
   readonly idempotencyKey: IdempotencyKeySource<never> | undefined
+  /** Which requests share a derived key. @defaultValue 'principal' */
+  readonly idempotencyScope?: IdempotencyScope
   /**
    * How long the idempotency key is retained, in milliseconds. After that, a request with the same
    * key runs the command again.
@@ -160,6 +163,8 @@ export type Upcasters = Readonly<Record<number, (payload: unknown) => unknown>>
 export type NamedOperation<Op, Name extends string = string> = Op & {
   readonly contract: string
   readonly name: Name
+  /** Present if the contract declares a principal. Only then do calls carry one. */
+  readonly acceptsPrincipal?: true
 }
 
 /**
@@ -182,6 +187,8 @@ export interface Contract {
   readonly '~contract': {
     readonly name: string
     readonly operations: Readonly<Record<string, Operation>>
+    /** The schema of the principal, if the service acts for end users. */
+    readonly principal?: Schema
   }
 }
 
@@ -197,6 +204,14 @@ type Resolved<Ops, Op> =
       ? Command<I, Schema<void>, NoRefusals, true, Name>
       : never
     : Op
+
+/** Records in an operation's type that it has a public route, which `authorize` must cover. */
+type Routed<Route> = [Route] extends [never] ? unknown : { readonly http: object }
+
+/** Infers `Route` if the options declare a public route. */
+interface RouteOption<Route> {
+  readonly http?: { readonly route: Route }
+}
 
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
   /** The schema of the input, from Zod, Valibot, ArkType or any other Standard Schema library. */
@@ -227,6 +242,15 @@ interface IdempotencyOptions<I extends Schema> {
    */
   readonly idempotencyKey: IdempotencyKeySource<OutputOf<I>>
   /**
+   * Which requests share a key that is derived from the input, if the contract declares a
+   * principal. With `'principal'`, each user has separate keys, and so does work without a user.
+   * Choose `'tenant'` or `'service'` if the command must take effect once even when different users
+   * or a background job send it. They then receive the same stored response.
+   *
+   * @defaultValue 'principal'
+   */
+  readonly idempotencyScope?: IdempotencyScope
+  /**
    * How long the idempotency key and the stored response are retained. Choose a period longer than
    * any retry, including the redrive of a dead letter.
    *
@@ -254,15 +278,22 @@ export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R> & IdempotencyOptions<I>): Command<I, O, R, true, undefined>
+  Route extends string = never,
+>(
+  options: CommandOptions<I, O, R> & IdempotencyOptions<I> & RouteOption<Route>,
+): Command<I, O, R, true, undefined> & Routed<Route>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R>): Command<I, O, R, false, undefined>
+  Route extends string = never,
+>(
+  options: CommandOptions<I, O, R> & RouteOption<Route>,
+): Command<I, O, R, false, undefined> & Routed<Route>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
     readonly idempotencyKey?: IdempotencyKeySource<never>
+    readonly idempotencyScope?: IdempotencyScope
     readonly retention?: Duration
   },
 ): Command {
@@ -272,10 +303,12 @@ export function command(
     'refuses',
     'http',
     'idempotencyKey',
+    'idempotencyScope',
     'retention',
   ])
   assertKnownOptions('command: http', options.http ?? {}, HTTP_OPTIONS)
-  const { retention } = options
+  const { retention, idempotencyScope } = options
+  checkIdempotencyScope(idempotencyScope, options.idempotencyKey)
   return {
     kind: 'command',
     input: options.input,
@@ -283,6 +316,7 @@ export function command(
     refuses: options.refuses ?? {},
     keyed: options.idempotencyKey !== undefined,
     idempotencyKey: options.idempotencyKey,
+    ...(idempotencyScope === undefined ? {} : { idempotencyScope }),
     retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
     compensates: undefined,
     http: options.http,
@@ -298,6 +332,7 @@ export function query<
   I extends Schema,
   O extends Schema,
   R extends Refusals = NoRefusals,
+  Route extends string = never,
 >(options: {
   /** The schema of the input, from any Standard Schema library. */
   readonly input: I
@@ -315,11 +350,11 @@ export function query<
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string>
-}): Query<I, O, R> {
+  readonly http?: HttpRoute<keyof NoInfer<R> & string> & { readonly route: Route }
+}): Query<I, O, R> & Routed<Route> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)
-  return {
+  const declared: Query<I, O, R> = {
     kind: 'query',
     input: options.input,
     output: options.output,
@@ -327,6 +362,8 @@ export function query<
     freshness: options.freshness ?? 'latest',
     http: options.http,
   }
+  // `Route` is inferred only if `http` is present.
+  return declared as Query<I, O, R> & Routed<Route>
 }
 
 /**
@@ -425,6 +462,9 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
 /**
  * Declares a contract: the named set of commands, queries and events that a service provides.
  *
+ * With `options.principal`, the schema of an end user, the service's handlers receive the user that
+ * they act for, and pass it on with their calls and events (`docs/authentication.md`).
+ *
  * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
  *   `http.errorStatus` or a `compensation` is invalid.
  * @example
@@ -432,10 +472,22 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (c) => c.orderId }),
  * })
  */
+export function contract<Ops extends Operations, P extends Schema<unknown, Principal>>(
+  name: string,
+  operations: Ops & NoInfer<CompensationRules<Ops>>,
+  options: { readonly principal: P },
+): ContractOf<Ops> & { readonly '~contract': { readonly principal: P } }
 export function contract<Ops extends Operations>(
   name: string,
   operations: Ops & NoInfer<CompensationRules<Ops>>,
+): ContractOf<Ops>
+export function contract<Ops extends Operations>(
+  name: string,
+  operations: Ops,
+  options: { readonly principal?: Schema } = {},
 ): ContractOf<Ops> {
+  assertKnownOptions(`contract '${name}'`, options, ['principal'])
+  const marker = options.principal === undefined ? {} : { acceptsPrincipal: true }
   for (const each of [name, ...Object.keys(operations)]) {
     if (!NAME_PATTERN.test(each))
       throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
@@ -451,12 +503,12 @@ export function contract<Ops extends Operations>(
   if (duplicate !== undefined)
     throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
-    entries.map(([key, op]) => [key, { ...op, contract: name, name: key }]),
+    entries.map(([key, op]) => [key, { ...op, ...marker, contract: name, name: key }]),
   )
   // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...named,
-    '~contract': { name, operations: named },
+    '~contract': { name, operations: named, ...options },
   }) as unknown as ContractOf<Ops>
 }
 
@@ -472,12 +524,17 @@ function resolveCompensations(
   return [...declared].map(([key, op]) => {
     if (op.kind !== 'compensation') return [key, op]
     // `findCompensated` has checked the kind.
-    const { input, idempotencyKey, retentionMs } = findCompensated(name, declared, [
-      key,
-      op,
-    ]) as Command
+    const { input, idempotencyKey, idempotencyScope, retentionMs } = findCompensated(
+      name,
+      declared,
+      [key, op],
+    ) as Command
     const { compensates } = op
-    return [key, { ...command({ input }), keyed: true, idempotencyKey, retentionMs, compensates }]
+    const scope = idempotencyScope === undefined ? {} : { idempotencyScope }
+    return [
+      key,
+      { ...command({ input }), keyed: true, idempotencyKey, ...scope, retentionMs, compensates },
+    ]
   })
 }
 

@@ -3,6 +3,7 @@
  */
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
+import { currentPrincipal } from '../../telemetry/index.ts'
 import type { Deadline } from '../../time/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
@@ -25,6 +26,7 @@ export function createPrepareContext<Subject extends object>(
 ): Subject & BasePrepareContext {
   return {
     ...subject,
+    principal: currentPrincipal(),
     call: refuseInsideRead(call),
     sagas: serviceContext.sagas?.outsideTransaction(timed) ?? NO_SAGAS,
     use: useOf(serviceContext),
