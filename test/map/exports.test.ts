@@ -57,7 +57,7 @@ function toZodSchema(document: JsonObject, media: JsonObject): z.ZodType {
   return z.fromJSONSchema(JSON.parse(JSON.stringify(media['schema']).replaceAll(reference, shared)))
 }
 
-const openApi = generateOpenApi(market)
+const openApi = generateOpenApi(market, { internal: true })
 const operations = Object.entries(at(openApi, 'paths')).flatMap(([path, item]) =>
   Object.entries(at(item)).map(([method, each]) => ({ path, method, operation: at(each) })),
 )
@@ -136,7 +136,12 @@ test('OpenAPI: a command with a caller-supplied idempotency key requires the hea
 
 test('OpenAPI: an operation lists its callers with their deadlines and attempts', () => {
   const provider = paymentsService()
-  const check = at(generateOpenApi(paymentsSystem(provider)), 'paths', '/audits/check', 'post')
+  const check = at(
+    generateOpenApi(paymentsSystem(provider), { internal: true }),
+    'paths',
+    '/audits/check',
+    'post',
+  )
 
   assert.equal(check['x-holdfast-public'], false)
   assert.deepEqual(check['x-holdfast-callers'], [
@@ -267,7 +272,7 @@ test('a response is described as parsed on a public route, and a date as a times
 
 test('success, refusal and error responses of a real service match the OpenAPI document', async () => {
   const shop = await paymentsShop()
-  const document = generateOpenApi(paymentsSystem(paymentsService()))
+  const document = generateOpenApi(paymentsSystem(paymentsService()), { internal: true })
   const documented = at(document, 'paths', '/authorizations/{orderId}', 'put', 'responses')
   const authorize = (orderId: string, cents: unknown): ReturnType<typeof shop.send> =>
     shop.send({ method: 'PUT', path: `/authorizations/${orderId}`, body: { cents } })

@@ -46,7 +46,9 @@ function roundTrip(document: Json | JsonObject): Record<string, unknown> {
 
 test('the export is valid OpenAPI 3.1', async () => {
   for (const each of systems) {
-    const { valid, errors } = await new Validator().validate(roundTrip(generateOpenApi(each)))
+    const { valid, errors } = await new Validator().validate(
+      roundTrip(generateOpenApi(each, { internal: true })),
+    )
 
     assert.deepEqual([valid, errors], [true, undefined], each.name)
   }

@@ -11,11 +11,13 @@ export function installServers(servers: readonly Server[]): void {
     if (findServer(server) !== undefined) continue
     console.log(`Installing ${server}`)
     // NATS is not on conda-forge, but its Debian package works without being installed.
+    const isInCondaForge = server !== 'nats-server' && server !== 'chromium'
     const isInstalled =
       installWithApt(server) ||
-      (server === 'nats-server' ? unpackDebianPackage(server) : installFromCondaForge(server))
+      (server === 'nats-server' && unpackDebianPackage(server)) ||
+      (isInCondaForge && installFromCondaForge(server))
     if (!isInstalled || findServer(server) === undefined) {
-      const alternative = server === 'nats-server' ? '' : ', or micromamba on PATH'
+      const alternative = isInCondaForge ? ', or micromamba on PATH' : ''
       throw new Error(
         `Could not install ${server}. That takes root or passwordless sudo on a Debian release that has the ` +
           `package${alternative}. You can also install it yourself and add its directory to PATH.`,
@@ -70,7 +72,7 @@ function run([program = '', ...args]: readonly string[], cwd?: string): boolean 
 }
 
 if (import.meta.main) {
-  const servers = [...postgresServers(), 'nats-server', 'redis-server'] as const
+  const servers = [...postgresServers(), 'nats-server', 'redis-server', 'chromium'] as const
   installServers(servers)
   for (const server of servers) console.log(`${server.padEnd(14)} ${findServer(server)}`)
 }

@@ -15,6 +15,7 @@ export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
   | 'nats-server'
   | 'redis-server'
+  | 'chromium'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
 

@@ -27,7 +27,7 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server'
+type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'chromium'
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -37,6 +37,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['postgres-server.ts', /./, 'postgres'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
+  ['browser.ts', /./, 'chromium'],
 ]
 
 /** Every test file, relative to the repository's root. */
@@ -49,24 +50,26 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const brokers = (['nats-server', 'redis-server'] as const).filter((each) => needs.has(each))
+  const others = (['nats-server', 'redis-server', 'chromium'] as const).filter((each) =>
+    needs.has(each),
+  )
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
     const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))
     return isUnit ? [{ ...job, servers: [] }] : []
   }
   if (!needs.has('postgres') && !needs.has('engines')) {
-    return isChaos || brokers.length > 0 ? [{ ...job, servers: brokers }] : []
+    return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []
   }
-  // A broker's tests are slow and are about the broker, so one PostgreSQL version is enough for them.
+  // Tests of a broker or the browser are slow and are not about the database, so one PostgreSQL version is enough for them.
   return postgresServers()
-    .slice(0, brokers.length > 0 ? 1 : undefined)
+    .slice(0, others.length > 0 ? 1 : undefined)
     .map((server) => ({
       file,
       label: `${file} (${server})`,
       env: { TEST_SUITE: suite, TEST_POSTGRES_VERSION: server.replace('postgresql-', '') },
       isIsolated: isChaos,
-      servers: [server, ...brokers],
+      servers: [server, ...others],
     }))
 }
 

@@ -168,3 +168,7 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { toFetchResponse } from './adapters/http/mount.ts'
+export { listWebhooks } from './host/index.ts'
+export { type HttpRoute, type WebhookScheme, withBasePath } from './model/index.ts'
+export { toWebhookKey, withCors } from './rpc/index.ts'

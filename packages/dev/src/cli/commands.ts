@@ -158,9 +158,17 @@ function addAnalysisCommands(cli: Command): void {
 function addExportCommands(cli: Command): void {
   cli
     .command('openapi')
-    .description('export operations as OpenAPI 3.1')
+    .description('export public operations as OpenAPI 3.1')
     .argument(...FOLDER_ARGUMENT)
-    .action(async (folder) => (await import('./export.ts')).exportDocument('openapi', folder))
+    .option(
+      '--server <origin>',
+      'an origin of the API (repeatable)',
+      (origin, earlier: readonly string[] = []) => [...earlier, origin],
+    )
+    .option('--internal', 'also describe internal operations and their callers')
+    .action(async (folder, options) =>
+      (await import('./export.ts')).exportDocument('openapi', folder, options),
+    )
   cli
     .command('asyncapi')
     .description('export events as AsyncAPI 3')

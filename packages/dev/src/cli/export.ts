@@ -5,9 +5,16 @@ import { generateAsyncApi, generateClient, generateOpenApi } from '../codegen/in
 import { HoldfastError, loadSystem, print } from 'holdfast/internal'
 
 /** Prints the operations of a system as OpenAPI 3.1, or its events as AsyncAPI 3. */
-export async function exportDocument(kind: 'openapi' | 'asyncapi', folder: string): Promise<void> {
+export async function exportDocument(
+  kind: 'openapi' | 'asyncapi',
+  folder: string,
+  { internal, server }: { readonly internal?: boolean; readonly server?: readonly string[] } = {},
+): Promise<void> {
   const system = await loadSystem(folder)
-  const document = kind === 'openapi' ? generateOpenApi(system) : generateAsyncApi(system)
+  const document =
+    kind === 'openapi'
+      ? generateOpenApi(system, { internal, servers: server })
+      : generateAsyncApi(system)
   print(JSON.stringify(document, undefined, 2))
 }
 
@@ -18,7 +25,7 @@ export async function exportDocument(kind: 'openapi' | 'asyncapi', folder: strin
  * @throws HF_USAGE (effect none) if the system has no service with that name.
  */
 export async function exportClient(name: string, folder: string): Promise<void> {
-  const { services } = await loadSystem(folder)
+  const { services, http } = await loadSystem(folder)
   const found = services.find((each) => each.name === name)
   if (found === undefined) {
     throw new HoldfastError('HF_USAGE', {
@@ -26,5 +33,5 @@ export async function exportClient(name: string, folder: string): Promise<void> 
       fix: `Available services: ${services.map((each) => each.name).join(', ')}.`,
     })
   }
-  print(generateClient(found.contract).trimEnd())
+  print(generateClient(found.contract, http.basePath).trimEnd())
 }

@@ -37,8 +37,14 @@ export interface Failure {
 
 /** Options for all calls of a client. */
 export interface ClientOptions {
-  /** The origin of the service, such as 'https://shop.example'. */
+  /** The origin of the service, such as 'https://shop.example'. A path in it replaces the system's base path. */
   readonly origin: string
+  /** The bearer token. A function is called before each attempt, so it can refresh the token. */
+  readonly token?: string | (() => string | undefined | Promise<string | undefined>)
+  /** 'include' makes a browser send cookies to another origin. @defaultValue 'same-origin' */
+  readonly credentials?: 'omit' | 'same-origin' | 'include'
+  /** Further headers for every request, such as an API key. */
+  readonly headers?: Readonly<Record<string, string>>
   /** The time limit for a call and all its attempts, in milliseconds. @defaultValue 5000 */
   readonly deadlineMs?: number
   /** The maximum number of attempts per call, including the first. @defaultValue 3 */
@@ -51,6 +57,8 @@ export interface CallOptions {
   /** The time limit for this call, in milliseconds. */
   readonly deadlineMs?: number
   readonly signal?: AbortSignal
+  /** Receives the status and headers of each response, for example to read Location. */
+  readonly onResponse?: (response: Pick<Response, 'status' | 'headers'>) => void
 }
 
 /** Options for a call whose idempotency key is chosen by the caller. */
@@ -64,6 +72,10 @@ interface Operation {
   readonly path: string
   readonly isRepeatable: boolean
   readonly isKeyed: boolean
+  /** The header for each input field that is sent as one. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Set if the operation reports success with a redirect. */
+  readonly redirectStatus?: number
 }
 
 interface Attempt {
@@ -71,6 +83,7 @@ interface Attempt {
   /** False if another attempt would have the same result. */
   readonly mayRetry: boolean
   readonly retryAfterMs: number
+  readonly response?: Response
 }
 
 async function invoke<Output, Refusal>(
@@ -88,11 +101,12 @@ async function invoke<Output, Refusal>(
     const remainingMs = untilMs - performance.now()
     if (remainingMs < 1 || options.signal?.aborted === true) break
     const limitMs = number < maxAttempts ? remainingMs * 0.6 : remainingMs
-    const { outcome, mayRetry, retryAfterMs } = await attempt(client, operation, input, {
+    const { outcome, mayRetry, retryAfterMs, response } = await attempt(client, operation, input, {
       key,
       limitMs,
       signal: options.signal,
     })
+    if (response !== undefined) options.onResponse?.(response)
     last = outcome
     if (outcome.kind === 'unknown') mayHaveActed = true
     if (!mayRetry || number === maxAttempts) break
@@ -113,74 +127,123 @@ async function attempt(
   bounds: { readonly key: string | undefined; readonly limitMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<Attempt> {
   const { key, limitMs, signal } = bounds
-  const { path, body } = encodeInput(operation, input)
-  if (path === undefined) {
-    const detail = "a path parameter is empty, '.' or '..', which would address a different resource"
-    const outcome = failed('failed', detail, key, undefined, 'HF_INPUT_INVALID')
-    return { outcome, mayRetry: false, retryAfterMs: 0 }
-  }
   const controller = new AbortController()
   const abort = (): void => controller.abort()
   const timer = setTimeout(abort, limitMs)
   signal?.addEventListener('abort', abort)
+  let stage: 'encoding' | 'token' | 'sent' = 'encoding'
   try {
+    const { path, body, headers: fromInput } = encodeInput(operation, input)
+    const headers = new Headers(client.headers)
+    for (const [name, value] of fromInput) headers.set(name, value)
+    headers.set('holdfast-deadline-ms', String(Math.max(1, Math.floor(limitMs))))
+    if (body !== undefined) headers.set('content-type', 'application/json')
+    if (key !== undefined) headers.set('idempotency-key', key)
+    stage = 'token'
+    const token = typeof client.token === 'function' ? await untilAborted(client.token(), controller.signal) : client.token
+    if (token !== undefined) headers.set('authorization', 'Bearer ' + token)
+    stage = 'sent'
     const send = client.fetch ?? ((url, init) => fetch(url, init))
-    const response = await send(new URL(path, client.origin).href, {
+    const response = await send(baseUrl(client.origin) + path, {
       method: operation.method,
-      headers: {
-        'holdfast-deadline-ms': String(Math.max(1, Math.floor(limitMs))),
-        ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-        ...(key === undefined ? {} : { 'idempotency-key': key }),
-      },
+      headers: Object.fromEntries(headerEntries(headers)),
       ...(body === undefined ? {} : { body }),
+      ...(client.credentials === undefined ? {} : { credentials: client.credentials }),
+      ...(operation.redirectStatus === undefined ? {} : { redirect: 'manual' }),
       signal: controller.signal,
     })
-    return readResponse(response, await response.text(), key)
+    const text = await response.text()
+    if (response.type === 'opaqueredirect' || response.status === operation.redirectStatus)
+      return { outcome: { kind: 'ok', value: null }, mayRetry: false, retryAfterMs: 0, response }
+    return { ...readResponse(response, text, key), response }
   } catch (error) {
+    if (stage === 'encoding')
+      return { outcome: failed('failed', String(error), key, undefined, 'HF_INPUT_INVALID'), mayRetry: false, retryAfterMs: 0 }
+    const mayRetry = signal?.aborted !== true
+    // The error is not quoted, because it may contain the token.
+    if (stage === 'token') return { outcome: failed('failed', 'no valid token was available', key), mayRetry, retryAfterMs: 0 }
     // Without a response, the client cannot know whether the request arrived.
     const detail = controller.signal.aborted ? 'no response before the deadline' : String(error)
-    const outcome = failed('unknown', detail, key)
-    return { outcome, mayRetry: signal?.aborted !== true, retryAfterMs: 0 }
+    return { outcome: failed('unknown', detail, key), mayRetry, retryAfterMs: 0 }
   } finally {
     clearTimeout(timer)
     signal?.removeEventListener('abort', abort)
   }
 }
 
-interface EncodedInput {
-  /** Undefined if the input cannot be encoded in the path. */
-  readonly path: string | undefined
-  readonly body: string | undefined
+function untilAborted<T>(value: T | Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener('abort', () => reject(signal.reason))
+    Promise.resolve(value).then(resolve, reject)
+  })
 }
 
+function headerEntries(headers: Headers): [string, string][] {
+  const entries: [string, string][] = []
+  headers.forEach((value, name) => entries.push([name, value]))
+  return entries
+}
+
+function baseUrl(origin: string): string {
+  const base = origin.replace(/\/+$/, '')
+  return /^(\w+:\/\/[^/]*)?$/.test(base) ? base + BASE_PATH : base
+}
+
+interface EncodedInput {
+  readonly path: string
+  readonly body: string | undefined
+  readonly headers: ReadonlyMap<string, string>
+}
+
+/** Throws if the input cannot be sent. */
 function encodeInput(operation: Operation, input: unknown): EncodedInput {
-  const fields = new Map<string, unknown>(Object.entries(input ?? {}))
-  let hasUnsafeSegment = false
+  const json: unknown = JSON.parse(JSON.stringify(input) ?? 'null')
+  const isObject = typeof json === 'object' && json !== null && !Array.isArray(json)
+  const fields = new Map<string, unknown>(isObject ? Object.entries(json) : [])
   const path = operation.path.replace(/\{(\w+)\}/g, (_, name: string) => {
     const text = String(fields.get(name) ?? '')
-    hasUnsafeSegment ||= ['', '.', '..'].includes(text)
+    if (['', '.', '..'].includes(text))
+      throw new TypeError("a path parameter is empty, '.' or '..', which would address a different resource")
     fields.delete(name)
     return encodeURIComponent(text)
   })
-  if (hasUnsafeSegment) return { path: undefined, body: undefined }
-  if (operation.method !== 'GET') {
-    const hasNoParameters = path === operation.path
-    const rest = hasNoParameters ? input : Object.fromEntries(fields)
-    return { path, body: rest === undefined || rest === null ? undefined : JSON.stringify(rest) }
+  const headers = new Map<string, string>()
+  for (const [field, name] of Object.entries(operation.headers ?? {})) {
+    const value = fields.get(field)
+    if (value !== undefined && value !== null)
+      headers.set(name, typeof value === 'object' && !Array.isArray(value) ? JSON.stringify(value) : String(value))
+    fields.delete(field)
   }
+  // Many proxies drop the body of a DELETE request.
+  if (operation.method === 'GET' || (operation.method === 'DELETE' && isObject))
+    return { path: path + encodeQuery(fields), body: undefined, headers }
+  return { path, body: json === null ? undefined : JSON.stringify(isObject ? Object.fromEntries(fields) : json), headers }
+}
+
+/** Null, objects and empty arrays have no unambiguous text, so they are sent as name[json]. */
+function encodeQuery(fields: ReadonlyMap<string, unknown>): string {
   const query = new URLSearchParams()
   for (const [name, value] of fields) {
-    for (const each of Array.isArray(value) ? value : [value])
-      if (each !== undefined) query.append(name, String(each))
+    const items: readonly unknown[] = Array.isArray(value) ? value : [value]
+    if (items.length === 0 || items.some((item) => typeof item === 'object')) query.append(name + '[json]', JSON.stringify(value))
+    else for (const item of items) query.append(name, String(item))
   }
   const text = query.toString()
-  return { path: text === '' ? path : path + '?' + text, body: undefined }
+  return text === '' ? '' : '?' + text
+}
+
+/** Retry-After is a number of seconds, or a date by the server's clock. */
+function readRetryAfterMs(headers: Headers): number {
+  const text = headers.get('retry-after') ?? ''
+  if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1_000
+  const nowMs = Date.parse(headers.get('date') ?? '') || Date.now()
+  return Math.max(0, Date.parse(text) - nowMs) || 0
 }
 
 function readResponse(response: Response, text: string, key: string | undefined): Attempt {
   const { status, headers } = response
   const document = tryParseJson(text)
-  const retryAfterMs = Number(headers.get('retry-after') ?? 0) * 1_000 || 0
+  const retryAfterMs = readRetryAfterMs(headers)
   if (response.ok) {
     if (document !== undefined) return { outcome: { kind: 'ok', value: document.value }, mayRetry: false, retryAfterMs }
     return { outcome: failed('unknown', 'the response is not JSON', key, status), mayRetry: true, retryAfterMs }

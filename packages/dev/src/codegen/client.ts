@@ -8,7 +8,7 @@
  *
  * Invariants:
  *   L1. Only operations with an `http` route are included, because external clients cannot reach
- *       the others.
+ *       the others. Webhooks are left out too.
  *   L2. A command without an idempotency key is never retried.
  *   L3. Types are derived from the schemas. A schema that cannot be converted to JSON Schema
  *       becomes `unknown`.
@@ -16,19 +16,20 @@
 import type { Contract, Schema } from 'holdfast/internal'
 import { clientRuntime } from './client-runtime.ts'
 import { toJsonSchema, type SchemaSide } from '../map/index.ts'
-import { routeOf, type CallableOperation } from './openapi.ts'
+import { inlineRef, omitFields, routeOf, type CallableOperation } from './openapi.ts'
 import { jsonSchemaToTs } from './json-schema-to-ts.ts'
 
 /**
- * Returns the source code of a client for a contract.
+ * Returns the source code of a client for a contract. `basePath` is that of its system.
  *
  * @example
  * const source = generateClient(orders)
  */
-export function generateClient(contract: Contract): string {
+export function generateClient(contract: Contract, basePath = ''): string {
   const { name, operations } = contract['~contract']
   const publicOperations = Object.values(operations).filter(
-    (each): each is CallableOperation => each.kind !== 'event' && each.http !== undefined,
+    (each): each is CallableOperation =>
+      each.kind !== 'event' && each.http !== undefined && each.http.webhook === undefined,
   )
   const title = capitalize(name)
   return [
@@ -45,6 +46,8 @@ export function generateClient(contract: Contract): string {
     ...publicOperations.flatMap(renderMethod),
     '  }',
     '}',
+    '',
+    `const BASE_PATH = ${JSON.stringify(basePath)}`,
     '',
     clientRuntime,
   ].join('\n')
@@ -69,11 +72,25 @@ function renderTypes(operation: CallableOperation): readonly string[] {
       `{ readonly code: ${JSON.stringify(code)}; readonly data: ${renderType(jsonSchema, 'output')} }`,
   )
   return [
-    `export type ${title}Input = ${renderType(operation.input, 'input')}`,
-    `export type ${title}Output = ${renderType(operation.output, 'output')}`,
+    `export type ${title}Input = ${renderInputType(operation)}`,
+    `export type ${title}Output = ${hasNoOutput(operation) ? 'null' : renderType(operation.output, 'output')}`,
     `export type ${title}Refusal = ${refusals.join(' | ') || 'never'}`,
     '',
   ]
+}
+
+/** A browser sends cookies by itself, so the fields that come from cookies are not arguments. */
+function renderInputType({ input, http }: CallableOperation): string {
+  const jsonSchema = toJsonSchema(input, 'input')
+  if (jsonSchema === undefined || http?.cookies === undefined) return renderType(input, 'input')
+  const rest = omitFields(inlineRef(jsonSchema), Object.keys(http.cookies))
+  return rest['type'] === 'null' ? 'Record<string, never>' : jsonSchemaToTs(rest)
+}
+
+/** A 204 or 205 response has no body, and a browser hides the body of a redirect. */
+function hasNoOutput({ http }: CallableOperation): boolean {
+  const { status = 200 } = http ?? {}
+  return status === 204 || status === 205 || status >= 300
 }
 
 function renderType(schema: Schema, side: SchemaSide): string {
@@ -84,11 +101,12 @@ function renderType(schema: Schema, side: SchemaSide): string {
 function renderSignature(operation: CallableOperation): readonly string[] {
   const { name, kind, http } = operation
   const title = capitalize(name)
-  // A route such as `/files/*/parts` would end the comment.
-  const route = http?.route.replaceAll('*/', String.raw`*\/`)
+  const summary = http?.summary === undefined ? '' : `${http.summary.replace(/\.?$/, '.')} `
+  const comment = `${summary}\`${http?.route}\`: ${kind === 'query' ? 'read-only' : describeEffect(operation)}.`
   const options = keySource(operation) === 'caller' ? 'KeyedCallOptions' : 'CallOptions'
   return [
-    `  /** \`${route}\`: ${kind === 'query' ? 'read-only' : describeEffect(operation)}. */`,
+    // A route such as `/files/*/parts` would end the comment.
+    `  /** ${comment.replaceAll('*/', String.raw`*\/`)} */`,
     `  ${name}(input: ${title}Input, options?: ${options}): Promise<Outcome<${title}Output, ${title}Refusal>>`,
   ]
 }
@@ -104,11 +122,14 @@ function renderMethod(operation: CallableOperation): readonly string[] {
   const { method, path } = routeOf(operation)
   const isRepeatable = operation.kind === 'query' || operation.keyed
   const isKeyed = keySource(operation) === 'caller'
+  const { headers, status = 200 } = operation.http ?? {}
   const fields = [
     `method: '${method.toUpperCase()}'`,
     `path: ${JSON.stringify(path)}`,
     `isRepeatable: ${isRepeatable}`,
     `isKeyed: ${isKeyed}`,
+    ...(headers === undefined ? [] : [`headers: ${JSON.stringify(headers)}`]),
+    ...(status >= 300 ? [`redirectStatus: ${status}`] : []),
   ]
   return [
     `    ${operation.name}: (input, call) =>`,

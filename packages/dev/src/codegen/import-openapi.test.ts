@@ -207,7 +207,7 @@ test('long names are truncated to the contract limit and stay unique', () => {
 })
 
 test('every operation that Holdfast exports can be imported again', () => {
-  const document = generateOpenApi(paymentsSystem(paymentsService()))
+  const document = generateOpenApi(paymentsSystem(paymentsService()), { internal: true })
   const contract = importOpenApi(document, 'shop')
 
   assert.ok(typeof contract === 'object')

@@ -1,12 +1,13 @@
 /**
  * Generates an OpenAPI 3.1 document for the commands and queries of a system.
  *
- * Each operation appears once, either at its public route or at the internal route `POST
- * /contract/operation`. If two services declare the same route, the first one wins, as it does in
+ * Each operation appears once at its public route. On request, the others appear at their internal
+ * route `POST /contract/operation`. If two services declare the same route, the first one wins, as it does in
  * the gateway. External services are not included.
  *
  * `x-holdfast-*` extensions describe what OpenAPI cannot: the operation's kind, idempotency key,
- * effect and deadline, whether it is safe to retry, and the policies of its callers.
+ * effect and deadline, whether it is safe to retry, and, with the internal operations, the
+ * policies of its callers.
  *
  * @see https://spec.openapis.org/oas/v3.1.1
  */
@@ -15,9 +16,11 @@ import {
   DEADLINE_MS_MAX,
   type Operation,
   type System,
+  type WebhookScheme,
 } from 'holdfast/internal'
 import {
   type CallEdge,
+  asArray,
   buildGraph,
   DIALECT,
   toEmbeddedSchema,
@@ -32,25 +35,47 @@ import { failureSchema, refusalSchema } from './problem-schema.ts'
 /** A command or a query. */
 export type CallableOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 
+/** What an OpenAPI document contains. */
+export interface OpenApiOptions {
+  /** Also describes internal operations and callers. @defaultValue false */
+  readonly internal?: boolean | undefined
+  /**
+   * The origins of the API, such as `https://api.shop.example`. The base path is appended.
+   *
+   * @defaultValue the origin that serves the document
+   */
+  readonly servers?: readonly string[] | undefined
+}
+
 /**
  * Generates the OpenAPI document of a system.
  *
  * @example
  * const document = generateOpenApi(market)
  */
-export function generateOpenApi(system: System): JsonObject {
+export function generateOpenApi(system: System, options: OpenApiOptions = {}): JsonObject {
+  const { internal = false, servers = [''] } = options
+  const tags = new Set<string>()
   const { calls } = buildGraph(system)
   const paths: Record<string, JsonObject> = {}
   const normalizePath = createPathNormalizer()
-  for (const { contract } of system.services) {
-    for (const each of Object.values(contract['~contract'].operations)) {
-      if (each.kind === 'event') continue
+  for (const service of system.services) {
+    for (const each of Object.values(service.contract['~contract'].operations)) {
+      if (each.kind === 'event' || (each.http === undefined && !internal)) continue
+      tags.add(service.name)
       const { method, path: own } = routeOf(each)
       const path = normalizePath(own)
       const callers = calls.filter(
         ({ target, operation }) => target === each.contract && operation === each.name,
       )
-      paths[path] = { [method]: buildOperation(each, callers, path), ...paths[path] }
+      const described = {
+        ...buildOperation(each, path),
+        ...(each.http === undefined
+          ? { servers: [{ url: '/', description: 'The internal port.' }] }
+          : {}),
+        ...(internal ? { 'x-holdfast-callers': callers.map(describeCaller) } : {}),
+      }
+      paths[path] = { [method]: described, ...paths[path] }
     }
   }
   return {
@@ -58,7 +83,10 @@ export function generateOpenApi(system: System): JsonObject {
     // Contracts have no version number. Use `holdfast contracts --diff` to compare them.
     info: { title: system.name, version: 'unversioned' },
     jsonSchemaDialect: DIALECT,
-    tags: system.services.map(({ name }) => ({ name })),
+    servers: servers.map((url) => ({
+      url: `${url.replace(/\/+$/, '')}${system.http.basePath}` || '/',
+    })),
+    tags: [...tags].map((name) => ({ name })),
     paths,
     components: {
       schemas: { failure: failureSchema },
@@ -109,7 +137,7 @@ const key = {
 
 /** The HTTP method, path template (`/orders/{orderId}`) and path parameters of an operation. */
 export interface RouteAddress {
-  readonly method: 'get' | 'post' | 'put' | 'delete'
+  readonly method: 'get' | 'post' | 'put' | 'patch' | 'delete'
   readonly path: string
   readonly parameters: readonly string[]
 }
@@ -127,34 +155,78 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   GET: 'get',
   POST: 'post',
   PUT: 'put',
+  PATCH: 'patch',
   DELETE: 'delete',
 }
 
-function buildOperation(
-  operation: CallableOperation,
-  callers: readonly CallEdge[],
-  path: string,
-): JsonObject {
+function buildOperation(operation: CallableOperation, path: string): JsonObject {
   const name = `${operation.contract}.${operation.name}`
   const { method, parameters } = routeOf(operation)
   const input = inlineRef(toEmbeddedSchema(operation.input, 'input', { name: `${name}:input` }))
-  const rest = omitPathParameters(input, parameters)
-  const hasBody = method !== 'get'
+  const { summary, description, headers = {}, cookies = {}, form = false } = operation.http ?? {}
+  const rest = omitFields(input, [...parameters, ...Object.keys({ ...headers, ...cookies })])
+  // Many proxies drop the body of a DELETE request.
+  const hasBody = method !== 'get' && (method !== 'delete' || !isObject(rest['properties']))
+  const mediaTypes = ['application/json', ...(form ? FORM_TYPES : [])]
+  const content = Object.fromEntries(
+    mediaTypes.map((type) => [type, { schema: asOwnSchema(rest, type) }]),
+  )
   return {
     operationId: name,
+    ...(summary === undefined ? {} : { summary }),
+    ...(description === undefined ? {} : { description }),
     tags: [operation.contract],
     parameters: [
       ...pathParameters(input, parameters, path),
       ...(hasBody ? [] : queryParameters(rest)),
+      ...boundParameters(input, 'header', headers),
+      ...boundParameters(input, 'cookie', cookies),
+      ...webhookParameters(operation),
       { $ref: '#/components/parameters/deadline' },
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
-    ...(hasBody && rest['type'] !== 'null'
-      ? { requestBody: { required: true, content: { 'application/json': { schema: rest } } } }
-      : {}),
+    ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
     responses: buildResponses(operation, name),
-    ...buildExtensions(operation, callers),
+    ...buildExtensions(operation),
   }
+}
+
+const FORM_TYPES = ['application/x-www-form-urlencoded', 'multipart/form-data']
+
+/** An `$id` must be unique in the document, so each media type's copy of a schema gets its own. */
+function asOwnSchema(schema: JsonObject, mediaType: string): JsonObject {
+  const { $id } = schema
+  return typeof $id === 'string' && FORM_TYPES.includes(mediaType)
+    ? { ...schema, $id: `${$id}:${mediaType}` }
+    : schema
+}
+
+/** Describes the fields that come from headers or from cookies. */
+function boundParameters(
+  input: JsonObject,
+  location: 'header' | 'cookie',
+  names: Readonly<Record<string, string | undefined>>,
+): readonly JsonObject[] {
+  return Object.entries(names).map(([field, name]) => ({
+    name,
+    in: location,
+    required: requiredIn(input['required']).includes(field),
+    schema: fieldSchema(input, field),
+  }))
+}
+
+const WEBHOOK_HEADERS: Readonly<Record<WebhookScheme, readonly string[]>> = {
+  standard: ['webhook-id', 'webhook-timestamp', 'webhook-signature'],
+  stripe: ['stripe-signature'],
+  github: ['x-github-delivery', 'x-hub-signature-256'],
+}
+
+function webhookParameters({ http }: CallableOperation): readonly JsonObject[] {
+  const scheme = http?.webhook?.scheme
+  const declared = new Set(Object.values(http?.headers ?? {}).map((name) => name?.toLowerCase()))
+  return (typeof scheme === 'string' ? WEBHOOK_HEADERS[scheme] : [])
+    .filter((name) => !declared.has(name))
+    .map((name) => ({ name, in: 'header', required: true, schema: { type: 'string' } }))
 }
 
 /**
@@ -164,7 +236,7 @@ function buildOperation(
 const REF_CHAIN_MAX = 8
 
 /** Inlines a top-level `$ref` so that the schema's properties can be read directly. */
-function inlineRef(schema: JsonObject): JsonObject {
+export function inlineRef(schema: JsonObject): JsonObject {
   let found = schema
   for (let hops = 0; hops < REF_CHAIN_MAX; hops += 1) {
     const { $ref: reference, ...siblings } = found
@@ -175,10 +247,18 @@ function inlineRef(schema: JsonObject): JsonObject {
   return stripUnusedDefs(found)
 }
 
-/** Returns the input schema without its path parameters, or the null schema if no fields remain. */
-function omitPathParameters(input: JsonObject, parameters: readonly string[]): JsonObject {
+/** Returns the input schema without some fields, or the null schema if no fields remain. */
+export function omitFields(input: JsonObject, parameters: readonly string[]): JsonObject {
   const { properties, required, ...others } = input
-  if (parameters.length === 0 || !isObject(properties)) return input
+  if (parameters.length === 0) return input
+  const keyword = ['anyOf', 'oneOf'].find((each) => Array.isArray(input[each]))
+  if (keyword !== undefined) {
+    const options = asArray(input[keyword]).map((each) =>
+      isObject(each) ? omitFields(each, parameters) : each,
+    )
+    return { ...input, [keyword]: options }
+  }
+  if (!isObject(properties)) return input
   const remaining = Object.entries(properties).filter(([name]) => !parameters.includes(name))
   if (remaining.length === 0 && !isObject(input['additionalProperties'])) return { type: 'null' }
   const requiredNames = requiredIn(required).filter((name) => !parameters.includes(name))
@@ -208,12 +288,12 @@ function pathParameters(
 function queryParameters(input: JsonObject): readonly JsonObject[] {
   const { properties, required } = input
   const requiredNames = requiredIn(required)
-  return Object.keys(isObject(properties) ? properties : {}).map((name) => ({
-    name,
-    in: 'query',
-    required: requiredNames.includes(name),
-    schema: fieldSchema(input, name),
-  }))
+  return Object.keys(isObject(properties) ? properties : {}).map((name) => {
+    const schema = fieldSchema(input, name)
+    const format =
+      schema['type'] === 'object' ? { content: { 'application/json': { schema } } } : { schema }
+    return { name, in: 'query', required: requiredNames.includes(name), ...format }
+  })
 }
 
 /** Returns the schema of one input field, together with the definitions that it references. */
@@ -231,30 +311,43 @@ function buildResponses(operation: CallableOperation, name: string): JsonObject 
   // A public route sends the result after the schema has parsed it. The internal route sends it
   // unparsed, so the schema's input side describes it (ADR 0030).
   const side = operation.http === undefined ? 'input' : 'output'
-  const refusals = Object.entries(operation.refuses).map(([code, schema]) =>
-    refusalSchema(name, code, toEmbeddedSchema(schema, side, { name: `${name}:${code}` })),
-  )
+  const { status = 200, errorStatus = {}, webhook } = operation.http ?? {}
+  const statusOf = (code: string): number => Number(errorStatus[code] ?? 422)
+  const refusals = [
+    ...Map.groupBy(Object.entries(operation.refuses), ([code]) => statusOf(code)),
+  ].map(([refusalStatus, group]) => {
+    const schemas = group.map(([code, schema]) =>
+      refusalSchema(
+        name,
+        code,
+        toEmbeddedSchema(schema, side, { name: `${name}:${code}` }),
+        refusalStatus,
+      ),
+    )
+    const description = `The request was refused (${group.map(([code]) => code).join(', ')}), which is final, or it failed.`
+    return [
+      refusalStatus,
+      { description, content: problem({ oneOf: [...schemas, failure] }) },
+    ] as const
+  })
   const isReplayable = operation.kind === 'command' && operation.keyed
+  const schema = toEmbeddedSchema(operation.output, side, { name: `${name}:output` })
   return {
-    [operation.http?.status ?? 200]: {
+    [status]: {
       description: 'Success.',
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
-      content: {
-        'application/json': {
-          schema: toEmbeddedSchema(operation.output, side, { name: `${name}:output` }),
-        },
-      },
+      ...(status === 204 || status === 205 ? {} : { content: { 'application/json': { schema } } }),
     },
-    ...(refusals.length === 0
+    ...(webhook === undefined
       ? {}
-      : {
-          422: {
-            description: `The request was refused (${Object.keys(operation.refuses).join(', ')}), which is final, or it failed.`,
-            content: problem({ oneOf: [...refusals, failure] }),
-          },
-        }),
+      : { 401: failureResponse('The signature is missing, wrong or too old.') }),
+    ...Object.fromEntries(refusals),
     default: { $ref: '#/components/responses/failure' },
   }
+}
+
+function failureResponse(description: string): JsonObject {
+  return { description, content: problem(failure) }
 }
 
 const replayedHeader = {
@@ -268,11 +361,15 @@ function problem(schema: JsonObject): JsonObject {
 }
 
 function hasCallerKey(operation: CallableOperation): boolean {
-  return operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
+  return (
+    operation.kind === 'command' &&
+    operation.idempotencyKey === 'from-caller' &&
+    operation.http?.webhook === undefined
+  )
 }
 
 /** Builds the `x-holdfast-*` extensions of an operation. */
-function buildExtensions(operation: CallableOperation, callers: readonly CallEdge[]): JsonObject {
+function buildExtensions(operation: CallableOperation): JsonObject {
   return {
     'x-holdfast-kind': operation.kind,
     'x-holdfast-public': operation.http !== undefined,
@@ -282,13 +379,12 @@ function buildExtensions(operation: CallableOperation, callers: readonly CallEdg
     ...(operation.kind === 'query' ? { 'x-holdfast-freshness': operation.freshness } : {}),
     'x-holdfast-deadline': { defaultMs: DEADLINE_MS_DEFAULT, maxMs: DEADLINE_MS_MAX },
     'x-holdfast-refusals': Object.keys(operation.refuses),
-    'x-holdfast-callers': callers.map(({ source, policy }) => ({
-      service: source,
-      deadlineMs: policy.deadlineMs,
-      attemptsMax: policy.attemptsMax,
-      fallback: policy.hasFallback,
-    })),
   }
+}
+
+function describeCaller({ source, policy }: CallEdge): JsonObject {
+  const { deadlineMs, attemptsMax, hasFallback } = policy
+  return { service: source, deadlineMs, attemptsMax, fallback: hasFallback }
 }
 
 function describeEffect(operation: CallableOperation): string {
@@ -300,6 +396,7 @@ function describeEffect(operation: CallableOperation): string {
 
 function describeKeySource(operation: CallableOperation): JsonObject {
   if (operation.kind === 'query' || operation.idempotencyKey === undefined) return { from: 'none' }
-  if (operation.idempotencyKey === 'from-caller') return { from: 'header', header: key.name }
+  if (operation.idempotencyKey === 'from-caller')
+    return hasCallerKey(operation) ? { from: 'header', header: key.name } : { from: 'webhook' }
   return { from: 'input', field: keyName(operation.idempotencyKey) }
 }

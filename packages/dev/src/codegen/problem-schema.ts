@@ -30,14 +30,19 @@ export const failureSchema: JsonObject = {
 }
 
 /** Returns the JSON Schema of one of an operation's refusals. */
-export function refusalSchema(operation: string, code: string, data: JsonObject): JsonObject {
+export function refusalSchema(
+  operation: string,
+  code: string,
+  data: JsonObject,
+  status: number,
+): JsonObject {
   return {
     type: 'object',
     required: ['type', 'title', 'status', 'effect', 'refusal', 'data'],
     properties: {
       type: { const: `urn:holdfast:refusal:${operation}:${code}` },
       title: { type: 'string' },
-      status: { const: 422 },
+      status: { const: status },
       effect: { const: 'none' },
       refusal: { const: code },
       data,

@@ -10,6 +10,7 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
 import { never } from './current-process.ts'
 import type { SimulatedBroker } from './network/broker.ts'
@@ -290,10 +291,12 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
+      public: { webhookSecrets: simulatedWebhookSecrets(service) },
       onTelemetry: createTelemetryListener(name),
       broker: options.broker?.connect(incarnation),
     })
-    const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
+    const handle = withBrowserSupport(system, service, host.handle)
+    const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
     await host.start()
     ready.add(incarnation)
     const stop = async (): Promise<void> => {

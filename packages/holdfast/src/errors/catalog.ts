@@ -122,6 +122,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the method is not allowed',
     fix: 'Use one of the methods in the `Allow` header.',
   },
+  HF_ORIGIN_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the origin is not allowed',
+    fix: "If you trust the page, add its origin to the system's `http.cors.origins`.",
+  },
+  HF_WEBHOOK_UNVERIFIED: {
+    effect: 'none',
+    status: 401,
+    title: 'the webhook could not be verified',
+    fix: "Check the route's secret and the sender's clock, and that no proxy changes the body.",
+  },
   HF_IDEMPOTENCY_KEY_MISSING: {
     effect: 'none',
     status: 400,

@@ -42,7 +42,10 @@ function createFakeHost(name: string): ServiceHost {
 /** Returns the response body, or the status if the request reached no service. */
 async function send(method: string, path: string): Promise<string> {
   const hosts = new Map([orders, prices].map(({ name }) => [name, createFakeHost(name)]))
-  const handle = createGateway({ name: 'shop', services: [orders, prices] }, hosts)
+  const handle = createGateway(
+    { http: { basePath: '', cors: undefined }, name: 'shop', services: [orders, prices] },
+    hosts,
+  )
   const request = { method, path, headers: {} } as unknown as IncomingRequest
   const { status, body } = await handle(request)
   return status === 200 ? Buffer.from(body).toString() : String(status)

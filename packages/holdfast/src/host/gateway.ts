@@ -8,22 +8,22 @@
  *       service's public handler, because the same path can mean something else to internal
  *       callers.
  */
-import { type Router, createRouter } from '../rpc/index.ts'
-import type { Service, System } from '../model/index.ts'
+import { type Router, createRouter, withCors } from '../rpc/index.ts'
+import { type Service, type System, withBasePath } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../world/index.ts'
 import type { ServiceHost } from './host.ts'
 
 /** Creates the request handler of the public port. */
 export function createGateway(
-  system: Pick<System, 'name' | 'services'>,
+  system: Pick<System, 'name' | 'services' | 'http'>,
   hosts: ReadonlyMap<string, ServiceHost>,
 ): WireHandler {
   const routes = publicRoutes(system)
   const routers = system.services.map((service) => ({
     service,
-    find: createRouter(service, 'public'),
+    find: createRouter(service, 'public', system.http.basePath),
   }))
-  return async (request) => {
+  return withCors(system, async (request) => {
     const path = request.path.split('?', 1)[0] ?? '/'
     if (path === '/livez') return json(200, { alive: true })
     if (path === '/readyz') return readiness(system, hosts)
@@ -31,7 +31,7 @@ export function createGateway(
     const found = findService(routers, request.method, path)
     if (found === undefined) return notFoundResponse(request.method, path, routes)
     return hosts.get(found.name)?.handlePublic(request) ?? json(503, { starting: true })
-  }
+  })
 }
 
 /** A service and the router for its public routes. */
@@ -61,10 +61,12 @@ function findService(
 }
 
 /** Lists all public routes, such as `POST /orders`. */
-function publicRoutes(system: Pick<System, 'services'>): readonly string[] {
+function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
   return system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).flatMap((operation) =>
-      operation.kind === 'event' || operation.http === undefined ? [] : [operation.http.route],
+      operation.kind === 'event' || operation.http === undefined
+        ? []
+        : [withBasePath(operation.http.route, system.http.basePath)],
     ),
   )
 }

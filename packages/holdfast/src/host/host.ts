@@ -13,8 +13,9 @@
  */
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
+import { EVENTS_PATH, type Permits, withCors } from '../rpc/index.ts'
 import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { assertWebhookSecrets } from './webhook-secrets.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -136,9 +137,13 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       (await (isConsumerProbe(request)
         ? serviceHealth.consumerReadiness()
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: async (request) =>
-      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    handlePublic: withCors(
+      { services: [service], http: system.http },
+      async (request) =>
+        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    ),
     async start() {
+      assertWebhookSecrets(service, options.public)
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       const migrated = await migrate(database, migrations)
       // No other process can have this database open, so any previous lease holder is dead.

@@ -86,7 +86,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   try {
     const origin = await listen(
       0,
-      createGateway({ name: system.name, services: localServices }, hosts),
+      createGateway({ name: system.name, services: localServices, http: system.http }, hosts),
     )
     for (const [index, { name }] of system.services.entries()) {
       if (!config.services.includes(name)) continue

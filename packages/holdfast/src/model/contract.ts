@@ -6,8 +6,8 @@
  * freshness. A caller's requirements, such as deadlines and retries, are declared on its edge.
  *
  * Invariants:
- *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`
- *       and `upcast`, which are pure.
+ *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`,
+ *       `upcast` and a webhook's verifier, which are pure.
  *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear in
  *       URLs, table rows and metrics.
  */
@@ -15,6 +15,7 @@ import { type Duration, durationMs } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
+import { type FieldName, ROUTE_OPTIONS, type RouteOptions } from './http-route.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
@@ -30,18 +31,24 @@ type NoRefusals = Readonly<Record<never, Schema>>
 
 /**
  * The public HTTP route of an operation, in addition to its internal route `POST
- * /contract/operation`. Path and query parameters arrive as strings, so declare a numeric one with
- * `z.coerce.number()`.
+ * /contract/operation`. Path and query parameters are decoded into the types that the input schema
+ * expects. See `docs/http-api.md`.
  */
-export interface HttpRoute<ErrorName extends string = string> {
+export interface HttpRoute<
+  ErrorName extends string = string,
+  Field extends string = string,
+> extends RouteOptions<Field> {
   /**
    * The method and path, such as `'POST /orders'`. Parameters, as in `'GET /orders/:orderId'`,
    * become fields of the input.
    */
-  readonly route: `${'GET' | 'POST' | 'PUT' | 'DELETE'} /${string}`
+  readonly route: `${'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'} /${string}`
   /** The HTTP status of a successful response. @defaultValue 200 */
   readonly status?: number
   /**
+   * The 4xx status of each business error on this route, such as `{ notFound: 404 }`. Errors that are
+   * not listed have 422. Internal callers receive `refused` in either case.
+   *
    * For an external service: the 2xx, 4xx or 5xx statuses of each business error, such as `{
    * declined: 402 }`. A response becomes the first listed error that has its status and whose
    * schema in `refuses` accepts its body. It is then not retried and does not count against the
@@ -201,7 +208,7 @@ interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals>
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string>
+  readonly http?: HttpRoute<keyof NoInfer<R> & string, FieldName<InputOf<NoInfer<I>>>>
 }
 
 /** The options that make a command idempotent. */
@@ -227,7 +234,7 @@ interface IdempotencyOptions<I extends Schema> {
  */
 export const RETENTION_MS_DEFAULT: number = 366 * 86_400_000
 
-const HTTP_OPTIONS: readonly string[] = ['route', 'status', 'errorStatus']
+const HTTP_OPTIONS: readonly string[] = ['route', 'status', 'errorStatus', ...ROUTE_OPTIONS]
 
 /**
  * Declares a command: an operation that changes state in one transaction. Without an
@@ -300,7 +307,7 @@ export function query<
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string>
+  readonly http?: HttpRoute<keyof NoInfer<R> & string, FieldName<InputOf<NoInfer<I>>>>
 }): Query<I, O, R> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)

@@ -1,8 +1,8 @@
 /**
- * The mapping from an external service's HTTP statuses to the business errors of a contract.
+ * The mapping between HTTP statuses and the business errors of a contract.
  */
 
-/** For each business error, the status or statuses with which the external service reports it. */
+/** For each business error, the status or statuses with which a route reports it. */
 export type ErrorStatus<Name extends string = string> = [Name] extends [never]
   ? never
   : { readonly [K in Name]?: number | readonly number[] }

@@ -20,6 +20,7 @@ import type {
   Refusals,
 } from './contract.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
+import type { HttpResponse } from './http-response.ts'
 import type { Outcome } from './outcome.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
@@ -131,6 +132,8 @@ export interface TransactionContext<C extends Contract, Tx> {
 export interface CommandContext<C extends Contract, Op, Tx> extends TransactionContext<C, Tx> {
   /** The input, as parsed by the command's schema. */
   readonly input: HandlerInput<Op>
+  /** Sets headers and cookies for a client of the public route. */
+  readonly response: HttpResponse
   /** Creates a declared business error for the handler to return. */
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
   /** The idempotency key, or `undefined` if the command has none. */
@@ -140,6 +143,8 @@ export interface CommandContext<C extends Contract, Op, Tx> extends TransactionC
 /** The context of a query's transaction phase. The transaction is read-only. */
 export interface QueryContext<Op, Tx> {
   readonly tx: Tx
+  /** Sets headers and cookies for a client of the public route. */
+  readonly response: HttpResponse
   readonly input: HandlerInput<Op>
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
 }

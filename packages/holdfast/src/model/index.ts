@@ -120,3 +120,20 @@ export {
   findSystem,
 } from './system.ts'
 export { unchecked } from './unchecked.ts'
+export {
+  type Cors,
+  type CorsOptions,
+  type HttpApi,
+  type HttpApiOptions,
+  withBasePath,
+} from './http-api.ts'
+export type { CookieOptions, HttpResponse } from './http-response.ts'
+export {
+  HTTP_TOKEN,
+  type VerifiedWebhook,
+  type Webhook,
+  type WebhookRequest,
+  type WebhookScheme,
+  type WebhookVerifier,
+} from './http-route.ts'
+export type { HttpRoute } from './contract.ts'

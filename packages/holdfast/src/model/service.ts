@@ -13,6 +13,7 @@ import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
+import { findRouteProblems } from './http-route.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import { findCallerLocation } from './source-location.ts'
@@ -149,9 +150,9 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
       .filter((each) => !operationNames.includes(each))
       .map((each) => `the handler '${each}' matches no command or query of the contract`),
     ...findConflictingRoutes(contract),
-    ...Object.values(operations)
-      .filter((each) => each.kind !== 'event' && each.http?.errorStatus !== undefined)
-      .map((each) => `'${each.name}' has http.errorStatus, which is only for external services`),
+    ...Object.values(operations).flatMap((each) =>
+      each.kind === 'event' ? [] : findRouteProblems(each).map((text) => `${each.name}: ${text}`),
+    ),
   ]
   if (problems.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {

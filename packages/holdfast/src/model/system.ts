@@ -9,7 +9,9 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
 import type { Contract } from './contract.ts'
 import { deepFreeze } from './freeze.ts'
-import { assertKnownOptions } from './options.ts'
+import { type HttpApi, type HttpApiOptions, resolveHttpApi } from './http-api.ts'
+import { SERVER_ROUTE_OPTIONS } from './http-route.ts'
+import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { Service } from './service.ts'
 
 /** A service outside the system. In production, `HOLDFAST_URL_<NAME>` gives its address. */
@@ -30,6 +32,13 @@ export function external(
 ): ExternalService {
   const { name } = contract['~contract']
   assertKnownOptions(`external service '${name}'`, options, ['stub'])
+  for (const operation of Object.values(contract['~contract'].operations)) {
+    const http = operation.kind === 'event' ? undefined : operation.http
+    const option = SERVER_ROUTE_OPTIONS.find((each) => http?.[each] !== undefined)
+    if (option === undefined) continue
+    const problem = `${operation.name} has http.${option}, which external services do not support`
+    throw invalidDeclaration(`external service '${name}'`, problem)
+  }
   return { name, contract, stub: options.stub }
 }
 
@@ -58,6 +67,7 @@ export interface System {
   readonly services: readonly Service[]
   readonly external: readonly ExternalService[]
   readonly eventEdges: readonly EventEdge[]
+  readonly http: HttpApi
 }
 
 /** Returns the first system among the exports of a module, or `undefined` if there is none. */
@@ -81,9 +91,11 @@ export function system(
   options: {
     readonly services: readonly Service[]
     readonly external?: readonly ExternalService[]
+    /** The base path and CORS settings of all public routes. @defaultValue neither */
+    readonly http?: HttpApiOptions
   },
 ): System {
-  assertKnownOptions(`system '${name}'`, options, ['services', 'external'])
+  assertKnownOptions(`system '${name}'`, options, ['services', 'external', 'http'])
   const { services, external: externalServices = [] } = options
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
@@ -99,6 +111,7 @@ export function system(
     services,
     external: externalServices,
     eventEdges: services.flatMap(buildEventEdges),
+    http: resolveHttpApi(`system '${name}'`, options.http),
   })
 }
 

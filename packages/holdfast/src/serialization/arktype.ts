@@ -12,7 +12,7 @@ import {
   memoized,
   type Parse,
   parserOf,
-  SCALAR,
+  scalarOf,
   type Shape,
 } from './shape.ts'
 
@@ -85,7 +85,7 @@ function read(node: ArkNode): Shape {
     case 'proto':
       return Reflect.get(Object(node.inner.proto), 'name') === 'Date' ? DATE : ANY
     default:
-      return node.inner.domain === 'object' ? ANY : SCALAR
+      return node.inner.domain === 'object' ? ANY : scalarOf(node.inner.domain)
   }
 }
 

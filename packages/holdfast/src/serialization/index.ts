@@ -13,4 +13,5 @@ export {
   type Serialized,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
+export { decodeTextFields, kindOf, type TextField } from './text-fields.ts'
 export { andThen, type ValidationResult, publicIssues, validate } from './validate.ts'

@@ -17,8 +17,12 @@ export type Parse = (value: unknown) => SchemaResult<unknown> | Promise<unknown>
 /** What a schema accepts at one position. Any position may also hold `null` or be absent. */
 export type Shape =
   | { readonly kind: 'any' }
-  /** `values` lists the accepted values of a literal or an enum. */
-  | { readonly kind: 'scalar'; readonly values?: readonly unknown[] }
+  /** `values` lists the accepted values of a literal or an enum. `type` is used to decode text. */
+  | {
+      readonly kind: 'scalar'
+      readonly values?: readonly unknown[]
+      readonly type?: 'number' | 'boolean'
+    }
   | { readonly kind: 'date' }
   | ObjectShape
   | ArrayShape
@@ -77,6 +81,18 @@ export const ANY: Shape = { kind: 'any' }
 
 /** Accepts no object or array. */
 export const SCALAR: Shape = { kind: 'scalar' }
+
+/** The shape of a scalar whose type a library calls `type`. */
+export function scalarOf(type: unknown): Shape {
+  return type === 'number' || type === 'boolean' ? { kind: 'scalar', type } : SCALAR
+}
+
+/** The shape of a scalar that accepts any value, and replaces invalid ones with a fallback. */
+export function withFallback(shape: Shape): Shape {
+  if (shape.kind !== 'scalar') return shape
+  const [first, ...others] = new Set(shape.values?.map((value) => typeof value))
+  return scalarOf(shape.type ?? (others.length === 0 ? first : undefined))
+}
 
 /** Accepts a `Date`, and not a string. */
 export const DATE: Shape = { kind: 'date' }

@@ -10,7 +10,9 @@ import {
   memoized,
   parserOf,
   SCALAR,
+  scalarOf,
   type Shape,
+  withFallback,
 } from './shape.ts'
 
 /** Each property exists only for the types that use it. */
@@ -40,7 +42,7 @@ export function valibotShape(schema: Schema): Shape | undefined {
 const shapeOf: (node: ValibotNode) => LazyShape = memoized((node) => {
   const shape = node.pipe === undefined ? read(node) : readPipe(node, node.pipe)
   // A literal with a fallback accepts other values too.
-  return 'fallback' in node && shape.kind === 'scalar' ? SCALAR : shape
+  return 'fallback' in node ? withFallback(shape) : shape
 })
 
 /** Types whose values the schema does not describe. JSON cannot hold a map or a set in any case. */
@@ -76,7 +78,7 @@ function read(node: ValibotNode): Shape {
       return { kind: 'scalar', values: node.options }
     default:
       if (node.wrapped !== undefined) return shapeOf(node.wrapped)()
-      return OPAQUE.has(node.type) ? ANY : SCALAR
+      return OPAQUE.has(node.type) ? ANY : scalarOf(node.type)
   }
 }
 

@@ -11,7 +11,9 @@ import {
   memoized,
   parserOf,
   SCALAR,
+  scalarOf,
   type Shape,
+  withFallback,
 } from './shape.ts'
 
 interface ZodNode extends Schema {
@@ -78,7 +80,7 @@ function read(node: ZodNode): Shape {
     default:
       if (def.innerType !== undefined) return readWrapper(def.type, def.innerType)
       if (OPAQUE.has(def.type)) return ANY
-      return values === undefined ? SCALAR : { kind: 'scalar', values: [...values] }
+      return values === undefined ? scalarOf(def.type) : { kind: 'scalar', values: [...values] }
   }
 }
 
@@ -110,5 +112,5 @@ function readPipe(node: ZodNode): Shape {
 function readWrapper(type: string, inner: ZodNode): Shape {
   const shape = shapeOf(inner)()
   // A literal with `catch` accepts other values too.
-  return type === 'catch' && shape.kind === 'scalar' ? SCALAR : shape
+  return type === 'catch' ? withFallback(shape) : shape
 }

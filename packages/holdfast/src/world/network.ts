@@ -102,6 +102,8 @@ export interface IncomingRequest {
 export interface WireResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
+  /** The values of `Set-Cookie`, which is the only header that cannot be joined with commas. */
+  readonly cookies?: readonly string[] | undefined
   readonly body: Uint8Array
 }
 

@@ -321,6 +321,7 @@ export class Exchange implements AbortListener {
     const response: WireResponse = {
       status: handlerResponse.status,
       headers: lowercaseHeaders(handlerResponse.headers),
+      ...(handlerResponse.cookies === undefined ? {} : { cookies: [...handlerResponse.cookies] }),
       body: new Uint8Array(handlerResponse.body),
     }
     this.#network.monitor.onResponse?.(this.#routed, response)

@@ -5,7 +5,7 @@
  * It follows redirects and fails with the same error codes as Node.js, because programs use those
  * codes to decide whether to retry.
  */
-import { isHoldfastError, withDeadline } from 'holdfast/internal'
+import { isHoldfastError, toFetchResponse, withDeadline } from 'holdfast/internal'
 import { type ExecutionContext, currentExecutionContext, never } from '../current-process.ts'
 import { checkNetworkAccess } from '../verdict/handler-failures.ts'
 import type { Patch } from './patch.ts'
@@ -17,9 +17,6 @@ const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 
 /** How long `fetch` in Node.js waits for the response headers, in ms. */
 const HEADERS_TIMEOUT_MS = 300_000
-
-/** Statuses whose responses cannot have a body. */
-const NULL_BODY_STATUSES = new Set([101, 204, 205, 304])
 
 /** The maximum number of redirects, as in Node.js. */
 const REDIRECTS_MAX = 20
@@ -101,11 +98,7 @@ async function send(
     request.signal,
   )
   try {
-    const {
-      status,
-      headers,
-      body: bytes,
-    } = await actor.world.network.send(origin, {
+    const response = await actor.world.network.send(origin, {
       method: request.method,
       path: pathname + search,
       headers: Object.fromEntries(request.headers),
@@ -113,8 +106,7 @@ async function send(
       signal: deadline.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,
     })
-    const content = NULL_BODY_STATUSES.has(status) ? null : Uint8Array.from(bytes)
-    return new Response(content, { status, headers: { ...headers } })
+    return toFetchResponse(request.method, response)
   } catch (cause) {
     if (request.signal.aborted) throw request.signal.reason
     throw createFetchError(cause)

@@ -11,6 +11,7 @@ import {
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
+  withBasePath,
 } from 'holdfast/internal'
 
 /**
@@ -53,10 +54,12 @@ export function findOperationByRoute(
   { method, path }: Pick<OutgoingRequest, 'method' | 'path'>,
 ): Operation | undefined {
   const [pathname = ''] = path.split('?', 1)
+  const isExternal = system.external.some(({ name }) => name === target)
+  const basePath = isExternal ? '' : system.http.basePath
   return operationsByService(system)
     .get(target)
     ?.find((operation) =>
-      routesOf(operation).some((each) => matchesRequest(each, method, pathname)),
+      routesOf(operation, basePath).some((each) => matchesRequest(each, method, pathname)),
     )
 }
 
@@ -72,9 +75,10 @@ function operationsByService({
   )
 }
 
-function routesOf(operation: Operation): readonly string[] {
+function routesOf(operation: Operation, basePath: string): readonly string[] {
   if (operation.kind === 'event') return []
-  const declared = operation.http === undefined ? [] : [operation.http.route]
+  const declared =
+    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
   return [...declared, `POST /${operation.contract}/${operation.name}`]
 }
 

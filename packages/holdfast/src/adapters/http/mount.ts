@@ -234,12 +234,15 @@ function write(
   // If the body was read before Node.js marked the request as complete, the stream needs one more
   // `read` to emit 'end'.
   else if (!request.readableEnded) request.read()
+  // Append, so that the cookies and `Vary` of earlier middleware are kept.
+  for (const cookie of result.cookies ?? []) response.appendHeader('set-cookie', cookie)
+  const headers = withEarlierVary(response, result.headers)
   if (!mayHaveBody(result.status)) {
-    response.writeHead(result.status, result.headers).end()
+    response.writeHead(result.status, headers).end()
     return
   }
   // Without a content length, chunked encoding would add a write and framing overhead.
-  response.writeHead(result.status, { ...result.headers, 'content-length': result.body.byteLength })
+  response.writeHead(result.status, { ...headers, 'content-length': result.body.byteLength })
   if (!request.complete) linger(request, response, result.body)
   else if (result.body.byteLength <= TEXT_BYTES_MAX) response.end(toLatin1(result.body), 'latin1')
   // End the response only after it has been flushed, because `server.close` treats an ended
@@ -247,6 +250,16 @@ function write(
   // middleware such as `compression` may never call the write callback.
   else if (isOwnServer) response.write(result.body, () => response.end())
   else response.end(result.body)
+}
+
+function withEarlierVary(
+  response: ServerResponse,
+  headers: WireResponse['headers'],
+): WireResponse['headers'] {
+  const earlier = headers['vary'] === undefined ? undefined : response.getHeader('vary')
+  return earlier === undefined
+    ? headers
+    : { ...headers, vary: [earlier, headers['vary']].flat().join(', ') }
 }
 
 /** Above this size, copying the body costs more than writing it as a separate buffer. */
@@ -297,22 +310,31 @@ export function fetchHandler(
   handle: WireHandler,
 ): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress'>) => Promise<Response> {
   return async (request, connection) => {
-    const { pathname, search } = new URL(request.url)
+    const { host, pathname, search } = new URL(request.url)
     const responded = new AbortController()
     try {
-      const { status, headers, body } = await handle({
+      const response = await handle({
         method: request.method,
         path: `${pathname}${search}`,
-        headers: Object.fromEntries(request.headers),
+        headers: { host, ...Object.fromEntries(request.headers) },
         readBody: async (bytesMax) => fetchBody(request, bytesMax, responded.signal),
         signal: request.signal,
         remoteAddress: connection?.remoteAddress,
       })
-      return new Response(mayHaveBody(status) ? Uint8Array.from(body) : null, { status, headers })
+      return toFetchResponse(request.method, response)
     } finally {
       responded.abort()
     }
   }
+}
+
+/** Converts the response to a request with this method into a `Response`. */
+export function toFetchResponse(method: string, response: WireResponse): Response {
+  const { status, cookies = [], body } = response
+  const headers = new Headers(response.headers)
+  for (const cookie of cookies) headers.append('set-cookie', cookie)
+  const hasBody = mayHaveBody(status) && method !== 'HEAD'
+  return new Response(hasBody ? Uint8Array.from(body) : null, { status, headers })
 }
 
 async function fetchBody(

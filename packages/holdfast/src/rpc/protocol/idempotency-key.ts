@@ -56,6 +56,19 @@ export function validateKey(key: string): string {
 }
 
 /**
+ * Returns the event ID of a verified webhook as its key.
+ *
+ * @throws HF_IDEMPOTENCY_KEY_MISSING or HF_IDEMPOTENCY_KEY_INVALID (effect none).
+ */
+export function readEventId(eventId: unknown): string {
+  if (typeof eventId === 'string') return validateKey(eventId)
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISSING', {
+    detail: 'the webhook has no event ID',
+    fix: "Send the event ID, or derive the command's idempotencyKey from its input.",
+  })
+}
+
+/**
  * Parses an `Idempotency-Key` header. The value can be a quoted string, or unquoted as in Stripe's
  * API.
  *

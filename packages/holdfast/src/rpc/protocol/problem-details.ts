@@ -106,11 +106,16 @@ export function isOperatorOnly(code: Code): boolean {
  * Serializes a business error. The body is stored for replays, so it contains nothing that is
  * specific to one request.
  */
-export function serializeRefusal(operation: string, refusal: string, data: unknown): string {
+export function serializeRefusal(
+  operation: string,
+  refusal: string,
+  data: unknown,
+  status: number = REFUSED_STATUS,
+): string {
   return JSON.stringify({
     type: `urn:holdfast:refusal:${operation}:${refusal}`,
     title: `${operation} refused: ${refusal}`,
-    status: REFUSED_STATUS,
+    status,
     effect: 'none',
     refusal,
     data,

@@ -24,7 +24,7 @@ import {
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
-import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
+import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
 import type { LoadMonitor } from './load-monitor.ts'
@@ -54,11 +54,17 @@ function toReply(
   { status, body: text, isReplayed }: CommandResponse,
 ): Reply {
   const { degraded } = incoming
-  const response = createReply(status, bodyFor(text, isPublic(incoming)), isReplayed)
+  const head = isPublic(incoming) ? headOf(text) : undefined
+  const response = createReply(
+    head?.status ?? status,
+    bodyFor(text, isPublic(incoming)),
+    isReplayed,
+  )
   // A replayed response was produced earlier, so any degradation during this attempt does not apply
   // to it.
   if (degraded !== undefined && !isReplayed) response.headers[header.degraded] = degraded
-  return response
+  if (head === undefined) return response
+  return { ...response, headers: { ...head.headers, ...response.headers }, cookies: head.cookies }
 }
 
 /** Makes a request wait for the handler scheduler, and rejects it if the wait was too long. */
@@ -140,6 +146,12 @@ function buildClaim(incoming: RequestContext): Claim | undefined {
   const { key, caller, rawInput, input } = incoming
   if (key === undefined) return undefined
   const operation = operationOf(incoming)
+  // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
+  if (operation.kind === 'command' && operation.http?.webhook !== undefined) {
+    const isDerived = operation.idempotencyKey !== 'from-caller'
+    const scope = `call:${operation.contract}.${operation.name}${isDerived ? '' : ':webhook:'}`
+    if (isDerived || incoming.webhook !== undefined) return { scope, id: key }
+  }
   // The scope omits a public client's address, because a client that retries from another network
   // must get the stored response.
   const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
@@ -164,6 +176,7 @@ async function runCommandHandler(
     ...scope.context,
     input: copyForAttempt(input),
     refuse,
+    response: encoder.response,
     idempotencyKey: key,
     prepared: copyForAttempt(prepared),
   }
@@ -208,6 +221,7 @@ async function runQueryHandler(
     tx: db.wrapExecutor(tx),
     input: copyForAttempt(incoming.input),
     refuse,
+    response: encoder.response,
     prepared: copyForAttempt(prepared),
   }
   try {

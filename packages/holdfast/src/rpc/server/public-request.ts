@@ -68,6 +68,14 @@ export function restrict(
   return { request: new RestrictedRequest(request), address }
 }
 
+/**
+ * Returns all headers that the client sent. They are untrusted, and must never be read as part of
+ * Holdfast's own protocol.
+ */
+export function sentHeadersOf(request: IncomingRequest): IncomingRequest['headers'] {
+  return request instanceof RestrictedRequest ? request.sentHeaders : request.headers
+}
+
 class RestrictedRequest implements IncomingRequest {
   readonly method: string
   readonly path: string
@@ -92,6 +100,10 @@ class RestrictedRequest implements IncomingRequest {
   /** A getter, because adapters create the signal on first use. */
   get signal(): AbortSignal {
     return this.#request.signal
+  }
+
+  get sentHeaders(): IncomingRequest['headers'] {
+    return this.#request.headers
   }
 
   readBody(bytesMax: number): Uint8Array | Promise<Uint8Array> {

@@ -8,7 +8,7 @@
  *   R2. Public clients can reach only the routes that contracts declare, even if the same path has
  *       another meaning internally.
  */
-import { matchRoute, type Operation, type Service } from '../../model/index.ts'
+import { matchRoute, type Operation, type Service, withBasePath } from '../../model/index.ts'
 import { EVENTS_PATH } from '../protocol/headers.ts'
 
 /** An operation that can be called: a command or a query. */
@@ -45,7 +45,7 @@ interface Pattern {
 }
 
 /** The parameters of a route that has none. */
-export const NO_PARAMS: Params = {}
+const NO_PARAMS: Params = {}
 
 const eventsRoute: Route = { kind: 'events' }
 
@@ -55,9 +55,13 @@ const eventsRoute: Route = { kind: 'events' }
 export type Audience = 'internal' | 'public'
 
 /** Creates the router of a service for internal callers or for public clients. */
-export function createRouter(service: Service, audience: Audience = 'internal'): Router {
+export function createRouter(
+  service: Service,
+  audience: Audience = 'internal',
+  basePath = '',
+): Router {
   const patterns = Object.values(service.contract['~contract'].operations)
-    .flatMap((operation) => buildPatterns(operation, audience))
+    .flatMap((operation) => buildPatterns(operation, audience, basePath))
     .toSorted((left, right) => countParameters(left) - countParameters(right))
   // Most requests use a literal path, which needs no pattern matching. The map is keyed by path and
   // then by method, to avoid building a string for each request.
@@ -98,9 +102,13 @@ function toRoute({ operation, isPublic }: Pattern, params: Params): Route {
   }
 }
 
-function buildPatterns(operation: Operation, audience: Audience): Pattern[] {
+function buildPatterns(operation: Operation, audience: Audience, basePath: string): Pattern[] {
   if (operation.kind === 'event') return []
-  const declared = operation.http === undefined ? [] : [operation.http.route]
+  const declared =
+    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
+  // HEAD must have no effect, so it is not offered for a command.
+  if (operation.kind === 'query' && declared[0]?.startsWith('GET ') === true)
+    declared.push(declared[0].replace('GET', 'HEAD'))
   const defaults = audience === 'public' ? [] : [`POST /${operation.contract}/${operation.name}`]
   const routes = [...defaults, ...declared]
   return routes.map((route, index) => {

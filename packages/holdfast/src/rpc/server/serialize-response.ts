@@ -7,6 +7,8 @@
  *   R2. Holdfast callers receive the schema's input and parse it. Clients of the public route
  *       receive the parsed result. A stored response holds both forms if they differ, because
  *       either kind of client may request a replay.
+ *   R3. The status, headers and cookies of the public route are stored with the body, and internal
+ *       callers never receive them.
  */
 import { assert, HoldfastError } from '../../errors/index.ts'
 import { describeIssues, type Refusal, type Schema } from '../../model/index.ts'
@@ -20,6 +22,7 @@ import {
 } from '../../serialization/index.ts'
 import { RESPONSE_BYTES_MAX } from '../client/send.ts'
 import { serializeRefusal, REFUSED_STATUS } from '../protocol/problem-details.ts'
+import { type ResponseHead, ResponseHeadBuilder } from './http/response-head.ts'
 import type { CallableOperation } from './router.ts'
 
 /** A serialized response. */
@@ -36,6 +39,7 @@ const NO_REFUSALS: Refuse = {}
 /** Provides `refuse` for one run of a handler, and encodes the result of that run. */
 export class ResultEncoder {
   readonly refuse: Refuse
+  readonly response: ResponseHeadBuilder = new ResponseHeadBuilder()
   readonly #operation: CallableOperation
   readonly #isPublic: boolean
   /**
@@ -65,17 +69,36 @@ export class ResultEncoder {
       : serialize(operation.output, result, 'output')
     return andThen(serialized, (value) => {
       if (value.issues !== undefined) throw contractViolationError(operation, code, value)
-      return {
-        status: code === undefined ? (operation.http?.status ?? 200) : REFUSED_STATUS,
-        body: buildStoredBody(operation, code, value, this.#isPublic),
-        isRefused: code !== undefined,
-      }
+      const status = internalStatus(operation, code)
+      const head = this.#buildHead(status, publicStatus(operation, code))
+      const body = buildStoredBody(operation, code, value, { isPublic: this.#isPublic, head })
+      return { status, body, isRefused: code !== undefined }
     })
+  }
+
+  /** Returns `undefined` if the public response needs nothing that the internal one lacks. */
+  #buildHead(internal: number, status: number): ResponseHead | undefined {
+    const { http } = this.#operation
+    if (http === undefined || (this.response.isEmpty && status === internal)) return undefined
+    return this.response.build(status, http)
   }
 
   #isRefusal(result: unknown): result is Refusal {
     return this.#created !== undefined && this.#created.has(result)
   }
+}
+
+function publicStatus({ http }: CallableOperation, code: string | undefined): number {
+  if (code === undefined) return http?.status ?? 200
+  const status = http?.errorStatus?.[code]
+  return typeof status === 'number' ? status : REFUSED_STATUS
+}
+
+/** An internal caller needs the body, and does not follow redirects. */
+function internalStatus(operation: CallableOperation, code: string | undefined): number {
+  if (code !== undefined) return REFUSED_STATUS
+  const status = publicStatus(operation, code)
+  return status < 204 ? status : 200
 }
 
 function createRefuse(operation: CallableOperation, created: Set<unknown>): Refuse {
@@ -102,14 +125,21 @@ function refusalSchema(operation: CallableOperation, refusal: Refusal): Schema {
   return schema
 }
 
-/** Separates the two forms of a stored response. `JSON.stringify` never writes a line break. */
+/** Separates the internal body, the public body and the public head. JSON has no line breaks. */
 const SEPARATOR = '\n'
 
 /** Returns the response body for one client, from the `body` of an `EncodedResult` (R2). */
 export function bodyFor(reply: string, isPublic: boolean): string {
   const at = reply.indexOf(SEPARATOR)
   if (at === -1) return reply
-  return isPublic ? reply.slice(at + 1) : reply.slice(0, at)
+  return isPublic ? (reply.split(SEPARATOR, 2)[1] ?? '') : reply.slice(0, at)
+}
+
+/** Returns the head of the public response from the `body` of an `EncodedResult`, if it has one. */
+export function headOf(reply: string): ResponseHead | undefined {
+  const [, , head] = reply.split(SEPARATOR, 3)
+  // `buildStoredBody` wrote it.
+  return head === undefined ? undefined : (JSON.parse(head) as ResponseHead)
 }
 
 /** `code` names the business error, and is `undefined` for an output. */
@@ -117,13 +147,14 @@ function buildStoredBody(
   operation: CallableOperation,
   code: string | undefined,
   value: Serialized,
-  isPublic: boolean,
+  { isPublic, head }: { readonly isPublic: boolean; readonly head: ResponseHead | undefined },
 ): string {
   const needsBoth = operation.kind === 'command' && operation.keyed && operation.http !== undefined
-  if (!needsBoth) return (isPublic ? publicBody : internalBody)(operation, code, value)
-  const internal = internalBody(operation, code, value)
+  if (!needsBoth && !isPublic) return internalBody(operation, code, value)
+  const internal = needsBoth ? internalBody(operation, code, value) : ''
   const parsed = publicBody(operation, code, value)
-  return parsed === internal ? internal : `${internal}${SEPARATOR}${parsed}`
+  if (head !== undefined) return [internal, parsed, JSON.stringify(head)].join(SEPARATOR)
+  return parsed === internal || !needsBoth ? parsed : `${internal}${SEPARATOR}${parsed}`
 }
 
 function internalBody(
@@ -150,11 +181,16 @@ function publicBody(
   if (data.issues !== undefined) throw contractViolationError(operation, code, data)
   return code === undefined
     ? JSON.stringify(data.json ?? null)
-    : errorBody(operation, code, data.json)
+    : errorBody(operation, code, data.json, publicStatus(operation, code))
 }
 
-function errorBody(operation: CallableOperation, code: string, data: unknown): string {
-  return serializeRefusal(`${operation.contract}.${operation.name}`, code, data)
+function errorBody(
+  operation: CallableOperation,
+  code: string,
+  data: unknown,
+  status?: number,
+): string {
+  return serializeRefusal(`${operation.contract}.${operation.name}`, code, data, status)
 }
 
 function contractViolationError(

@@ -38,16 +38,20 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   const drainState = new DrainState(serviceContext.world)
   const loadMonitor = new LoadMonitor(serviceContext.world)
   const dependencies = createServiceCallFactory(serviceContext)
+  const { basePath } = serviceContext.system.http
   const server = {
     serviceContext,
     drainState,
     loadMonitor,
-    router: createRouter(serviceContext.service),
+    router: createRouter(serviceContext.service, 'internal', basePath),
     publicPolicy: publicPolicy(serviceContext.public),
     dependencies,
     receive,
   }
-  const publicServer = { ...server, router: createRouter(serviceContext.service, 'public') }
+  const publicServer = {
+    ...server,
+    router: createRouter(serviceContext.service, 'public', basePath),
+  }
   const pipeline = createServerPipeline(server)
   return {
     handle: (request) => pipeline(createRequestContext(server, request)),

@@ -9,6 +9,7 @@ import { formatTraceparent, runInContext } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
 import { TimedSignal, timerAt } from '../../world/index.ts'
 import { readInput } from './body.ts'
+import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
 import {
   accountOf,
   operationOf,
@@ -20,12 +21,11 @@ import {
 } from './types.ts'
 import { INPUT_FAULT, shouldMarkAsInputFault } from '../protocol/input-fault.ts'
 import { publicClientId, readPublicClient } from '../protocol/public-client.ts'
-import { deriveKey, readKey } from '../protocol/idempotency-key.ts'
+import { deriveKey, readEventId, readKey } from '../protocol/idempotency-key.ts'
 import { UPLOADS_MAX } from './load-shedding.ts'
 import { isOperatorOnly, problemReply, type Reply } from '../protocol/problem-details.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { PublicPolicy } from './public-request.ts'
-import { NO_PARAMS } from './router.ts'
 import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
 import { header, readCaller, readDeadlineMs } from '../protocol/headers.ts'
 
@@ -322,8 +322,10 @@ export function body({ serviceContext }: ServerContext): Interceptor {
   }
   return {
     onRequest: (incoming) => {
-      const params = incoming.route.kind === 'operation' ? incoming.route.params : NO_PARAMS
-      const upload = readInput(incoming.request, params)
+      const isDeclared = incoming.route.kind === 'operation' && incoming.route.isPublic
+      const upload = isDeclared
+        ? readRouteInput(serviceContext, incoming)
+        : readInput(incoming.request)
       return upload instanceof Promise ? wait(incoming, upload) : storeRawInput(incoming, upload)
     },
   }
@@ -352,9 +354,10 @@ function applyValidation(incoming: RequestContext, result: ValidationResult<unkn
     incoming.input = result.value
     return undefined
   }
+  const issues = describeRouteIssues(incoming, result.issues)
   throw new HoldfastError('HF_INPUT_INVALID', {
-    detail: describeIssues(result.issues),
-    data: publicIssues(result.issues),
+    detail: describeIssues(issues),
+    data: publicIssues(issues),
     cause: result.cause,
   })
 }
@@ -373,6 +376,8 @@ function resolveKey(incoming: RequestContext): string | undefined {
   const operation = operationOf(incoming)
   const rule = operation.kind === 'query' ? undefined : operation.idempotencyKey
   if (rule === undefined) return undefined
+  if (rule === 'from-caller' && incoming.webhook !== undefined)
+    return readEventId(incoming.webhook.eventId)
   // If the contract derives the key, a header cannot override it, because the contract defines what
   // counts as a duplicate.
   return rule === 'from-caller'

@@ -84,6 +84,8 @@ export interface RequestContext {
   admitted: AdmittedRequest | undefined
   /** The input before validation. Set by the `body` stage. */
   rawInput: unknown
+  /** Set by the `body` stage if the request is a webhook with a valid signature. */
+  webhook: { readonly eventId: string | undefined } | undefined
   /** The input after validation. Set by the `input` stage. */
   input: unknown
   /** The idempotency key, or `undefined` if the operation has none. */
@@ -182,6 +184,7 @@ export function createRequestContext(
     quotaRemaining: undefined,
     admitted: undefined,
     rawInput: undefined,
+    webhook: undefined,
     input: undefined,
     key: undefined,
     degraded: undefined,

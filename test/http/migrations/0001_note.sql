@@ -1,0 +1,1 @@
+create table note (id text not null, text text not null);
