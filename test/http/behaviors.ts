@@ -177,20 +177,23 @@ export const behaviors: Readonly<Record<string, (target: Target) => Promise<void
   'forms are decoded, bounded and opt-in': async ({ send, id }) => {
     const post = (path: string, body: string): Promise<Response> =>
       send(path, { method: 'POST', headers: { ...FORM, 'idempotency-key': id }, body })
-    const multipart = new FormData()
-    for (const [name, value] of Object.entries({ id: `${id}m`, stars: '4' }))
-      multipart.set(name, value)
+    const postParts = (...parts: readonly (readonly [disposition: string, value: string])[]): Promise<Response> =>
+      send('/forms', {
+        method: 'POST',
+        headers: { 'content-type': 'multipart/form-data; boundary=b' },
+        body: `${parts.map(([name, value]) => `--b\r\nContent-Disposition: form-data; ${name}\r\n\r\n${value}\r\n`).join('')}--b--\r\n`,
+      })
 
     const submitted = await post('/forms', `id=${id}+a&stars=&agree=on&constructor[prototype][x]=1`)
-    const parts = await send('/forms', { method: 'POST', body: multipart })
-    multipart.set('file', new Blob(['x']))
+    const parts = await postParts(['name="id"', `${id}m`], ['name="stars"', '4'])
+    const upload = await postParts(['name="id"', id], ['name="f"; filename="f"', 'x'])
 
     assert.deepEqual(
       [submitted.status, submitted.headers.get('x-input')],
       [303, `{"id":"${id} a","agree":true}`],
     )
     assert.equal(parts.headers.get('x-input'), `{"id":"${id}m","stars":4,"agree":false}`)
-    assert.equal((await send('/forms', { method: 'POST', body: multipart })).status, 400)
+    assert.equal(upload.status, 400)
     assert.equal((await post('/forms', `id=${id}${'&x=1'.repeat(1_000)}`)).status, 400)
     assert.equal((await post('/forms', `id=${id}&__proto__=1`)).status, 400)
     assert.equal((await post('/notes', `id=${id}&text=x`)).status, 400)

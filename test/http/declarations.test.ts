@@ -79,7 +79,7 @@ test('the OpenAPI document describes public routes only, and is valid', async ()
   const keysAt = (value: unknown, ...path: string[]): string[] =>
     Object.keys(Object(at(value, ...path)))
 
-  assert.deepEqual(await new Validator().validate(JSON.stringify(document)), { valid: true })
+  assert.deepEqual(await new Validator().validate({ ...document }), { valid: true })
   assert.deepEqual(document['servers'], [{ url: 'https://api.example/api' }])
   assert.doesNotMatch(JSON.stringify(document), /audit|x-holdfast-callers/)
   assert.equal(at(create, 'summary'), 'Create a note')

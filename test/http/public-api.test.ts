@@ -73,7 +73,7 @@ const mounts: Readonly<
       },
     )
     stack.defer(() => fastify.close())
-    return sendTo(await fastify.listen({ host: '127.0.0.1' }))
+    return sendTo(await fastify.listen({ host: '127.0.0.1', port: 0 }))
   },
   Hono: async (host) => {
     const handler = fetchHandler(host.handlePublic)

@@ -49,8 +49,7 @@ test('a webhook that is redelivered until it is acknowledged takes effect once',
         }
       }),
     finally: {
-      'each event was stored once': async ({ db }) =>
-        (await db('notes').query('select from note')).rowCount === 3,
+      'each event was stored once': async ({ sql }) => (await sql('notes')`select id from note`).length === 3,
     },
   })
 

@@ -154,9 +154,9 @@ test('an invalid errorStatus is rejected where it is declared', () => {
     const pay = command({ ...base, http: { route, errorStatus: { declined: status } } })
     assert.throws(() => contract('a', { pay }), /2xx, 4xx or 5xx/)
   }
-  const pay = command({ ...base, http: { route, errorStatus: { declined: 402 } } })
+  const pay = command({ ...base, http: { route, errorStatus: { declined: [402, 403] } } })
   const own = contract('own', { pay })
-  assert.throws(() => service(own, database, { handlers: { pay: () => {} } }), /only for external/)
+  assert.throws(() => service(own, database, { handlers: { pay: () => {} } }), /a single 4xx/)
 })
 
 test('over HTTP, a retry, a redirect and gzip work, and no internal header is sent', async (t) => {

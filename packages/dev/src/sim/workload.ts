@@ -59,6 +59,8 @@ export interface RawRequest {
 export interface RawResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
+  /** The values of the `Set-Cookie` headers. */
+  readonly cookies: readonly string[]
   readonly text: string
   json(): unknown
 }
@@ -284,6 +286,7 @@ async function sendRawRequest(
     const {
       status,
       headers,
+      cookies = [],
       body: bytes,
     } = await world.network.send(origin, {
       method: request.method ?? 'GET',
@@ -294,7 +297,7 @@ async function sendRawRequest(
       responseBytesMax: RESPONSE_BYTES_MAX,
     })
     const text = new TextDecoder().decode(bytes)
-    return { status, headers, text, json: () => JSON.parse(text) as unknown }
+    return { status, headers, cookies, text, json: () => JSON.parse(text) as unknown }
   } finally {
     deadline.release()
   }
