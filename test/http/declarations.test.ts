@@ -63,7 +63,7 @@ test('a handler cannot inject attributes or set the headers of the protocol', ()
 
   assert.match(
     response.build(200, { route: 'GET /' }).cookies?.[0] ?? '',
-    /^a=1%3B%20Domain%3Devil%0D%0A; Path/,
+    /^a=1%3B%20Domain=evil%0D%0A; Path/,
   )
   response.setHeader('x-large', 'x'.repeat(9_000))
   assert.throws(() => response.build(200, { route: 'GET /' }), RangeError)

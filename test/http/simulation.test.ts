@@ -17,7 +17,7 @@ test('the public API behaves in the simulator as it does on a real server', asyn
   const { violations } = await simulate(notesSystem(), {
     seeds: 1,
     faults: [],
-    allow: { errors: [{ operation: 'notes.create', error: /printable ASCII/ }] },
+    allow: { errors: [{ operation: 'notes.create', error: /printable ASCII/ }], noResult: ['notes GET /api/forms', 'notes GET /api/nowhere'] },
     workload: async () => {
       for (const [name, check] of Object.entries(behaviors)) {
         await check({ send, id: `id${passed.length}`, secret: SIMULATED_WEBHOOK_SECRET })

@@ -25,6 +25,7 @@ const items = contract('items', {
   remove: query({ input: Removal, output: Removal, http: { route: 'DELETE /items/:id' } }),
 })
 const own = service(items, noDatabase, {
+  authorize: { list: 'anyone', remove: 'anyone' },
   handlers: { list: ({ input }) => input, remove: ({ input }) => input },
 })
 

@@ -15,6 +15,7 @@ import {
   DEADLINE_MS_DEFAULT,
   DEADLINE_MS_MAX,
   type Operation,
+  type Service,
   type System,
   type WebhookScheme,
 } from 'holdfast/internal'
@@ -30,6 +31,7 @@ import {
   stripUnusedDefs,
   keyName,
 } from '../map/index.ts'
+import { describeDenials, describeSecurity } from './openapi-security.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
 /** A command or a query. */
@@ -55,6 +57,7 @@ export interface OpenApiOptions {
  */
 export function generateOpenApi(system: System, options: OpenApiOptions = {}): JsonObject {
   const { internal = false, servers = [''] } = options
+  const security = describeSecurity(system)
   const tags = new Set<string>()
   const { calls } = buildGraph(system)
   const paths: Record<string, JsonObject> = {}
@@ -69,7 +72,8 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
         ({ target, operation }) => target === each.contract && operation === each.name,
       )
       const described = {
-        ...buildOperation(each, path),
+        ...buildOperation(service, each, path),
+        security: security.requirementsOf(service, each.name),
         ...(each.http === undefined
           ? { servers: [{ url: '/', description: 'The internal port.' }] }
           : {}),
@@ -90,6 +94,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
     paths,
     components: {
       schemas: { failure: failureSchema },
+      securitySchemes: security.schemes,
       parameters: { deadline, key },
       responses: {
         failure: {
@@ -159,7 +164,7 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   DELETE: 'delete',
 }
 
-function buildOperation(operation: CallableOperation, path: string): JsonObject {
+function buildOperation(service: Service, operation: CallableOperation, path: string): JsonObject {
   const name = `${operation.contract}.${operation.name}`
   const { method, parameters } = routeOf(operation)
   const input = inlineRef(toEmbeddedSchema(operation.input, 'input', { name: `${name}:input` }))
@@ -186,7 +191,7 @@ function buildOperation(operation: CallableOperation, path: string): JsonObject 
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
     ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
-    responses: buildResponses(operation, name),
+    responses: buildResponses(service, operation, name),
     ...buildExtensions(operation),
   }
 }
@@ -307,11 +312,12 @@ function requiredIn(required: unknown): readonly string[] {
   return Array.isArray(required) ? required.map(String) : []
 }
 
-function buildResponses(operation: CallableOperation, name: string): JsonObject {
+function buildResponses(service: Service, operation: CallableOperation, name: string): JsonObject {
+  const denials = Object.entries(describeDenials(service, operation.name))
   // A public route sends the result after the schema has parsed it. The internal route sends it
   // unparsed, so the schema's input side describes it (ADR 0030).
   const side = operation.http === undefined ? 'input' : 'output'
-  const { status = 200, errorStatus = {}, webhook } = operation.http ?? {}
+  const { status = 200, errorStatus = {} } = operation.http ?? {}
   const statusOf = (code: string): number => Number(errorStatus[code] ?? 422)
   const refusals = [
     ...Map.groupBy(Object.entries(operation.refuses), ([code]) => statusOf(code)),
@@ -338,9 +344,7 @@ function buildResponses(operation: CallableOperation, name: string): JsonObject 
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       ...(status === 204 || status === 205 ? {} : { content: { 'application/json': { schema } } }),
     },
-    ...(webhook === undefined
-      ? {}
-      : { 401: failureResponse('The signature is missing, wrong or too old.') }),
+    ...Object.fromEntries(denials.map(([denied, text]) => [denied, failureResponse(text)])),
     ...Object.fromEntries(refusals),
     default: { $ref: '#/components/responses/failure' },
   }

@@ -24,8 +24,8 @@ export interface CorsOptions {
   /** Lets those origins send cookies. It cannot be combined with `'*'`. @defaultValue false */
   readonly credentials?: boolean
   /**
-   * Further request headers to allow. `Authorization`, `Idempotency-Key` and the headers that a
-   * route declares are always allowed, and every response header except `Set-Cookie` is exposed.
+   * Further request headers to allow. `Authorization`, `Idempotency-Key`, API keys and the headers
+   * that a route declares are always allowed. Every response header except `Set-Cookie` is exposed.
    *
    * @defaultValue none
    */

@@ -17,7 +17,7 @@ export interface HttpResponse {
    * that Holdfast writes itself, such as `Content-Type` and those of CORS, cannot be set.
    */
   readonly setHeader: (name: string, value: string) => void
-  /** Adds a `Set-Cookie` header. The value is percent-encoded. */
+  /** Adds a `Set-Cookie` header. Characters that a cookie cannot contain are percent-encoded. */
   readonly setCookie: (name: string, value: string, options?: CookieOptions) => void
   /** Deletes a cookie. `path` and `domain` must be those with which it was set. */
   readonly clearCookie: (name: string, options?: Omit<CookieOptions, 'maxAge'>) => void

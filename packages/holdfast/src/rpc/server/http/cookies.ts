@@ -19,6 +19,9 @@ export function readCookie(header: string | undefined, name: string): string | u
   }
 }
 
+/** The percent sign, and what a cookie value cannot contain. A base64 token stays unchanged. */
+const NEEDS_ENCODING = /[^\x21-\x7e]|["%,;\\]/gu
+
 const OPTIONS = ['maxAge', 'path', 'domain', 'httpOnly', 'secure', 'sameSite']
 const SAME_SITE = new Map([
   ['strict', 'Strict'],
@@ -37,7 +40,7 @@ const PAIR_BYTES_MAX = 4_096
 export function formatCookie(name: string, value: string, options: CookieOptions = {}): string {
   if (!HTTP_TOKEN.test(name)) throw new TypeError('the name of a cookie must be an HTTP token')
   const { maxAge, path = '/', domain, httpOnly = true, secure = true, sameSite = 'lax' } = options
-  const pair = `${name}=${encodeURIComponent(value)}`
+  const pair = `${name}=${value.replaceAll(NEEDS_ENCODING, encodeURIComponent)}`
   const problem =
     pair.length > PAIR_BYTES_MAX
       ? `it has ${pair.length} bytes, but browsers keep at most ${PAIR_BYTES_MAX}`

@@ -35,9 +35,11 @@ type Resource = ReadonlyMap<string, CallableOperation>
 
 /** Wraps the handler that serves the public routes of `services`. */
 export function withCors(
-  { services, http: { basePath, cors } }: Pick<System, 'services' | 'http'>,
+  { services, http }: Pick<System, 'services' | 'http'>,
   handle: WireHandler,
 ): WireHandler {
+  const { basePath } = http
+  const cors = http.cors && { ...http.cors, allowHeaders: [...http.cors.allowHeaders, ...apiKeyHeaders(services)] }
   const routers = services.map((service) => createRouter(service, 'public', basePath))
   const findResource = (path: string): Resource =>
     new Map(
@@ -58,6 +60,12 @@ export function withCors(
     const complete = others?.size ? addHeaders(response, { allow: listMethods(others) }) : response
     return cors === undefined ? complete : exposeResponse(request, complete, cors)
   }
+}
+
+function apiKeyHeaders(services: System['services']): readonly string[] {
+  return services
+    .flatMap(({ authenticators }) => authenticators)
+    .flatMap(({ kind, securityScheme: scheme }) => (kind === 'apiKey' && scheme.type === 'apiKey' ? scheme.name : []))
 }
 
 function listMethods(resource: Resource): string {

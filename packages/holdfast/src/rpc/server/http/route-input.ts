@@ -23,7 +23,6 @@ import {
 } from '../../../serialization/index.ts'
 import { header } from '../../protocol/headers.ts'
 import { excerpt, malformedError, parseJsonBody, readBytes } from '../body.ts'
-import { sentHeadersOf } from '../public-request.ts'
 import type { Params } from '../router.ts'
 import type { RequestContext } from '../types.ts'
 import { readCookie } from './cookies.ts'
@@ -50,7 +49,7 @@ export function readRouteInput(serviceContext: ServiceContext, incoming: Request
   const { request, route } = incoming
   assert(route.kind === 'operation' && route.operation.http !== undefined, 'the route is declared')
   const { input: schema, http } = route.operation
-  const headers = sentHeadersOf(request)
+  const { headers } = incoming.unrestricted
   const queryAt = request.path.indexOf('?')
   const query = parseQuery(queryAt === -1 ? '' : request.path.slice(queryAt + 1))
   const envelope = { schema, http, query, params: route.params, headers }
