@@ -17,8 +17,16 @@ const accounts = contract(
   {
     signIn: command({ ...empty, http: { route: 'POST /session' } }),
     me: query({ ...empty, http: { route: 'GET /me' } }),
-    close: command({ ...empty, refuses: { gone: z.null() }, http: { route: 'POST /close', form: true, errorStatus: { gone: 404 } } }),
-    hook: command({ ...empty, idempotencyKey: 'from-caller', http: { route: 'POST /hook', webhook: { scheme: 'standard' } } }),
+    close: command({
+      ...empty,
+      refuses: { gone: z.null() },
+      http: { route: 'POST /close', form: true, errorStatus: { gone: 404 } },
+    }),
+    hook: command({
+      ...empty,
+      idempotencyKey: 'from-caller',
+      http: { route: 'POST /hook', webhook: { scheme: 'standard' } },
+    }),
   },
   { principal: z.object({ id: z.string() }) },
 )
@@ -29,7 +37,10 @@ function toPrincipal({ credential }: { readonly credential: string }): object | 
 
 function createSystem(hookRule: 'anyone' | 'authenticated' = 'anyone') {
   const own = service(accounts, sql({ migrations: new URL('./migrations/', import.meta.url) }), {
-    authenticate: [sessionCookie({ name: 'sid', toPrincipal }), apiKey({ header: 'x-api-key', toPrincipal })],
+    authenticate: [
+      sessionCookie({ name: 'sid', toPrincipal }),
+      apiKey({ header: 'x-api-key', toPrincipal }),
+    ],
     authorize: { signIn: 'anyone', me: 'authenticated', close: () => true, hook: hookRule },
     handlers: {
       signIn: ({ response }) => {
@@ -44,7 +55,10 @@ function createSystem(hookRule: 'anyone' | 'authenticated' = 'anyone') {
       hook: ({ principal }) => principal?.id ?? 'nobody',
     },
   })
-  return system('accounts', { services: [own], http: { cors: { origins: [APP], credentials: true } } })
+  return system('accounts', {
+    services: [own],
+    http: { cors: { origins: [APP], credentials: true } },
+  })
 }
 
 test('a session from setCookie works from a listed origin, and a webhook ignores credentials', async () => {
@@ -61,11 +75,17 @@ test('a session from setCookie works from a listed origin, and a webhook ignores
       const cookie = cookies[0]?.split(';')[0] ?? ''
       const me = await send('GET', '/me', { cookie })
       const preflight = await send('OPTIONS', '/me', {})
-      const hook = await send('POST', '/hook', { ...signWebhook('standard', { id: 'a', body: '' }), 'x-api-key': 'wrong' })
+      const hook = await send('POST', '/hook', {
+        ...signWebhook('standard', { id: 'a', body: '' }),
+        'x-api-key': 'wrong',
+      })
       seen.push(
         [denied.status, denied.headers['access-control-allow-origin']],
         [me.json(), me.headers['vary']],
-        [preflight.status, preflight.headers['access-control-allow-headers']?.includes('x-api-key')],
+        [
+          preflight.status,
+          preflight.headers['access-control-allow-headers']?.includes('x-api-key'),
+        ],
         (await send('POST', '/close', { cookie })).status,
         (await send('POST', '/close', { cookie, origin: 'https://evil.example' })).status,
         hook.json(),
@@ -74,7 +94,14 @@ test('a session from setCookie works from a listed origin, and a webhook ignores
   })
 
   assert.deepEqual(violations, [])
-  assert.deepEqual(seen, [[401, APP], ['ann', 'cookie, x-api-key, origin'], [204, true], 404, 403, 'nobody'])
+  assert.deepEqual(seen, [
+    [401, APP],
+    ['ann', 'cookie, x-api-key, origin'],
+    [204, true],
+    404,
+    403,
+    'nobody',
+  ])
 })
 
 test('a webhook cannot require a principal', () => {

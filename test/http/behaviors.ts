@@ -177,7 +177,9 @@ export const behaviors: Readonly<Record<string, (target: Target) => Promise<void
   'forms are decoded, bounded and opt-in': async ({ send, id }) => {
     const post = (path: string, body: string): Promise<Response> =>
       send(path, { method: 'POST', headers: { ...FORM, 'idempotency-key': id }, body })
-    const postParts = (...parts: readonly (readonly [disposition: string, value: string])[]): Promise<Response> =>
+    const postParts = (
+      ...parts: readonly (readonly [disposition: string, value: string])[]
+    ): Promise<Response> =>
       send('/forms', {
         method: 'POST',
         headers: { 'content-type': 'multipart/form-data; boundary=b' },

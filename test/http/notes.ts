@@ -112,7 +112,18 @@ export const notesService = service(
   notes,
   sql({ migrations: new URL('./migrations/', import.meta.url) }),
   {
-    authorize: { create: 'anyone', list: 'anyone', count: 'anyone', edit: 'anyone', signOut: 'anyone', submit: 'anyone', standard: 'anyone', stripe: 'anyone', github: 'anyone', acme: 'anyone' },
+    authorize: {
+      create: 'anyone',
+      list: 'anyone',
+      count: 'anyone',
+      edit: 'anyone',
+      signOut: 'anyone',
+      submit: 'anyone',
+      standard: 'anyone',
+      stripe: 'anyone',
+      github: 'anyone',
+      acme: 'anyone',
+    },
     handlers: {
       create: withPrepare(
         async () => null,

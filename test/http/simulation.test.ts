@@ -17,7 +17,10 @@ test('the public API behaves in the simulator as it does on a real server', asyn
   const { violations } = await simulate(notesSystem(), {
     seeds: 1,
     faults: [],
-    allow: { errors: [{ operation: 'notes.create', error: /printable ASCII/ }], noResult: ['notes GET /api/forms', 'notes GET /api/nowhere'] },
+    allow: {
+      errors: [{ operation: 'notes.create', error: /printable ASCII/ }],
+      noResult: ['notes GET /api/forms', 'notes GET /api/nowhere'],
+    },
     workload: async () => {
       for (const [name, check] of Object.entries(behaviors)) {
         await check({ send, id: `id${passed.length}`, secret: SIMULATED_WEBHOOK_SECRET })
@@ -49,7 +52,8 @@ test('a webhook that is redelivered until it is acknowledged takes effect once',
         }
       }),
     finally: {
-      'each event was stored once': async ({ sql }) => (await sql('notes')`select id from note`).length === 3,
+      'each event was stored once': async ({ sql }) =>
+        (await sql('notes')`select id from note`).length === 3,
     },
   })
 

@@ -15,7 +15,8 @@ export interface ApiSecurity {
 /** Names each distinct scheme after its kind: `jwt`, `apiKey`, `apiKey2` and so on. */
 export function describeSecurity({ services }: System): ApiSecurity {
   const named: { readonly name: string; readonly kind: string; readonly scheme: object }[] = []
-  const nameOf = (scheme: object): string | undefined => named.find((each) => jsonEquals(each.scheme, scheme))?.name
+  const nameOf = (scheme: object): string | undefined =>
+    named.find((each) => jsonEquals(each.scheme, scheme))?.name
   for (const { kind, securityScheme: scheme } of services.flatMap((each) => each.authenticators)) {
     if (nameOf(scheme) !== undefined) continue
     const count = named.filter((each) => each.kind === kind).length
@@ -25,7 +26,9 @@ export function describeSecurity({ services }: System): ApiSecurity {
     schemes: Object.fromEntries(named.map(({ name, scheme }) => [name, scheme])),
     requirementsOf: (service, operation) => {
       if (!authenticates(service, operation)) return []
-      const names = new Set(service.authenticators.flatMap((each) => nameOf(each.securityScheme) ?? []))
+      const names = new Set(
+        service.authenticators.flatMap((each) => nameOf(each.securityScheme) ?? []),
+      )
       const anonymous = service.authorize[operation] === 'anyone' ? [{}] : []
       return [...anonymous, ...[...names].map((name) => ({ [name]: [] }))]
     },
@@ -33,7 +36,10 @@ export function describeSecurity({ services }: System): ApiSecurity {
 }
 
 /** Describes the 401 and 403 responses that an operation can have, by status. */
-export function describeDenials(service: Service, operation: string): Readonly<Record<number, string>> {
+export function describeDenials(
+  service: Service,
+  operation: string,
+): Readonly<Record<number, string>> {
   if (isWebhook(service, operation)) return { 401: 'The signature is missing, wrong or too old.' }
   if (!authenticates(service, operation)) return {}
   const rule = service.authorize[operation]

@@ -142,7 +142,13 @@ test('a subscription to an undeclared event throws an error that names the edge'
 })
 
 test('an edge to a missing service throws, even if the system was never validated', () => {
-  const unvalidated = { http: { basePath: '', cors: undefined }, name: 'lost', services: [], external: [], eventEdges: [] }
+  const unvalidated = {
+    http: { basePath: '', cors: undefined },
+    name: 'lost',
+    services: [],
+    external: [],
+    eventEdges: [],
+  }
   const complete = buildSystem(chain(['orders', 'stock']))
 
   assert.throws(

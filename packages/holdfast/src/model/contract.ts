@@ -340,7 +340,9 @@ export function query<
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string, FieldName<InputOf<NoInfer<I>>>> & { readonly route: Route }
+  readonly http?: HttpRoute<keyof NoInfer<R> & string, FieldName<InputOf<NoInfer<I>>>> & {
+    readonly route: Route
+  }
 }): Query<I, O, R> & Routed<Route> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)

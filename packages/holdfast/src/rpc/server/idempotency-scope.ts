@@ -16,7 +16,8 @@ import type { RequestContext } from './types.ts'
  */
 export function inboxScopeOf(
   command: NamedOperation<Command>,
-  incoming: Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'> & Partial<Pick<RequestContext, 'webhook'>>,
+  incoming: Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'> &
+    Partial<Pick<RequestContext, 'webhook'>>,
 ): string {
   const { caller, publicAddress, principal } = incoming
   const parts = [`call:${command.contract}.${command.name}`]

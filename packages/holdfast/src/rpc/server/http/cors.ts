@@ -39,7 +39,10 @@ export function withCors(
   handle: WireHandler,
 ): WireHandler {
   const { basePath } = http
-  const cors = http.cors && { ...http.cors, allowHeaders: [...http.cors.allowHeaders, ...apiKeyHeaders(services)] }
+  const cors = http.cors && {
+    ...http.cors,
+    allowHeaders: [...http.cors.allowHeaders, ...apiKeyHeaders(services)],
+  }
   const routers = services.map((service) => createRouter(service, 'public', basePath))
   const findResource = (path: string): Resource =>
     new Map(
@@ -65,7 +68,9 @@ export function withCors(
 function apiKeyHeaders(services: System['services']): readonly string[] {
   return services
     .flatMap(({ authenticators }) => authenticators)
-    .flatMap(({ kind, securityScheme: scheme }) => (kind === 'apiKey' && scheme.type === 'apiKey' ? scheme.name : []))
+    .flatMap(({ kind, securityScheme: scheme }) =>
+      kind === 'apiKey' && scheme.type === 'apiKey' ? scheme.name : [],
+    )
 }
 
 function listMethods(resource: Resource): string {
