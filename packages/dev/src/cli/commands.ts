@@ -172,7 +172,7 @@ function addExportCommands(cli: Command): void {
     .option(
       '--server <origin>',
       'an origin of the API (repeatable)',
-      (origin, earlier: readonly string[] = []) => [...earlier, origin],
+      (origin, earlier: readonly string[] | undefined) => [...(earlier ?? []), origin],
     )
     .option('--internal', 'also describe internal operations and their callers')
     .action(async (folder, options) =>

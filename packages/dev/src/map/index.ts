@@ -9,6 +9,7 @@ export {
   DIALECT,
   toEmbeddedSchema,
   isObject,
+  jsonEquals,
   type JsonObject,
   toJsonSchema,
   asArray,

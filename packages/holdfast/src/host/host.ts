@@ -141,11 +141,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       (await (isConsumerProbe(request)
         ? serviceHealth.consumerReadiness()
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: withCors(
-      { services: [service], http: system.http },
-      async (request) =>
-        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
-    ),
+    handlePublic: createPublicHandler(options, serviceHealth, rpcServer.handlePublic),
     async start() {
       assertWebhookSecrets(service, options.public)
       enterPhase('starting', `migrations declared: ${migrations.length}`)
@@ -166,6 +162,15 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     },
     drain: () => (drainPromise ??= drain()),
   }
+}
+
+function createPublicHandler(
+  { service, system }: HostOptions,
+  health: Health,
+  handle: WireHandler,
+): WireHandler {
+  const api = { services: [service], http: system.http }
+  return withCors(api, async (request) => (await health.handle(request)) ?? (await handle(request)))
 }
 
 function describeMigrations({ applied, newer }: MigrateResult): string {

@@ -4,6 +4,7 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
 import type { Schema } from '../model/index.ts'
+import { parseTimestamp } from '../world/index.ts'
 import { decodeTextFields } from './text-fields.ts'
 import { validate } from './validate.ts'
 
@@ -53,8 +54,8 @@ const cases: Readonly<Record<string, unknown>> = {
   'n=0&b=false&s=true': { n: 0, b: false, s: 'true' },
   'list=1&size=20&limit=all': { list: [1], size: 20, limit: 'all' },
   'list=1&list=2.5&limit=0': { list: [1, 2.5], limit: 0 },
-  'd=2026-03-01T01:00:00%2B01:00': { d: new Date('2026-03-01T00:00:00Z') },
-  'd=2026-03-01': { d: new Date('2026-03-01T00:00:00Z') },
+  'd=2026-03-01T01:00:00%2B01:00': { d: parseTimestamp('2026-03-01T00:00:00Z') },
+  'd=2026-03-01': { d: parseTimestamp('2026-03-01T00:00:00Z') },
 }
 const invalid = [
   'n=',

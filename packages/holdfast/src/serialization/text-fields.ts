@@ -10,6 +10,7 @@
  */
 import { isHoldfastError } from '../errors/index.ts'
 import type { Schema } from '../model/index.ts'
+import { parseTimestamp } from '../world/index.ts'
 import { restoreDates } from './dates.ts'
 import { parseJson } from './json.ts'
 import { shapeOf } from './libraries.ts'
@@ -146,14 +147,9 @@ function toNumber(text: string): number | undefined {
   return isExact ? value : undefined
 }
 
-const DATE_TIME = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d{1,9})?)?(Z|[+-]\d\d:\d\d))?$/
-
-/** Accepts a date, which means midnight UTC, or a date and a time with an offset (RFC 3339). */
+/** Accepts a date, which means midnight UTC, or a timestamp with an offset (RFC 3339). */
 function toTimestamp(text: string): string | undefined {
-  const [, day] = DATE_TIME.exec(text) ?? []
-  if (day === undefined || Number.isNaN(Date.parse(text))) return undefined
-  // `Date` would read February 30 as a day in March.
-  return new Date(day).toISOString().startsWith(day) ? new Date(text).toISOString() : undefined
+  return parseTimestamp(text.includes('T') ? text : `${text}T00:00:00Z`)?.toISOString()
 }
 
 function toObject(text: string): unknown {

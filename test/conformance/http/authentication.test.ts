@@ -7,7 +7,7 @@ import { Validator } from '@seriousme/openapi-schema-validator'
 import { apiKey, command, contract, query, service, sessionCookie, sql, system } from 'holdfast'
 import { signWebhook, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { generateOpenApi } from '../../packages/dev/src/codegen/index.ts'
+import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 
 const APP = 'https://app.example'
 const SESSION = 'c2Vzc2lvbg+/=='

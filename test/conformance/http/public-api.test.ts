@@ -23,7 +23,7 @@ import {
   type ServiceHost,
 } from 'holdfast/node'
 import { Hono } from 'hono'
-import { type DatabaseEngine, engines, freshPostgresUrl, pglite } from '../support/databases.ts'
+import { type DatabaseEngine, engines, freshPostgresUrl, pglite } from '../../support/databases.ts'
 import { behaviors, type Target } from './behaviors.ts'
 import { notes, notesService, notesSystem, SECRETS, secretVariables } from './notes.ts'
 

@@ -6,9 +6,9 @@ import { stripTypeScriptTypes } from 'node:module'
 import { after, before, describe, test } from 'node:test'
 import { serve } from 'holdfast/node'
 import type { Page } from 'playwright-core'
-import { generateClient } from '../../packages/dev/src/codegen/index.ts'
-import { launchBrowser, serveFiles } from '../support/browser.ts'
-import { freshPostgresUrl } from '../support/databases.ts'
+import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
+import { launchBrowser, serveFiles } from '../../support/browser.ts'
+import { freshPostgresUrl } from '../../support/databases.ts'
 import { notes, notesSystem, secretVariables } from './notes.ts'
 
 describe('the generated client in Chromium', () => {
