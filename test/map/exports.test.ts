@@ -73,7 +73,7 @@ test('OpenAPI: the document has a version, a title, paths and no dangling refere
     ['#/b'],
     'a dangling reference is detected',
   )
-  const known = /^(openapi|info|jsonSchemaDialect|tags|paths|components|x-.+)$/
+  const known = /^(openapi|info|jsonSchemaDialect|servers|tags|paths|components|x-.+)$/
   assert.ok(Object.keys(openApi).every((each) => known.test(each)))
 })
 
@@ -241,7 +241,7 @@ test('a recursive schema gets its own $id, and an unrepresentable schema gets a 
     },
   })
   const grow = command({ input: Tree, output: z.object({ tags: z.set(z.string()) }) })
-  const document = generateOpenApi(singleServiceSystem({ grow }))
+  const document = generateOpenApi(singleServiceSystem({ grow }), { internal: true })
   const operation = at(document, 'paths', '/lone/grow', 'post')
 
   assert.deepEqual(findBrokenReferences(document), [])
@@ -260,6 +260,7 @@ test('a response is described as parsed on a public route, and a date as a times
       inside: command({ input, output }),
       outside: command({ input, output, http: { route: 'POST /outside' } }),
     }),
+    { internal: true },
   )
   const schemaAt = (path: string): ReturnType<typeof at> =>
     at(document, 'paths', path, 'post', 'responses', '200', 'content', 'application/json', 'schema')

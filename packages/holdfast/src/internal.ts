@@ -171,6 +171,5 @@ export {
   type World,
 } from './world/index.ts'
 export { toFetchResponse } from './adapters/http/mount.ts'
-export { listWebhooks } from './host/index.ts'
-export { type HttpRoute, type WebhookScheme, withBasePath } from './model/index.ts'
-export { toWebhookKey, withCors } from './rpc/index.ts'
+export { type WebhookScheme, withBasePath } from './model/index.ts'
+export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'

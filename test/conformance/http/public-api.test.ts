@@ -33,7 +33,7 @@ function sendTo(origin: string): Target['send'] {
 
 async function createHost(
   engine: DatabaseEngine,
-  secrets: readonly string[],
+  environment: Readonly<Record<string, string>>,
 ): Promise<ServiceHost> {
   return createServiceHost({
     service: notesService,
@@ -43,12 +43,8 @@ async function createHost(
     migrations: await readMigrations(notesService),
     resolve: () => '',
     onTelemetry: () => {},
-    public: {
-      timeoutMs: 60_000,
-      webhookSecrets: Object.fromEntries(
-        ['standard', 'stripe', 'github', 'acme'].map((name) => [`notes.${name}`, secrets]),
-      ),
-    },
+    public: { timeoutMs: 60_000 },
+    environment,
   })
 }
 
@@ -98,7 +94,7 @@ for (const engine of engines) {
       stack.defer(() => running.drain())
       senders.set('serve', sendTo(running.origin))
       internalOrigin = running.services[0]?.origin ?? ''
-      const host = await createHost(engine, SECRETS)
+      const host = await createHost(engine, secretVariables)
       stack.defer(() => host.drain())
       await host.start()
       await Promise.all(
@@ -142,11 +138,11 @@ for (const engine of engines) {
     })
 
     test('a service does not start without usable webhook secrets', async () => {
-      const host = await createHost(engine, ['hunter2'])
+      const host = await createHost(engine, { HOLDFAST_WEBHOOK_SECRET_NOTES_STRIPE: 'hunter2' })
       stack.defer(() => host.drain())
 
       await assert.rejects(host.start(), ({ message }: Error) => {
-        assert.match(message, /HOLDFAST_WEBHOOK_SECRET_NOTES_STRIPE .* at least 16 bytes/)
+        assert.match(message, /STANDARD must hold .*NOTES_STRIPE must have at least 16 bytes/)
         return !message.includes('hunter2')
       })
     })

@@ -300,8 +300,7 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      public: { webhookSecrets: simulatedWebhookSecrets(service) },
-      environment: options.variables,
+      environment: { ...simulatedWebhookSecrets(service), ...options.variables },
       onTelemetry: createTelemetryListener(name),
       broker: options.broker?.connect(incarnation),
     })

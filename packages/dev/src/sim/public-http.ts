@@ -3,25 +3,24 @@
  */
 import { createHmac } from 'node:crypto'
 import {
-  listWebhooks,
   type Service,
   type System,
   toWebhookKey,
   type WebhookScheme,
   type WireHandler,
+  webhookSecretVariable,
   withCors,
 } from 'holdfast/internal'
 
 /** The secret of every webhook route in a simulation. It is valid for every scheme. */
 export const SIMULATED_WEBHOOK_SECRET = 'whsec_SimulatedWebhookSecret0123456789'
 
-/** Returns the `webhookSecrets` of a simulated service. */
-export function simulatedWebhookSecrets(
-  service: Service,
-): Readonly<Record<string, readonly string[]>> {
-  return Object.fromEntries(
-    listWebhooks(service).map(({ name }) => [name, [SIMULATED_WEBHOOK_SECRET]]),
-  )
+/** Returns the environment variables with the secrets of a simulated service's webhooks. */
+export function simulatedWebhookSecrets({ contract }: Service): Readonly<Record<string, string>> {
+  const variables = Object.values(contract['~contract'].operations)
+    .filter((operation) => operation.kind === 'command' && operation.http?.webhook !== undefined)
+    .map((operation) => webhookSecretVariable(`${operation.contract}.${operation.name}`))
+  return Object.fromEntries(variables.map((name) => [name, SIMULATED_WEBHOOK_SECRET]))
 }
 
 /** A simulated service has one port, so requests that only a browser sends get CORS on that port. */

@@ -57,13 +57,6 @@ export interface PublicOptions {
    * @defaultValue 5,000
    */
   readonly timeoutMs?: number
-  /**
-   * The secrets of each webhook route, such as `{ 'billing.stripeEvent': [current, previous] }`. A
-   * service does not start unless each of its webhooks has one to four.
-   *
-   * @defaultValue none
-   */
-  readonly webhookSecrets?: Readonly<Record<string, readonly string[]>>
 }
 
 /**

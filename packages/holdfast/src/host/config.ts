@@ -12,7 +12,6 @@ import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/inde
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
-import { readWebhookSecrets } from './webhook-secrets.ts'
 
 /** A validated configuration. */
 export interface Config {
@@ -60,7 +59,6 @@ export function readConfig(environment: Environment, system: System): Config {
     internalHost: readInternalHost(environment, problems),
     public: {
       trustedProxies: readTrustedProxies(environment, problems),
-      webhookSecrets: readWebhookSecrets(environment, system.services),
       timeoutMs: readInteger(
         environment,
         'HOLDFAST_PUBLIC_TIMEOUT_MS',

@@ -16,7 +16,6 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, withCors } from '../rpc/index.ts'
 import type { PublicOptions, ServiceContext } from '../context/index.ts'
-import { assertWebhookSecrets } from './webhook-secrets.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -46,7 +45,7 @@ export interface HostOptions {
   readonly onUnreachable?: (target: string) => void
   /** The credentials for external services. @defaultValue none */
   readonly credentials?: ServiceContext['credentials']
-  /** The variables from which authenticators read their settings. @defaultValue none */
+  /** The variables with the settings of authenticators and webhooks. @defaultValue none */
   readonly environment?: ServiceContext['environment']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
@@ -143,7 +142,6 @@ export function createServiceHost(options: HostOptions): ServiceHost {
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
     handlePublic: createPublicHandler(options, serviceHealth, rpcServer.handlePublic),
     async start() {
-      assertWebhookSecrets(service, options.public)
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       rpcServer.verify()
       const migrated = await migrate(database, migrations)

@@ -4,7 +4,6 @@
  */
 export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'
-export { listWebhooks } from './webhook-secrets.ts'
 export { type HostStats, createServiceHost, type ServiceHost } from './host.ts'
 export { readMigrations } from './migrations.ts'
 export { readSchema } from './read-schema.ts'

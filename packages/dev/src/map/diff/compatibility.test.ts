@@ -212,6 +212,27 @@ test('changing the key, the kind or the route of an operation is breaking', () =
   ])
 })
 
+test('changing the status of a business error, a header or form support breaks public clients', () => {
+  const shape = { input: z.object({ locale: z.string() }), refuses: { gone: z.null() } }
+  const route = 'POST /a'
+  const before = {
+    buy: command({ ...shape, http: { route, headers: { locale: 'X-A' }, form: true } }),
+  }
+  const after = {
+    buy: command({
+      ...shape,
+      http: { route, headers: { locale: 'x-b' }, errorStatus: { gone: 410 } },
+    }),
+  }
+
+  assert.deepEqual(changes(before, before), [])
+  assert.deepEqual(changes(before, after), [
+    'route-changed: the status of `gone` changed from 422 to 410',
+    'route-changed: the source of `locale` changed from the header `x-a` to the header `x-b`',
+    'route-changed: the route no longer accepts forms',
+  ])
+})
+
 test('narrowing a shared schema is breaking in an input, but not in an output', () => {
   const Cents = z.int().min(0).meta({ id: 'Cents' })
   const [any, some] = [z.object({ cents: Cents }), z.object({ cents: Cents.min(100) })]

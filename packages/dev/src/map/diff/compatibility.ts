@@ -21,6 +21,7 @@
  */
 import type { Contract, Operation, Schema, System } from 'holdfast/internal'
 import { toJsonSchema, type SchemaSide } from '../json-schema.ts'
+import { describeRouteOptionChanges } from './route-compatibility.ts'
 import { type Mismatch, findSchemaMismatches } from './schema-compatibility.ts'
 
 /** The type of a breaking change. `unclear` means that compatibility could not be determined. */
@@ -141,6 +142,11 @@ function compareOperations(previous: Operation, current: Operation | undefined):
       ? keyChanges(previous.idempotencyKey, current.idempotencyKey)
       : []),
     ...routeChanges(previous, current),
+    ...describeRouteOptionChanges(previous, current).map((message): Change => ({
+      kind: 'route-changed',
+      message,
+      isPublicOnly: true,
+    })),
   ]
 }
 

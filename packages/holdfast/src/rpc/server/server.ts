@@ -8,13 +8,14 @@ import { Authentication } from './authentication.ts'
 import { DrainState } from './drain.ts'
 import { createRequestContext, type EventReceiver } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
+import { assertWebhookSecrets } from './http/webhook-secrets.ts'
 import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
 import { createRouter } from './router.ts'
 
 /** The receiving end of a service's edges. */
 export interface Server {
-  /** Reads the settings of the authenticators. @throws HF_CONFIG_INVALID */
+  /** Reads the settings of the authenticators and webhooks. @throws HF_CONFIG_INVALID */
   verify(): void
   /** Handles a request from another service in the system. Never rejects. */
   readonly handle: WireHandler
@@ -58,7 +59,10 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   }
   const pipeline = createServerPipeline(server)
   return {
-    verify: () => void server.authentication.start(),
+    verify: () => {
+      server.authentication.start()
+      assertWebhookSecrets(serviceContext.service, serviceContext.environment)
+    },
     handle: (request) => pipeline(createRequestContext(server, request)),
     handlePublic: (untrusted) => {
       const { request, address } = restrict(untrusted, server.publicPolicy)

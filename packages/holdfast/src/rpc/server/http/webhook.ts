@@ -21,6 +21,7 @@ import type {
 } from '../../../model/index.ts'
 import { isPlainObject, parseJson } from '../../../serialization/index.ts'
 import { durationMs } from '../../../time/index.ts'
+import { readWebhookSecrets, toWebhookKey } from './webhook-secrets.ts'
 
 /** A sender signs with each of its active secrets, of which there are rarely more than two. */
 const SIGNATURES_MAX = 8
@@ -69,12 +70,12 @@ function findValues(list: string | undefined, separator: string, prefix: string)
  * @throws HF_WEBHOOK_UNVERIFIED (effect none)
  */
 export async function verifyWebhook(
-  { world, public: options }: ServiceContext,
+  { world, environment }: ServiceContext,
   name: string,
   { scheme, tolerance = '5m' }: Webhook,
   sent: Pick<WebhookRequest, 'headers' | 'body'>,
 ): Promise<VerifiedWebhook> {
-  const secrets = options?.webhookSecrets?.[name] ?? []
+  const secrets = readWebhookSecrets(environment, name)
   const isHmac = createHmacCheck(secrets.map((secret) => toWebhookKey(scheme, secret)))
   const verify = typeof scheme === 'function' ? scheme : SCHEMES[scheme]
   let verified: VerifiedWebhook | undefined
@@ -92,13 +93,6 @@ export async function verifyWebhook(
   throw unverifiedError(
     `the signed timestamp differs from the current time by more than ${tolerance}`,
   )
-}
-
-/** Returns the HMAC key for a secret. Standard Webhooks encodes it in base64, after `whsec_`. */
-export function toWebhookKey(scheme: Webhook['scheme'], secret: string): Buffer {
-  return scheme === 'standard'
-    ? Buffer.from(secret.replace(/^whsec_/, ''), 'base64')
-    : Buffer.from(secret)
 }
 
 /** Remembers the digests of the last message, so that further signatures do not hash it again. */

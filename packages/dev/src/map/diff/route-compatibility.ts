@@ -1,0 +1,36 @@
+/**
+ * Finds the changes to a public route's options that break its existing clients.
+ */
+import type { Operation } from 'holdfast/internal'
+
+type CallOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
+
+/** Describes each breaking change, other than one to the method, path or success status. */
+export function describeRouteOptionChanges(
+  previous: CallOperation,
+  current: CallOperation,
+): readonly string[] {
+  if (previous.http === undefined || current.http === undefined) return []
+  const [before, after] = [describeOptions(previous), describeOptions(current)]
+  const changed = [...before]
+    .filter(([subject, value]) => after.get(subject) !== value)
+    .filter(([subject]) => after.has(subject) || subject.startsWith('the source'))
+    .map(
+      ([subject, value]) => `${subject} changed from ${value} to ${after.get(subject) ?? 'none'}`,
+    )
+  const dropsForms = previous.http.form === true && current.http.form !== true
+  return dropsForms ? [...changed, 'the route no longer accepts forms'] : changed
+}
+
+function describeOptions({ http, refuses }: CallOperation): ReadonlyMap<string, string> {
+  const { errorStatus = {}, headers = {}, cookies = {}, webhook } = http ?? {}
+  const scheme = typeof webhook?.scheme === 'function' ? 'custom' : (webhook?.scheme ?? 'none')
+  const options = new Map<string, string>([['the webhook scheme', scheme]])
+  for (const code of Object.keys(refuses))
+    options.set(`the status of \`${code}\``, String(errorStatus[code] ?? 422))
+  for (const [field, name] of Object.entries(headers))
+    options.set(`the source of \`${field}\``, `the header \`${name?.toLowerCase()}\``)
+  for (const [field, name] of Object.entries(cookies))
+    options.set(`the source of \`${field}\``, `the cookie \`${name}\``)
+  return options
+}
