@@ -182,8 +182,8 @@ export const behaviors: Readonly<Record<string, (target: Target) => Promise<void
     ): Promise<Response> =>
       send('/forms', {
         method: 'POST',
-        headers: { 'content-type': 'multipart/form-data; boundary=b' },
-        body: `${parts.map(([name, value]) => `--b\r\nContent-Disposition: form-data; ${name}\r\n\r\n${value}\r\n`).join('')}--b--\r\n`,
+        headers: { 'content-type': 'multipart/form-data; boundary=FormBoundary' },
+        body: `${parts.map(([name, value]) => `--FormBoundary\r\nContent-Disposition: form-data; ${name}\r\n\r\n${value}\r\n`).join('')}--FormBoundary--\r\n`,
       })
 
     const submitted = await post('/forms', `id=${id}+a&stars=&agree=on&constructor[prototype][x]=1`)
