@@ -60,6 +60,7 @@ export {
   type Refusals,
   RETENTION_MS_DEFAULT,
 } from './contract.ts'
+export { compensation, type Compensation } from './compensation.ts'
 export type { Criticality } from './criticality.ts'
 export {
   type Attempts,
@@ -86,6 +87,8 @@ export {
   type Call,
   type CallOptions,
   type CommandContext,
+  type CompensationContext,
+  type CompensationPrepareContext,
   type TransactionContext,
   type Emit,
   type EmitOptions,
@@ -126,6 +129,15 @@ export type {
   ResolvedPolicy,
 } from './policy.ts'
 export { matchRoute, routeShape } from './route.ts'
+export {
+  schedule,
+  type Schedule,
+  type ScheduleContext,
+  scheduleOperation,
+  type ScheduleOptions,
+  type SchedulePrepareContext,
+  slotsOf,
+} from './schedule.ts'
 export {
   describeIssues,
   type InputOf,
@@ -169,3 +181,37 @@ export {
   type WebhookVerifier,
 } from './http-route.ts'
 export type { HttpRoute } from './contract.ts'
+export {
+  type Saga,
+  saga,
+  type SagaConcurrency,
+  sagaOperations,
+  type SagaOptions,
+  sagaSignals,
+} from './saga.ts'
+export {
+  type CallStep,
+  childrenOf,
+  flattenSteps,
+  LOCAL_TIMEOUT_MS_DEFAULT,
+  type LocalStep,
+  type LoopStep,
+  type RetryPolicy,
+  type SagaStep,
+  type SleepStep,
+  type StepFunction,
+  type WaitStep,
+} from './saga-builder.ts'
+export type {
+  CancelSagaResult,
+  SagaFailure,
+  SagaReader,
+  SagaReference,
+  SagaSnapshot,
+  SagaStatus,
+  SagaWaiter,
+  SagaWriter,
+  StartedSaga,
+} from './saga-client.ts'
+export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './saga-steps.ts'
+export type { Upcasters } from './contract.ts'

@@ -22,6 +22,9 @@ import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from
 import { findRouteProblems } from './http-route.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
+import type { Saga } from './saga.ts'
+import { assertSagasBelong, withSagaSubscriptions } from './service-sagas.ts'
+import { assertDistinctSchedules, type Schedule } from './schedule.ts'
 import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -42,6 +45,8 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
    * @defaultValue false, because timing can reveal information to untrusted clients
    */
   readonly serverTiming?: boolean
+  /** The handlers that run at fixed times, declared with `schedule`. */
+  readonly schedules?: readonly Schedule<C, Tx>[]
   /**
    * The team that owns the service. The map groups services by team when there are too many to
    * show.
@@ -51,6 +56,8 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
   readonly handlers: HandlersOf<C, Tx>
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
+  /** The sagas that this service runs. It subscribes to the events that they wait for. */
+  readonly sagas?: readonly Saga[]
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -81,9 +88,11 @@ export interface Service extends ServiceAuth {
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
   readonly serverTiming: boolean
+  readonly schedules: readonly Schedule[]
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
+  readonly sagas: readonly Saga[]
 }
 
 /**
@@ -105,7 +114,9 @@ export function service<C extends Contract, Tx>(
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
+    'sagas',
     'uses',
+    'schedules',
     'authenticate',
     'authorize',
     'tenancy',
@@ -115,9 +126,12 @@ export function service<C extends Contract, Tx>(
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
+  const { sagas = [] } = options
+  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
     contract,
@@ -128,11 +142,13 @@ export function service<C extends Contract, Tx>(
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
     serverTiming: options.serverTiming ?? false,
+    schedules: options.schedules ?? [],
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
-    subscriptions: options.subscriptions ?? [],
+    subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
+    sagas,
   })
 }
 
@@ -160,6 +176,7 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
       .filter((each) => !operationNames.includes(each))
       .map((each) => `the handler '${each}' matches no command or query of the contract`),
     ...findConflictingRoutes(contract),
+    ...findCompensatedWebhooks(contract),
     ...Object.values(operations).flatMap((each) =>
       each.kind === 'event' ? [] : findRouteProblems(each).map((text) => `${each.name}: ${text}`),
     ),
@@ -167,6 +184,17 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
   if (problems.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {
     detail: `service '${name}': ${problems.join('; ')}`,
+  })
+}
+
+/** A compensation identifies its original by the fingerprint, which a webhook does not have. */
+function findCompensatedWebhooks(contract: Contract): readonly string[] {
+  const { operations } = contract['~contract']
+  return Object.values(operations).flatMap((each) => {
+    const name = each.kind === 'command' ? each.compensates : undefined
+    const original = name === undefined ? undefined : operations[name]
+    const isWebhook = original?.kind === 'command' && original.http?.webhook !== undefined
+    return isWebhook ? `'${name}' is a webhook, so it cannot have a compensation` : []
   })
 }
 

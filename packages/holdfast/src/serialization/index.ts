@@ -14,4 +14,10 @@ export {
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
 export { decodeTextFields, kindOf, type TextField } from './text-fields.ts'
-export { andThen, type ValidationResult, publicIssues, validate } from './validate.ts'
+export {
+  andThen,
+  type ValidationResult,
+  publicIssues,
+  toSchemaInput,
+  validate,
+} from './validate.ts'

@@ -29,10 +29,10 @@ export {
 export { randomHex, randomInteger, uuid } from './random.ts'
 export {
   formatTimestamp,
+  toDate,
   parseDateMs,
   parseHttpDateMs,
   parseTimestamp,
-  toDate,
 } from './timestamp.ts'
 export { type TimeoutReason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
 export type { Clock, Network, Random, Timers, World } from './world.ts'

@@ -7,7 +7,7 @@ export function formatTimestamp(wallMs: number): string {
   return new Date(wallMs).toISOString()
 }
 
-/** Converts milliseconds since the Unix epoch to a `Date`, for libraries that need one. */
+/** Converts milliseconds since the Unix epoch to a `Date`. */
 export function toDate(wallMs: number): Date {
   return new Date(wallMs)
 }
