@@ -294,7 +294,9 @@ export function command<
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
   Route extends string = never,
->(options: CommandOptions<I, O, R> & RouteOption<Route>): Command<I, O, R, false, undefined> & Routed<Route>
+>(
+  options: CommandOptions<I, O, R> & RouteOption<Route>,
+): Command<I, O, R, false, undefined> & Routed<Route>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
     readonly idempotencyKey?: IdempotencyKeySource<never>
@@ -484,7 +486,10 @@ export function contract<Ops extends Operations, P extends Schema<unknown, Princ
   operations: Ops & NoInfer<CompensationRules<Ops>>,
   options: { readonly principal: P },
 ): ContractOf<Ops> & { readonly '~contract': { readonly principal: P } }
-export function contract<Ops extends Operations>(name: string, operations: Ops & NoInfer<CompensationRules<Ops>>): ContractOf<Ops>
+export function contract<Ops extends Operations>(
+  name: string,
+  operations: Ops & NoInfer<CompensationRules<Ops>>,
+): ContractOf<Ops>
 export function contract<Ops extends Operations>(
   name: string,
   operations: Ops,

@@ -222,8 +222,16 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
       void
     >
   : Op extends { readonly kind: 'command' }
-    ? HandlerDefinition<PrepareContext<HandlerInput<Op>> & PrincipalContext<C>, CommandContext<C, Op, Tx>, ResultOf<Op>>
-    : HandlerDefinition<PrepareContext<HandlerInput<Op>> & PrincipalContext<C>, QueryContext<Op, Tx> & PrincipalContext<C>, ResultOf<Op>>
+    ? HandlerDefinition<
+        PrepareContext<HandlerInput<Op>> & PrincipalContext<C>,
+        CommandContext<C, Op, Tx>,
+        ResultOf<Op>
+      >
+    : HandlerDefinition<
+        PrepareContext<HandlerInput<Op>> & PrincipalContext<C>,
+        QueryContext<Op, Tx> & PrincipalContext<C>,
+        ResultOf<Op>
+      >
 
 /** One handler for each command and query of the contract. */
 export type HandlersOf<C extends Contract, Tx> = {

@@ -45,7 +45,11 @@ export function execution(server: ServerContext): Interceptor {
       assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
       const compensates = operation.kind === 'command' ? operation.compensates : undefined
       const perform = operation.kind === 'query' ? handleQuery : handleCommand
-      return runWithPrincipal(incoming.principal, () => compensates === undefined ? perform(server, incoming, handler) : handleCompensation(server, incoming, handler, compensates))
+      return runWithPrincipal(incoming.principal, () =>
+        compensates === undefined
+          ? perform(server, incoming, handler)
+          : handleCompensation(server, incoming, handler, compensates),
+      )
     },
   }
 }
