@@ -50,6 +50,8 @@ export async function startHarness(
       system: system('test', { services, external: options.external ?? [] }),
       world,
       database: noSql,
+      // `sendInternal` stands for any other service. Edges are tested elsewhere.
+      access: 'audit',
       ...options,
       resolve: (target) => `http://${target}:1`,
       onTelemetry: (event) => telemetry.push(event),
@@ -107,6 +109,8 @@ const noSql: Database = {
       queryAll: unsupported,
       script: unsupported,
       beforeCommit: unsupported,
+      afterCommit: unsupported,
+      frameworkQuery: unsupported,
       savepoint: unsupported,
     }),
   close: async () => {},

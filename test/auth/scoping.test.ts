@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test'
 import {
   apiKey,
   command,
+  compensation,
   contract,
   edge,
   event,
@@ -50,13 +51,19 @@ const front = contract(
     tenant: command({ ...derived, idempotencyScope: 'tenant', http: { route: 'POST /tenant' } }),
     shared: command({ ...derived, idempotencyScope: 'service' }),
     unsafe: command({ ...derived, idempotencyScope: 'service' }),
+    undo: compensation('derived'),
+    unshare: compensation('shared'),
     relay: command({ ...shape, http: { route: 'POST /relay' } }),
     cached: query({ ...shape, http: { route: 'GET /cached' } }),
     others: query({ ...shape, http: { route: 'GET /others' } }),
   },
   { principal },
 )
-const toBack = edge(back, { deadline: '5s', ops: { who: { cache: { maxAge: '1m' } } } })
+const toBack = edge(back, {
+  deadline: '5s',
+  only: ['charge', 'who'],
+  ops: { who: { cache: { maxAge: '1m' } } },
+})
 const toPlain = edge(plain, { deadline: '5s' })
 const toVendor = edge(vendor, { deadline: '5s' })
 
@@ -79,6 +86,12 @@ async function start(
   t.after(async () => pool[Symbol.asyncDispose]())
   const database = openDatabase(pool, world)
   await migrate(database, [{ number: 1, name: 'tables', sql: 'create table banned (id text)' }])
+  const body = Buffer.from('""')
+  await world.network.listen({ host: 'vendor', port: 1 }, async () => ({
+    status: 200,
+    headers: { 'content-type': 'application/json' },
+    body,
+  }))
   let runs = 0
   const run = ({ principal: user }: { principal: { id: string } | undefined }): string =>
     `${user?.id} ${(runs += 1)}`
@@ -99,6 +112,8 @@ async function start(
       derived: run,
       tenant: run,
       shared: run,
+      undo: (context) => void run(context),
+      unshare: (context) => void run(context),
       unsafe: withPrepare(
         async ({ call, input }) => call(toBack.charge, input),
         ({ prepared }) => prepared,
@@ -199,6 +214,23 @@ for (const engine of engines) {
     assert.match(running.transcript(), /a retry by another user would repeat it/)
   })
 
+  test(`${engine.name}: a compensation finds the original call in the same scope`, async (t) => {
+    const running = await start(t, engine)
+    const send = async (name: string, id: string): Promise<string> => {
+      const headers = { 'holdfast-principal': encodePrincipal({ id }) }
+      const { status, text } = await running.sendInternal(`POST /front/${name}`, headers)
+      return status === 200 ? text : (/HF_\w+/.exec(text)?.[0] ?? text)
+    }
+
+    await send('derived', 'ada')
+    await send('undo', 'ben')
+    assert.equal(await send('derived', 'ada'), '"ada 1"')
+    await send('undo', 'ada')
+    assert.equal(await send('shared', 'ada'), '"ada 3"')
+    await send('unshare', 'ben')
+    assert.equal(await send('derived', 'cleo'), '"cleo 5"')
+  })
+
   test(`${engine.name}: only services that declare a principal receive it, and they validate it`, async (t) => {
     const running = await start(t, engine)
 
@@ -250,13 +282,11 @@ for (const engine of engines) {
       users: readonly (string | undefined)[],
     ): Promise<number> => {
       const body = users.map((id, index) => ({
-        ...{
-          specversion: '1.0',
-          id: `${type}${index}`,
-          type,
-          subject: 'k',
-          holdfastedge: 'source>sink',
-        },
+        specversion: '1.0',
+        id: `${type}${index}`,
+        type,
+        subject: 'k',
+        holdfastedge: 'source>sink',
         ...(id === undefined ? {} : { holdfastprincipal: encodePrincipal({ id }) }),
       }))
       const headers = { 'content-type': 'application/cloudevents-batch+json' }

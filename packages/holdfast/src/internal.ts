@@ -59,6 +59,7 @@ export {
 export {
   type Config,
   type HostStats,
+  checkOverrides,
   createServiceHost,
   readConfig,
   readMigrations,
@@ -96,6 +97,9 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  client,
+  listPermissions,
+  type Permission,
   type EdgePolicy,
   event,
   FIRST_ATTEMPT_RATIO,
@@ -155,6 +159,7 @@ export {
   fnv1aString,
   type IncomingRequest,
   formatTimestamp,
+  toDate,
   type Listener,
   type Network,
   nodeClock,
@@ -174,3 +179,4 @@ export {
 export { toFetchResponse } from './adapters/http/mount.ts'
 export { type WebhookScheme, withBasePath } from './model/index.ts'
 export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
+export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'

@@ -147,6 +147,7 @@ test('an edge to a missing service throws, even if the system was never validate
     name: 'lost',
     services: [],
     external: [],
+    clients: [],
     eventEdges: [],
   }
   const complete = buildSystem(chain(['orders', 'stock']))

@@ -20,6 +20,7 @@ import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
+import { withWorkloadClient } from './network/identity.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { SimulateOptions } from './options.ts'
 import { createProgramMain } from './programs/program.ts'
@@ -55,10 +56,12 @@ export interface ClusterOptions {
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
   readonly environment?: SimulateOptions['environment']
+  readonly overrides?: SimulateOptions['overrides']
   readonly instances?: SimulateOptions['instances']
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
   readonly replicas?: SimulateOptions['replicas']
+  readonly access?: SimulateOptions['access']
   readonly onTelemetry: SimulateOptions['onTelemetry']
   /** Decides which version of a service each process runs. */
   readonly rollout: RollingDeploy
@@ -106,7 +109,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const addProcess = (
     name: string,
     program: ProcessMain,
-    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost'> = {},
+    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost' | 'isFramework'> = {},
   ): Process => {
     const clockError = chooseClockError(name, options)
     const process = new Process(name, program, surroundings, { ...processOptions, clockError })
@@ -133,7 +136,8 @@ export function buildCluster(options: ClusterOptions): Cluster {
       const kind = 'service' in tenant ? 'service' : 'program'
       const cpuCost = resolveCpuCost(options.cpu?.[tenant.name], kind)
       const names = instanceNames(tenant.name, instances[tenant.name])
-      users.push(names.map((name) => addProcess(name, program, { service: tenant.name, cpuCost })))
+      const settings = { service: tenant.name, cpuCost, isFramework: kind === 'service' }
+      users.push(names.map((name) => addProcess(name, program, settings)))
     }
     return users.flat()
   })
@@ -253,10 +257,13 @@ interface ServiceEnvironment {
 /** Creates the main function of a service's processes. */
 function createMain(
   tenant: DatabaseUser,
-  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules' | 'environment'>,
+  clusterOptions: Pick<
+    ClusterOptions,
+    'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
+  >,
   environment: ServiceEnvironment,
 ): ProcessMain {
-  const { rollout, system, broker, modules } = clusterOptions
+  const { rollout, system, broker, modules, access } = clusterOptions
   if ('service' in tenant) {
     const current = { service: tenant.service, system }
     const versionOf = async (process: string): Promise<Version> => {
@@ -264,8 +271,8 @@ function createMain(
       const isIsolated = version === current && modules instanceof URL
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
-    const variables = { ...ISSUER_VARIABLES, ...clusterOptions.environment }
-    return createServiceMain({ versionOf, broker, variables, ...environment })
+    const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
+    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -278,9 +285,8 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker'> & {
+    Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
-      readonly variables: Readonly<Record<string, string>>
     },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
@@ -294,15 +300,20 @@ function createServiceMain(
     await topology.start()
     const host = createServiceHost({
       service: withStatementStacks(handlerUs === 0 ? service : withCpuCost(service, occupy)),
-      system,
+      system: withWorkloadClient(system),
       world,
       connections: createConnectionPool(server, incarnation, { isUserManaged: false }),
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      environment: { ...simulatedWebhookSecrets(service), ...options.variables },
       onTelemetry: createTelemetryListener(name),
+      access: options.access,
       broker: options.broker?.connect(incarnation),
+      environment: { ...ISSUER_VARIABLES, ...simulatedWebhookSecrets(service), ...options.environment },
+      // The previous version of a rolling deploy may not have every dependency yet.
+      overrides: options.overrides?.filter((each) =>
+        service.dependencies.some((listed) => listed.name === each['~override'].name),
+      ),
     })
     const handle = withBrowserSupport(system, service, host.handle)
     const listener = await world.network.listen({ host: service.name, port: PORT }, handle)

@@ -1,6 +1,7 @@
 /**
  * The options and result types of a simulation.
  */
+import type { Environment, Override } from 'holdfast'
 import type { Duration, System, TelemetryListener } from 'holdfast/internal'
 import type { BrokerMode } from './network/broker.ts'
 import type { Checks } from './invariants/invariants.ts'
@@ -76,26 +77,51 @@ export interface SimulateOptions {
   /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
   readonly untilMs?: number
   /**
-   * The maximum length of the fault phase. It ends earlier if the workload finishes.
+   * The maximum length of the fault phase. It ends earlier if the workload finishes. Unless this
+   * option is set, it also ends 10 seconds into a sleep of more than a minute.
    *
    * @defaultValue '60s'
    */
   readonly faultDuration?: Duration
   /**
    * How long the system has, after the fault phase, to finish its work and satisfy the `eventually`
-   * checks.
+   * checks. Time during which it only waits for a timer does not count.
    *
    * @defaultValue '600s'
    */
   readonly recoveryTimeout?: Duration
+  /**
+   * Skips the time during which the system only waits for a timer that is more than a minute away,
+   * and injects faults again around that timer. If false, every poll and every slot of a schedule is
+   * simulated, within a limit of 200,000 steps.
+   *
+   * @defaultValue true
+   */
+  readonly skipIdleTime?: boolean
+  /**
+   * How often, after the workload has finished, the run may wait for a durable timer without the
+   * number of such timers falling. Beyond that, the work is reported as repeating forever. Each
+   * further 1,000 also adds 200,000 steps to the limit of the recovery phase.
+   *
+   * @defaultValue 1000
+   */
+  readonly maxTimerWaits?: number
   /** Stubs for the system's external services, by name. */
   readonly stubs?: Readonly<Record<string, Stub>>
   /**
-   * The environment variables from which the services' authenticators read their settings.
+   * The variables that the services' `dependencies` and authenticators read, in place of the real
+   * environment.
    *
-   * @defaultValue `HOLDFAST_JWT_*` variables that trust the workload's `token`
+   * @defaultValue only the `HOLDFAST_JWT_*` variables that trust the workload's `token`
    */
-  readonly environment?: Readonly<Record<string, string>>
+  readonly environment?: Environment
+  /**
+   * Replacements for the services' `dependencies`, created by `override`. Each process creates its
+   * own instances, and creates them again when it restarts.
+   *
+   * @defaultValue none
+   */
+  readonly overrides?: readonly Override[]
   /** Programs that do not use Holdfast, by name. Each runs as a separate simulated process. */
   readonly programs?: Readonly<Record<string, Program>>
   /**
@@ -157,6 +183,12 @@ export interface SimulateOptions {
    * either version, and those on the previous version are replaced while the workload runs.
    */
   readonly previousVersion?: System
+  /**
+   * With `'audit'`, services accept requests that no edge allows, as with `HOLDFAST_ACCESS=audit`.
+   *
+   * @defaultValue 'enforce'
+   */
+  readonly access?: 'enforce' | 'audit'
   /** Sends requests to the system. Fault injection starts when the workload does. */
   readonly workload: (world: WorkloadContext) => Promise<unknown> | void
   /** Invariants that must hold for committed data at all times after the workload starts. */

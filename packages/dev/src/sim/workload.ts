@@ -18,6 +18,7 @@ import {
   type CallOptions,
   type Contract,
   edge,
+  header,
   type EdgeOperation,
   type CallerInput,
   type Outcome,
@@ -30,7 +31,9 @@ import {
   type World,
 } from 'holdfast/internal'
 import { createTestIssuer, type TokenClaims } from '../tokens/index.ts'
+import { runOutsideSimulation } from './current-process.ts'
 import { asEndUser } from './network/end-user.ts'
+import { ACT_AS_HEADER } from './network/identity.ts'
 import { lowercaseHeaders } from './network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from './process/process.ts'
 import type { OperationLimiter } from './shrink/operation-limiter.ts'
@@ -54,6 +57,12 @@ export interface RawRequest {
   readonly method?: string
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
+  /**
+   * The verified identity with which the request is sent, such as that of a declared client.
+   *
+   * @defaultValue 'client', which may call every operation unless the system declares that name
+   */
+  readonly caller?: string
   /** Bytes and strings are sent unchanged. Any other value is sent as JSON. */
   readonly body?: unknown
   /** @defaultValue '10s' */
@@ -201,8 +210,7 @@ export function createWorkloadContext(options: {
   return {
     client: (contract, { deadline = DEADLINE_DEFAULT, principal } = {}) =>
       createTypedClient(createCall(principal), getOperations(contract, deadline)),
-    token: (claims) =>
-      createTestIssuer({ system: options.system, clock: world.clock }).token(claims),
+    token: (claims) => issueToken(options.system, world, claims),
     request: async (service, request) => {
       // Address the service by name, as a browser would, so that any instance may receive the
       // request.
@@ -222,6 +230,13 @@ export function createWorkloadContext(options: {
       pick: (from) => from[randomInteger(world.random, from.length)] ?? from[0],
     },
   }
+}
+
+/** Signing is synchronous, but Node.js reports it as I/O, so it runs outside the simulation. */
+function issueToken(system: System, world: World, claims: TokenClaims): string {
+  const nowMs = world.clock.wallMs()
+  const clock = { wallMs: (): number => nowMs }
+  return runOutsideSimulation(() => createTestIssuer({ system, clock }).token(claims))
 }
 
 /** Wraps `call` to apply the operation limit and record each outcome. */
@@ -278,7 +293,7 @@ function createOperationCache(): (contract: Contract, deadline: Duration) => Ope
 
 function declareOperations(contract: Contract, deadline: Duration): Operations {
   return (
-    Object.entries<unknown>(edge(contract, { deadline }))
+    Object.entries<unknown>(edge(contract, { deadline, only: 'all' }))
       .filter(([name]) => name !== '~edge')
       // Apart from `~edge`, every property of an edge is a reference to a callable operation.
       .map(([name, reference]) => [name, reference as EdgeOperation])
@@ -319,6 +334,11 @@ async function sendRawRequest(
       method: request.method ?? 'GET',
       path: request.path,
       headers: { ...contentType, ...lowercaseHeaders(request.headers ?? {}) },
+      ...(request.caller === undefined
+        ? {}
+        : {
+            withheldHeaders: { [ACT_AS_HEADER]: request.caller, [header.caller]: request.caller },
+          }),
       body,
       signal: deadline.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,

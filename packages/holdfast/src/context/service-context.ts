@@ -4,7 +4,7 @@
  * The host builds one context per service, in production and in the simulator. The RPC and
  * messaging code accesses the process only through it.
  */
-import type { Environment, Service, System } from '../model/index.ts'
+import type { Environment, Service, System, Use } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
@@ -16,6 +16,8 @@ export interface ServiceContext {
   readonly system: System
   readonly world: World
   readonly database: Database
+  /** Returns an application dependency. Read it with `useOf`. @defaultValue no dependencies */
+  readonly use?: Use
   /**
    * Returns the origin (`http://host:port`) of a service in the system, or the origins of its
    * instances.
@@ -35,6 +37,8 @@ export interface ServiceContext {
   readonly environment?: Environment | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   /** The service's sagas. @defaultValue none, so that starting a saga fails */
   readonly sagas?: SagaAccess
   readonly onTelemetry: TelemetryListener
@@ -44,6 +48,12 @@ export interface ServiceContext {
    */
   readonly wake: (edges?: readonly string[]) => void
 }
+
+/**
+ * What a service does with an internal request that no declared edge allows. Both modes report it
+ * as an `access.denied` telemetry event. `'enforce'` denies it, and `'audit'` lets it proceed.
+ */
+export type AccessMode = 'enforce' | 'audit'
 
 /** Configures how a service handles public requests. See `docs/public-port.md`. */
 export interface PublicOptions {

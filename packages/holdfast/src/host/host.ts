@@ -14,9 +14,10 @@
 import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits, withCors } from '../rpc/index.ts'
-import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
+import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
+import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -33,7 +34,7 @@ import type { IncomingRequest, WireHandler, World } from '../world/index.ts'
 import { type Health, createHealth, type Phase } from './health.ts'
 
 /** The dependencies of a service host. */
-export interface HostOptions {
+export interface HostOptions extends DependencySources {
   readonly service: Service
   readonly system: System
   readonly world: World
@@ -46,10 +47,10 @@ export interface HostOptions {
   readonly onUnreachable?: (target: string) => void
   /** The credentials for external services. @defaultValue none */
   readonly credentials?: ServiceContext['credentials']
-  /** The variables with the settings of authenticators and webhooks. @defaultValue none */
-  readonly environment?: ServiceContext['environment']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
+  /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -68,7 +69,11 @@ export interface ServiceHost {
    */
   readonly handlePublic: WireHandler
   readonly health: Health
-  /** Migrates the database and starts the relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
+  /**
+   * Creates the dependencies, migrates the database and starts the relay. If it fails, call `drain`.
+   *
+   * @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED, HF_DB_*, HF_MIGRATION_*, HF_BROKER_*
+   */
   start(): Promise<void>
   /**
    * Rejects new work, waits for in-flight work up to the longest accepted deadline, and then shuts
@@ -94,6 +99,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     options
   const { broker: createBroker = httpPush } = options
   const database = openDatabase(connections, world)
+  const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
     phase = next
@@ -104,11 +110,13 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     system,
     world,
     database,
+    use: dependencies.use,
     resolve,
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     environment: options.environment,
     public: options.public,
+    access: options.access,
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
@@ -131,21 +139,21 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     await Promise.all([rpcServer.drain(), ...workers.map((worker) => worker.stop())])
     await eventRelay.stop()
     await broker.receiver?.close()
+    const unclosed = await dependencies.close()
     await database.close()
-    enterPhase('stopped', 'nothing in flight')
+    enterPhase('stopped', describeStop(unclosed))
   }
   let drainPromise: Promise<void> | undefined
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    handle: async (request) =>
-      (await (isConsumerProbe(request)
-        ? serviceHealth.consumerReadiness()
-        : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: createPublicHandler(options, serviceHealth, rpcServer.handlePublic),
+    ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       rpcServer.verify()
+      checkOverrides(system, options.overrides)
+      // This comes first, so that a release with an invalid configuration migrates nothing.
+      await dependencies.open()
       const migrated = await migrate(database, migrations)
       await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.
@@ -164,13 +172,23 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   }
 }
 
-function createPublicHandler(
-  { service, system }: HostOptions,
-  health: Health,
-  handle: WireHandler,
-): WireHandler {
-  const api = { services: [service], http: system.http }
-  return withCors(api, async (request) => (await health.handle(request)) ?? (await handle(request)))
+type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
+
+/** Answers health checks, and passes all other requests to the RPC server. */
+function createHandlers({ service, system }: HostOptions, serviceHealth: Health, rpcServer: Server): RequestHandlers {
+  return {
+    handle: async (request) =>
+      (await (isConsumerProbe(request)
+        ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
+        : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
+    handlePublic: withCors({ services: [service], http: system.http }, async (request) =>
+      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request))),
+  }
+}
+
+function describeStop(unclosed: readonly string[]): string {
+  const suffix = unclosed.length === 0 ? '' : `; failed to close: ${unclosed.join(', ')}`
+  return `nothing in flight${suffix}`
 }
 
 function describeMigrations({ applied, newer }: MigrateResult): string {

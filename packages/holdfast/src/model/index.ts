@@ -6,7 +6,6 @@ export {
   type Authenticator,
   type AuthenticatorHost,
   type CredentialContext,
-  type Environment,
   readSetting,
   type SecurityScheme,
   type Setting,
@@ -61,7 +60,18 @@ export {
   RETENTION_MS_DEFAULT,
 } from './contract.ts'
 export { compensation, type Compensation } from './compensation.ts'
+export { configuration } from './configuration.ts'
 export type { Criticality } from './criticality.ts'
+export {
+  dependency,
+  type Dependency,
+  type DependencyContext,
+  type DependencyOptions,
+  type Environment,
+  override,
+  type Override,
+  type Use,
+} from './dependency.ts'
 export {
   type Attempts,
   type Callable,
@@ -164,6 +174,8 @@ export {
   findSystem,
 } from './system.ts'
 export { unchecked } from './unchecked.ts'
+export { client, type ClientDeclaration } from './client.ts'
+export { listPermissions, type Permission } from './permissions.ts'
 export {
   type Cors,
   type CorsOptions,

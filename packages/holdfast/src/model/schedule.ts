@@ -53,7 +53,7 @@ export interface ScheduleOptions {
 }
 
 /** The context of a schedule's prepare phase: the slot and `call`, but no transaction. */
-export interface SchedulePrepareContext extends BasePrepareContext {
+export interface SchedulePrepareContext<Tx = unknown> extends BasePrepareContext<Tx> {
   /** The time for which the run was scheduled. It is the same in every attempt. */
   readonly slot: Date
 }
@@ -103,7 +103,7 @@ const TIMEOUT_MS_MAX = 3_600_000
 export function schedule<C extends Contract, Tx>(
   name: string,
   options: ScheduleOptions,
-  definition: HandlerDefinition<SchedulePrepareContext, ScheduleContext<C, Tx>, void>,
+  definition: HandlerDefinition<SchedulePrepareContext<Tx>, ScheduleContext<C, Tx>, void>,
 ): Schedule<C, Tx> {
   const where = `schedule '${name}'`
   if (!NAME.test(name)) {

@@ -15,6 +15,7 @@ import {
   type ServiceAuth,
 } from './authorization.ts'
 import type { Contract } from './contract.ts'
+import { checkDependencies, type Dependency } from './dependency.ts'
 import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
@@ -32,6 +33,11 @@ import type { Subscription } from './subscription.ts'
 export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
+  /**
+   * The `dependency` and `configuration` values that handlers obtain with `use`. They are created
+   * in this order when the service starts.
+   */
+  readonly dependencies?: readonly Dependency[]
   /**
    * The rate limit for each internal caller, each principal and each anonymous client address.
    *
@@ -82,6 +88,7 @@ export interface Service extends ServiceAuth {
   readonly contract: Contract
   readonly db: DatabaseDeclaration
   readonly uses: readonly Edge[]
+  readonly dependencies: readonly Dependency[]
   readonly quota?: Required<Quota>
   /** The paths of the values that were declared explicitly, such as `'quota.burst'`. */
   readonly declared: readonly string[]
@@ -117,6 +124,7 @@ export function service<C extends Contract, Tx>(
     'sagas',
     'uses',
     'schedules',
+    'dependencies',
     'authenticate',
     'authorize',
     'tenancy',
@@ -137,6 +145,7 @@ export function service<C extends Contract, Tx>(
     contract,
     db,
     uses: options.uses ?? [],
+    dependencies: checkDependencies(where, options.dependencies),
     ...resolveAuth(contract, options),
     ...(options.quota === undefined ? {} : { quota: resolveQuota(where, options.quota) }),
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),

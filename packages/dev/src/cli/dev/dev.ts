@@ -24,6 +24,7 @@ import {
   toLogRecord,
 } from 'holdfast/internal'
 import type { UndeclaredEdge } from '../../map/index.ts'
+import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
 import { formatEvent } from './format-event.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 import { openLogFiles } from './log-files.ts'
@@ -51,10 +52,11 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
   const isFirstRun = !existsSync(join(config.directory, 'db')) && config.databaseUrl === undefined
   if (isFirstRun && options.json !== true)
     print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
+  const certificates = await keepCertificatesCurrent(system, config, onTelemetry)
   const stubs = await startStubs(system, config, onTelemetry)
   try {
     const issuer = devIssuerVariables(system, config.directory)
-    const environment = { ...process.env, ...stubs.variables, ...issuer }
+    const environment = { ...process.env, ...certificates.variables, ...stubs.variables, ...issuer }
     const running = await serve(system, { environment, onTelemetry, guardPgPools: true })
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,
@@ -65,6 +67,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     await running.drain()
   } finally {
     stopWatching()
+    certificates.stop()
     stubs.stop()
     logs.close()
   }

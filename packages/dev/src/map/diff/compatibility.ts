@@ -36,6 +36,7 @@ export type BreakingChangeKind =
   | 'payload-widened'
   | 'payload-narrowed'
   | 'key-changed'
+  | 'compensation-changed'
   | 'route-changed'
   | 'unclear'
 
@@ -96,10 +97,10 @@ function operationsOf(contract: Contract | undefined): Readonly<Record<string, O
 }
 
 /**
- * Returns the services with an edge or a subscription to an operation, plus external clients if it
- * has a public route.
+ * Returns the services and clients with an edge or a subscription to an operation, plus external
+ * clients if it has a public route.
  */
-function findConsumers({ services }: System, operation: Operation): readonly string[] {
+function findConsumers({ services, clients }: System, operation: Operation): readonly string[] {
   const { contract, name } = operation
   if (operation.kind === 'event') {
     return services
@@ -108,8 +109,8 @@ function findConsumers({ services }: System, operation: Operation): readonly str
       )
       .map((each) => each.name)
   }
-  const callers = services.filter(({ uses }) =>
-    uses.some((edge) => edge['~edge'].target === contract),
+  const callers = [...services, ...clients].filter(({ uses }) =>
+    uses.some((edge) => edge['~edge'].target === contract && Object.hasOwn(edge, name)),
   )
   return [
     ...callers.map((each) => each.name),
@@ -139,7 +140,10 @@ function compareOperations(previous: Operation, current: Operation | undefined):
     ...outputChanges(previous.output, current.output),
     ...refusalChanges(previous, current),
     ...(previous.kind === 'command' && current.kind === 'command'
-      ? keyChanges(previous.idempotencyKey, current.idempotencyKey)
+      ? [
+          ...keyChanges(previous.idempotencyKey, current.idempotencyKey),
+          ...compensationChanges(previous.compensates, current.compensates),
+        ]
       : []),
     ...routeChanges(previous, current),
     ...describeRouteOptionChanges(previous, current).map((message): Change => ({
@@ -153,6 +157,22 @@ function compareOperations(previous: Operation, current: Operation | undefined):
 type CallOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 type KeyRule = Extract<Operation, { readonly kind: 'command' }>['idempotencyKey']
+
+/** Callers rely on what a compensation undoes, and on an ordinary command always running. */
+function compensationChanges(
+  previous: string | undefined,
+  current: string | undefined,
+): readonly Change[] {
+  if (previous === current) return []
+  const message = `the command was ${describeRole(previous)} and is now ${describeRole(current)}`
+  return [{ kind: 'compensation-changed', message }]
+}
+
+function describeRole(compensates: string | undefined): string {
+  return compensates === undefined
+    ? 'an ordinary command'
+    : `the compensation of \`${compensates}\``
+}
 
 function inputChanges(previous: Schema, current: Schema): readonly Change[] {
   return schemaChanges([previous, 'input'], [current, 'input'], 'input-narrowed', (mismatch) => {

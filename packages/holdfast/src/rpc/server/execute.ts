@@ -23,7 +23,7 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
-import { NO_SAGAS, type ServiceContext } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { confineToTenant } from '../../auth/index.ts'
 import { runWithPrincipal } from '../../telemetry/index.ts'
@@ -231,7 +231,7 @@ async function handleQuery(
 
 /** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
 async function runQueryHandler(
-  { service, sagas }: ServiceContext,
+  serviceContext: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
@@ -239,9 +239,12 @@ async function runQueryHandler(
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: service.db.wrapExecutor(confineToTenant(service, tx, incoming.principal)),
+    tx: serviceContext.service.db.wrapExecutor(
+      confineToTenant(serviceContext.service, tx, incoming.principal),
+    ),
     principal: incoming.principal,
-    sagas: sagas?.inTransaction(tx) ?? NO_SAGAS,
+    sagas: serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS,
+    use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
     response: encoder.response,
