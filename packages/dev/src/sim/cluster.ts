@@ -309,7 +309,11 @@ function createServiceMain(
       onTelemetry: createTelemetryListener(name),
       access: options.access,
       broker: options.broker?.connect(incarnation),
-      environment: { ...ISSUER_VARIABLES, ...simulatedWebhookSecrets(service), ...options.environment },
+      environment: {
+        ...ISSUER_VARIABLES,
+        ...simulatedWebhookSecrets(service),
+        ...options.environment,
+      },
       // The previous version of a rolling deploy may not have every dependency yet.
       overrides: options.overrides?.filter((each) =>
         service.dependencies.some((listed) => listed.name === each['~override'].name),

@@ -175,14 +175,21 @@ export function createServiceHost(options: HostOptions): ServiceHost {
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
 
 /** Answers health checks, and passes all other requests to the RPC server. */
-function createHandlers({ service, system }: HostOptions, serviceHealth: Health, rpcServer: Server): RequestHandlers {
+function createHandlers(
+  { service, system }: HostOptions,
+  serviceHealth: Health,
+  rpcServer: Server,
+): RequestHandlers {
   return {
     handle: async (request) =>
       (await (isConsumerProbe(request)
         ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: withCors({ services: [service], http: system.http }, async (request) =>
-      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request))),
+    handlePublic: withCors(
+      { services: [service], http: system.http },
+      async (request) =>
+        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    ),
   }
 }
 
