@@ -2,8 +2,10 @@
  * A service that uses every feature of public routes, for the tests in this folder.
  */
 import {
+  client,
   command,
   contract,
+  edge,
   query,
   service,
   sql,
@@ -161,10 +163,14 @@ export const notesService = service(
   },
 )
 
+/** The edge of the internal caller `tests`. */
+export const toNotes = edge(notes, { only: 'all', deadline: '60s' })
+
 /** The system, under the base path `/api`. Pages on `origin` may call it with cookies. */
 export function notesSystem(origin = 'https://app.example'): System {
   return system('notes', {
     services: [notesService],
+    clients: [client('tests', { uses: [toNotes] })],
     http: { basePath: '/api', cors: { origins: [origin], credentials: true } },
   })
 }

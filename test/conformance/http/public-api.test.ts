@@ -10,7 +10,6 @@ import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import express from 'express'
 import Fastify from 'fastify'
-import { edge } from 'holdfast'
 import {
   createClient,
   createServiceHost,
@@ -25,7 +24,7 @@ import {
 import { Hono } from 'hono'
 import { type DatabaseEngine, engines, freshPostgresUrl, pglite } from '../../support/databases.ts'
 import { behaviors, type Target } from './behaviors.ts'
-import { notes, notesService, notesSystem, SECRETS, secretVariables } from './notes.ts'
+import { notesService, notesSystem, SECRETS, secretVariables, toNotes } from './notes.ts'
 
 function sendTo(origin: string): Target['send'] {
   return (path, init) => fetch(`${origin}/api${path}`, { redirect: 'manual', ...init })
@@ -117,8 +116,7 @@ for (const engine of engines) {
     test('an internal caller sees ordinary outcomes, and shares derived keys with the route', async () => {
       const network = httpNetwork()
       stack.defer(() => network.close())
-      const call = createClient({ world: nodeWorld(network), resolve: () => internalOrigin })
-      const toNotes = edge(notes, { deadline: '60s' })
+      const call = createClient({ name: 'tests', world: nodeWorld(network), resolve: () => internalOrigin })
       const id = randomUUID()
 
       const missing = await call.outcome(toNotes.count, { id })
