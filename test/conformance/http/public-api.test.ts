@@ -116,7 +116,11 @@ for (const engine of engines) {
     test('an internal caller sees ordinary outcomes, and shares derived keys with the route', async () => {
       const network = httpNetwork()
       stack.defer(() => network.close())
-      const call = createClient({ name: 'tests', world: nodeWorld(network), resolve: () => internalOrigin })
+      const call = createClient({
+        name: 'tests',
+        world: nodeWorld(network),
+        resolve: () => internalOrigin,
+      })
       const id = randomUUID()
 
       const missing = await call.outcome(toNotes.count, { id })
