@@ -345,7 +345,9 @@ test('AsyncAPI: an event without an ordering key guarantees no order', () => {
 
 test('a compensation names the command that it undoes', () => {
   const book = command({ input: z.object({}), idempotencyKey: 'from-caller' })
-  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }))
+  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }), {
+    internal: true,
+  })
 
   assert.equal(at(document, 'paths', '/lone/undo', 'post')['x-holdfast-compensates'], 'book')
 })
