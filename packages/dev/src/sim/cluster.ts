@@ -10,6 +10,7 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { createTestIssuer } from '../tokens/index.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
 import { FencingMonitor } from './monitors/fencing.ts'
@@ -314,13 +315,18 @@ function createServiceMain(
       onTelemetry: createTelemetryListener(name),
       access: options.access,
       broker: options.broker?.connect(incarnation),
-      environment: { ...ISSUER_VARIABLES, ...options.environment },
+      environment: {
+        ...ISSUER_VARIABLES,
+        ...simulatedWebhookSecrets(service),
+        ...options.environment,
+      },
       // The previous version of a rolling deploy may not have every dependency yet.
       overrides: options.overrides?.filter((each) =>
         service.dependencies.some((listed) => listed.name === each['~override'].name),
       ),
     })
-    const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
+    const handle = withBrowserSupport(system, service, host.handle)
+    const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
     await host.start()
     ready.add(incarnation)
     const stop = async (): Promise<void> => {

@@ -91,7 +91,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     await drainAll(hosts, listeners)
   }
   try {
-    const gateway = createGateway({ name: system.name, services: localServices }, hosts)
+    const gateway = createGateway({ ...system, services: localServices }, hosts)
     const origin = await listen(0, gateway)
     if (config.healthPort !== undefined) {
       const address = { host: config.internalHost, port: config.healthPort, isPublic: true }

@@ -21,6 +21,7 @@ import type {
 } from './contract.ts'
 import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
+import type { HttpResponse } from './http-response.ts'
 import type { Outcome } from './outcome.ts'
 import type { AnyPrincipal, PrincipalContext } from './principal.ts'
 import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
@@ -172,6 +173,8 @@ export interface TransactionContext<C extends Contract, Tx> extends PrincipalCon
 export interface CommandContext<C extends Contract, Op, Tx> extends TransactionContext<C, Tx> {
   /** The input, as parsed by the command's schema. */
   readonly input: HandlerInput<Op>
+  /** Sets headers and cookies for a client of the public route. */
+  readonly response: HttpResponse
   /** Creates a declared business error for the handler to return. */
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
   /** The idempotency key, or `undefined` if the command has none. */
@@ -202,6 +205,8 @@ export interface CompensationContext<C extends Contract, Original, Tx> extends O
 /** The context of a query's transaction phase. The transaction is read-only. */
 export interface QueryContext<Op, Tx> {
   readonly tx: Tx
+  /** Sets headers and cookies for a client of the public route. */
+  readonly response: HttpResponse
   /** Reads this service's sagas. */
   readonly sagas: SagaReader
   /** Returns one of the service's `dependencies`. */

@@ -177,6 +177,23 @@ export { unchecked } from './unchecked.ts'
 export { client, type ClientDeclaration } from './client.ts'
 export { listPermissions, type Permission } from './permissions.ts'
 export {
+  type Cors,
+  type CorsOptions,
+  type HttpApi,
+  type HttpApiOptions,
+  withBasePath,
+} from './http-api.ts'
+export type { CookieOptions, HttpResponse } from './http-response.ts'
+export {
+  HTTP_TOKEN,
+  type VerifiedWebhook,
+  type Webhook,
+  type WebhookRequest,
+  type WebhookScheme,
+  type WebhookVerifier,
+} from './http-route.ts'
+export type { HttpRoute } from './contract.ts'
+export {
   type Saga,
   saga,
   type SagaConcurrency,

@@ -69,8 +69,8 @@ export async function startSaga<Input>(
 }
 
 function captureContext(): StoredContext {
-  const trace = currentContext()?.trace
-  return trace === undefined ? {} : { traceparent: formatTraceparent(trace) }
+  const { trace, principal } = currentContext() ?? {}
+  return { traceparent: trace && formatTraceparent(trace), principal }
 }
 
 const START_SQL = `

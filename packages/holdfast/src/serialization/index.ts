@@ -13,6 +13,7 @@ export {
   type Serialized,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
+export { decodeTextFields, kindOf, type TextField } from './text-fields.ts'
 export {
   andThen,
   type ValidationResult,

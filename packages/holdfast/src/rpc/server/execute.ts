@@ -24,7 +24,7 @@ import {
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
-import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
+import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { confineToTenant } from '../../auth/index.ts'
 import { runWithPrincipal } from '../../telemetry/index.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'
@@ -63,11 +63,17 @@ function toReply(
   { status, body: text, isReplayed }: CommandResponse,
 ): Reply {
   const { degraded } = incoming
-  const response = createReply(status, bodyFor(text, isPublic(incoming)), isReplayed)
+  const head = isPublic(incoming) ? headOf(text) : undefined
+  const response = createReply(
+    head?.status ?? status,
+    bodyFor(text, isPublic(incoming)),
+    isReplayed,
+  )
   // A replayed response was produced earlier, so any degradation during this attempt does not apply
   // to it.
   if (degraded !== undefined && !isReplayed) response.headers[header.degraded] = degraded
-  return response
+  if (head === undefined) return response
+  return { ...response, headers: { ...head.headers, ...response.headers }, cookies: head.cookies }
 }
 
 /** Makes a request wait for the handler scheduler, and rejects it if the wait was too long. */
@@ -170,6 +176,8 @@ function buildClaim(incoming: RequestContext, compensates?: string): Claim | und
   if (key === undefined || operation.kind !== 'command') return undefined
   const scope = inboxScopeOf({ ...operation, name: compensates ?? operation.name }, incoming)
   const sharedBy = operation.idempotencyScope
+  // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
+  if (operation.http?.webhook !== undefined) return { scope, id: key, sharedBy }
   return { scope, id: key, fingerprint: fingerprint(rawInput, input), sharedBy }
 }
 
@@ -188,6 +196,7 @@ async function runCommandHandler(
     ...scope.context,
     input: copyForAttempt(input),
     refuse,
+    response: encoder.response,
     idempotencyKey: key,
     prepared: copyForAttempt(prepared),
   }
@@ -238,6 +247,7 @@ async function runQueryHandler(
     use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
+    response: encoder.response,
     prepared: copyForAttempt(prepared),
   }
   try {

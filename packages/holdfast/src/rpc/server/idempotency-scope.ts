@@ -16,7 +16,8 @@ import type { RequestContext } from './types.ts'
  */
 export function inboxScopeOf(
   command: NamedOperation<Command>,
-  incoming: Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'>,
+  incoming: Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'> &
+    Partial<Pick<RequestContext, 'webhook'>>,
 ): string {
   const { caller, publicAddress, principal } = incoming
   const parts = [`call:${command.contract}.${command.name}`]
@@ -27,7 +28,9 @@ export function inboxScopeOf(
   }
   // The scope omits a public client's address, because a client that retries from another network
   // must get the stored response.
+  const sender = publicAddress === undefined ? caller : `public:${caller}`
+  // An event ID is the same through whichever port or proxy the webhook arrives.
   if (command.idempotencyKey === 'from-caller')
-    parts.push(publicAddress === undefined ? caller : `public:${caller}`)
+    parts.push(incoming.webhook === undefined ? sender : 'public:webhook:')
   return parts.join(':')
 }
