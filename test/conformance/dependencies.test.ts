@@ -32,6 +32,7 @@ const log = dependency<(line: string) => void>('log', () => assert.fail('not rep
 const db = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
 const shopService = service(shop, db, {
   dependencies: [log, settings],
+  authorize: { sell: 'anyone', fee: 'anyone' },
   handlers: {
     sell: withPrepare(
       async ({ use }) => use(log)('prepare'),

@@ -27,6 +27,7 @@ import { market } from '../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
 import { findBrokenReferences } from '../support/references.ts'
+import { openToAnyone } from '../support/authorize.ts'
 
 /** Returns the object at a path in a document. */
 function at(document: unknown, ...keys: readonly (string | number)[]): JsonObject {
@@ -44,10 +45,11 @@ function singleServiceSystem(operations: Operations): ReturnType<typeof system> 
     kind === 'event' ? [] : [[name, () => undefined]],
   )
   const database = sql({ migrations: new URL('file:///nowhere/') })
-  const options = { handlers: Object.fromEntries(handle) }
+  const lone = contract('lone', operations)
+  const options = { authorize: openToAnyone(lone), handlers: Object.fromEntries(handle) }
   // Each test defines its own operations, so the handlers cannot be typed.
   return system('lone', {
-    services: [service(contract('lone', operations), database, options as never)],
+    services: [service(lone, database, options as never)],
   })
 }
 
@@ -58,7 +60,7 @@ function toZodSchema(document: JsonObject, media: JsonObject): z.ZodType {
   return z.fromJSONSchema(JSON.parse(JSON.stringify(media['schema']).replaceAll(reference, shared)))
 }
 
-const openApi = generateOpenApi(market)
+const openApi = generateOpenApi(market, { internal: true })
 const operations = Object.entries(at(openApi, 'paths')).flatMap(([path, item]) =>
   Object.entries(at(item)).map(([method, each]) => ({ path, method, operation: at(each) })),
 )
@@ -72,7 +74,7 @@ test('OpenAPI: the document has a version, a title, paths and no dangling refere
     ['#/b'],
     'a dangling reference is detected',
   )
-  const known = /^(openapi|info|jsonSchemaDialect|tags|paths|components|x-.+)$/
+  const known = /^(openapi|info|jsonSchemaDialect|servers|tags|paths|components|x-.+)$/
   assert.ok(Object.keys(openApi).every((each) => known.test(each)))
 })
 
@@ -137,7 +139,12 @@ test('OpenAPI: a command with a caller-supplied idempotency key requires the hea
 
 test('OpenAPI: an operation lists its callers with their deadlines and attempts', () => {
   const provider = paymentsService()
-  const check = at(generateOpenApi(paymentsSystem(provider)), 'paths', '/audits/check', 'post')
+  const check = at(
+    generateOpenApi(paymentsSystem(provider), { internal: true }),
+    'paths',
+    '/audits/check',
+    'post',
+  )
 
   assert.equal(check['x-holdfast-public'], false)
   assert.deepEqual(check['x-holdfast-callers'], [
@@ -235,7 +242,7 @@ test('a recursive schema gets its own $id, and an unrepresentable schema gets a 
     },
   })
   const grow = command({ input: Tree, output: z.object({ tags: z.set(z.string()) }) })
-  const document = generateOpenApi(singleServiceSystem({ grow }))
+  const document = generateOpenApi(singleServiceSystem({ grow }), { internal: true })
   const operation = at(document, 'paths', '/lone/grow', 'post')
 
   assert.deepEqual(findBrokenReferences(document), [])
@@ -254,6 +261,7 @@ test('a response is described as parsed on a public route, and a date as a times
       inside: command({ input, output }),
       outside: command({ input, output, http: { route: 'POST /outside' } }),
     }),
+    { internal: true },
   )
   const schemaAt = (path: string): ReturnType<typeof at> =>
     at(document, 'paths', path, 'post', 'responses', '200', 'content', 'application/json', 'schema')
@@ -268,7 +276,7 @@ test('a response is described as parsed on a public route, and a date as a times
 
 test('success, refusal and error responses of a real service match the OpenAPI document', async () => {
   const shop = await paymentsShop()
-  const document = generateOpenApi(paymentsSystem(paymentsService()))
+  const document = generateOpenApi(paymentsSystem(paymentsService()), { internal: true })
   const documented = at(document, 'paths', '/authorizations/{orderId}', 'put', 'responses')
   const authorize = (orderId: string, cents: unknown): ReturnType<typeof shop.send> =>
     shop.send({ method: 'PUT', path: `/authorizations/${orderId}`, body: { cents } })
@@ -337,7 +345,9 @@ test('AsyncAPI: an event without an ordering key guarantees no order', () => {
 
 test('a compensation names the command that it undoes', () => {
   const book = command({ input: z.object({}), idempotencyKey: 'from-caller' })
-  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }))
+  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }), {
+    internal: true,
+  })
 
   assert.equal(at(document, 'paths', '/lone/undo', 'post')['x-holdfast-compensates'], 'book')
 })

@@ -32,6 +32,7 @@ const providerEdge = edge(provider, {
 export const paymentsService = service(payments, database, {
   uses: [providerEdge],
 
+  authorize: { get: 'anyone' },
   handlers: {
     get: async ({ tx, input, refuse }) => {
       const payment = await tx

@@ -10,6 +10,8 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
+import { createTestIssuer } from '../tokens/index.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
 import { FencingMonitor } from './monitors/fencing.ts'
 import type { MonitorViolation } from './monitors/observed-message.ts'
@@ -243,6 +245,9 @@ function chooseClockError(
   }
 }
 
+/** Makes `jwt()` trust the tokens of the workload. */
+const ISSUER_VARIABLES = createTestIssuer().environment
+
 /** The parts of the cluster that a service's process uses. */
 interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
@@ -310,13 +315,18 @@ function createServiceMain(
       onTelemetry: createTelemetryListener(name),
       access: options.access,
       broker: options.broker?.connect(incarnation),
-      environment: { ...options.environment },
+      environment: {
+        ...ISSUER_VARIABLES,
+        ...simulatedWebhookSecrets(service),
+        ...options.environment,
+      },
       // The previous version of a rolling deploy may not have every dependency yet.
       overrides: options.overrides?.filter((each) =>
         service.dependencies.some((listed) => listed.name === each['~override'].name),
       ),
     })
-    const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
+    const handle = withBrowserSupport(system, service, host.handle)
+    const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
     await host.start()
     ready.add(incarnation)
     const stop = async (): Promise<void> => {

@@ -109,9 +109,10 @@ export interface SimulateOptions {
   /** Stubs for the system's external services, by name. */
   readonly stubs?: Readonly<Record<string, Stub>>
   /**
-   * The variables that the services' `dependencies` read, in place of the real environment.
+   * The variables that the services' `dependencies` and authenticators read, in place of the real
+   * environment.
    *
-   * @defaultValue none
+   * @defaultValue only the `HOLDFAST_JWT_*` variables that trust the workload's `token`
    */
   readonly environment?: Environment
   /**

@@ -5,6 +5,9 @@
  * That process never crashes, so it can remember which requests were acknowledged.
  */
 import {
+  type AnyPrincipal,
+  type PrincipalOf,
+  type System,
   type Duration,
   durationMs,
   createClient,
@@ -27,6 +30,9 @@ import {
   withDeadline,
   type World,
 } from 'holdfast/internal'
+import { createTestIssuer, type TokenClaims } from '../tokens/index.ts'
+import { runOutsideSimulation } from './current-process.ts'
+import { asEndUser } from './network/end-user.ts'
 import { ACT_AS_HEADER } from './network/identity.ts'
 import { lowercaseHeaders } from './network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from './process/process.ts'
@@ -67,6 +73,8 @@ export interface RawRequest {
 export interface RawResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
+  /** The values of the `Set-Cookie` headers. */
+  readonly cookies: readonly string[]
   readonly text: string
   json(): unknown
 }
@@ -86,8 +94,19 @@ export type ResolvedOutcome<Op> = Extract<Outcome<Op>, { readonly kind: 'ok' | '
 
 /** The workload's interface to the simulation. */
 export interface WorkloadContext {
-  /** Creates a typed client that calls a service with the given deadline. @defaultValue '5s' */
-  client<C extends Contract>(contract: C, options?: { readonly deadline?: Duration }): Client<C>
+  /**
+   * Creates a typed client that calls a service with the given deadline. With a `principal`, it
+   * calls as that authenticated user, and the rules in `authorize` apply. Without one, it calls as
+   * another service.
+   *
+   * @defaultValue a deadline of 5 s
+   */
+  client<C extends Contract>(
+    contract: C,
+    options?: { readonly deadline?: Duration; readonly principal?: PrincipalOf<C> & AnyPrincipal },
+  ): Client<C>
+  /** Returns a token that `jwt()` accepts, for the `Authorization` header of a raw request. */
+  token(claims: TokenClaims): string
   /** Sends one raw HTTP request to a service. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   request(service: string | { readonly name: string }, request: RawRequest): Promise<RawResponse>
   /**
@@ -155,6 +174,7 @@ const RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 
 /** Creates the context that is passed to the workload. */
 export function createWorkloadContext(options: {
+  readonly system: System
   readonly world: World
   /**
    * The network for typed calls. The network of `world` would record each of their attempts as a
@@ -174,14 +194,23 @@ export function createWorkloadContext(options: {
 }): WorkloadContext {
   const { world, resolve, onTelemetry, limiter, pendingTasks, onClientCount } = options
   const only = options.only && new Set(options.only)
-  const caller = { world: { ...world, network: options.typedNetwork }, resolve, onTelemetry }
   // Each client has its own circuit breakers and retry budgets, as independent users would.
-  const createCall = (): Call =>
-    instrumentCall(createClient({ ...caller, name: 'client' }), limiter, options.record)
+  const createCall = (principal: AnyPrincipal | undefined): Call => {
+    const { typedNetwork } = options
+    const network = principal === undefined ? typedNetwork : asEndUser(typedNetwork, principal)
+    const call = createClient({
+      world: { ...world, network },
+      resolve,
+      onTelemetry,
+      name: 'client',
+    })
+    return instrumentCall(call, limiter, options.record)
+  }
   const getOperations = createOperationCache()
   return {
-    client: (contract, { deadline = DEADLINE_DEFAULT } = {}) =>
-      createTypedClient(createCall(), getOperations(contract, deadline)),
+    client: (contract, { deadline = DEADLINE_DEFAULT, principal } = {}) =>
+      createTypedClient(createCall(principal), getOperations(contract, deadline)),
+    token: (claims) => issueToken(options.system, world, claims),
     request: async (service, request) => {
       // Address the service by name, as a browser would, so that any instance may receive the
       // request.
@@ -201,6 +230,13 @@ export function createWorkloadContext(options: {
       pick: (from) => from[randomInteger(world.random, from.length)] ?? from[0],
     },
   }
+}
+
+/** Signing is synchronous, but Node.js reports it as I/O, so it runs outside the simulation. */
+function issueToken(system: System, world: World, claims: TokenClaims): string {
+  const nowMs = world.clock.wallMs()
+  const clock = { wallMs: (): number => nowMs }
+  return runOutsideSimulation(() => createTestIssuer({ system, clock }).token(claims))
 }
 
 /** Wraps `call` to apply the operation limit and record each outcome. */
@@ -292,6 +328,7 @@ async function sendRawRequest(
     const {
       status,
       headers,
+      cookies = [],
       body: bytes,
     } = await world.network.send(origin, {
       method: request.method ?? 'GET',
@@ -307,7 +344,7 @@ async function sendRawRequest(
       responseBytesMax: RESPONSE_BYTES_MAX,
     })
     const text = new TextDecoder().decode(bytes)
-    return { status, headers, text, json: () => JSON.parse(text) as unknown }
+    return { status, headers, cookies, text, json: () => JSON.parse(text) as unknown }
   } finally {
     deadline.release()
   }

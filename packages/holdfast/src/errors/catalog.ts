@@ -128,6 +128,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the method is not allowed',
     fix: 'Use one of the methods in the `Allow` header.',
   },
+  HF_ORIGIN_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the origin is not allowed',
+    fix: "If you trust the page, add its origin to the system's `http.cors.origins`.",
+  },
+  HF_WEBHOOK_UNVERIFIED: {
+    effect: 'none',
+    status: 401,
+    title: 'the webhook could not be verified',
+    fix: "Check the route's secret and the sender's clock, and that no proxy changes the body.",
+  },
   HF_IDEMPOTENCY_KEY_MISSING: {
     effect: 'none',
     status: 400,
@@ -181,6 +193,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 429,
     title: 'the caller exceeded its quota',
     fix: "Retry after `Retry-After`, or ask the service's owner for a higher `quota`.",
+  },
+  HF_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 401,
+    title: 'the request is not authenticated',
+    fix: 'Send a valid credential. `WWW-Authenticate` lists the accepted kinds.',
+  },
+  HF_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the user may not do this',
+    fix: 'Use the credential of a user who has this permission.',
+  },
+  HF_AUTHENTICATION_UNAVAILABLE: {
+    effect: 'none',
+    status: 503,
+    title: 'the credential cannot be checked now',
+    fix: 'Retry later. If the error persists, check that the service can reach the JWKS URL.',
   },
   HF_DB_UNREACHABLE: {
     effect: 'none',

@@ -11,9 +11,10 @@
  *       releases its leases, and only then are the broker connection and the database closed. The
  *       response to an accepted request is never cut off.
  */
+import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits, type Server } from '../rpc/index.ts'
+import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
@@ -96,9 +97,7 @@ export interface HostStats {
 
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
-  const { service, system, world, connections, migrations, resolve, onUnreachable, onTelemetry } =
-    options
-  const { broker: createBroker = httpPush } = options
+  const { service, system, world, connections, migrations, resolve, onTelemetry } = options
   const database = openDatabase(connections, world)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
@@ -113,8 +112,9 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     database,
     use: dependencies.use,
     resolve,
-    ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
+    ...(options.onUnreachable === undefined ? {} : { unreachable: options.onUnreachable }),
     credentials: options.credentials,
+    environment: options.environment,
     public: options.public,
     access: options.access,
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
@@ -124,7 +124,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   }
   const rpcServer = createServiceServer(serviceContext)
   const workers = createWorkers(serviceContext, rpcServer.calls)
-  const broker = createBroker(serviceContext)
+  const broker = (options.broker ?? httpPush)(serviceContext)
   const eventRelay = createRelay(serviceContext, broker)
   const serviceHealth = createHealth(
     database,
@@ -148,13 +148,15 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    ...createHandlers(serviceHealth, rpcServer),
+    ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
+      rpcServer.verify()
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
       const migrated = await migrate(database, migrations)
+      await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
       for (const worker of workers) await worker.verify?.()
@@ -174,14 +176,21 @@ export function createServiceHost(options: HostOptions): ServiceHost {
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
 
 /** Answers health checks, and passes all other requests to the RPC server. */
-function createHandlers(serviceHealth: Health, rpcServer: Server): RequestHandlers {
+function createHandlers(
+  { service, system }: HostOptions,
+  serviceHealth: Health,
+  rpcServer: Server,
+): RequestHandlers {
   return {
     handle: async (request) =>
       (await (isConsumerProbe(request)
         ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: async (request) =>
-      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    handlePublic: withCors(
+      { services: [service], http: system.http },
+      async (request) =>
+        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    ),
   }
 }
 

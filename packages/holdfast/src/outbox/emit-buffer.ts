@@ -13,6 +13,7 @@ import {
   type SqlExecutor,
 } from '../model/index.ts'
 import { currentContext, type Trace } from '../telemetry/index.ts'
+import { encodePrincipal } from '../auth/index.ts'
 import { unstorable, jsonOf, type Serialization, serialize } from '../serialization/index.ts'
 import { cancelStored } from './cancellation.ts'
 
@@ -31,6 +32,8 @@ export interface PendingEvent {
    * the row is written.
    */
   readonly trace?: Trace | undefined
+  /** The encoded principal of the operation that emitted the event, if it has one. */
+  readonly principal?: string
 }
 
 /**
@@ -132,8 +135,10 @@ export function createEmitter(contract: Contract, tx?: SqlExecutor): Emitter {
   }
   const collect = async (): Promise<readonly OutboxChange[]> => {
     isOpen = false
-    const trace = currentContext()?.trace
-    const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), trace }))
+    const { trace, principal } = currentContext() ?? {}
+    const origin =
+      principal === undefined ? { trace } : { trace, principal: encodePrincipal(principal) }
+    const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
     return Promise.all([...events, ...removals])
   }
   return { emit, collect }

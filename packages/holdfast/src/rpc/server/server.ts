@@ -5,15 +5,19 @@ import type { WireHandler } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type CallFactory, createServiceCallFactory, type Permits } from '../client/client.ts'
 import { AccessControl } from './access-control.ts'
+import { Authentication } from './authentication.ts'
 import { DrainState } from './drain.ts'
 import { createRequestContext, type EventReceiver } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
+import { assertWebhookSecrets } from './http/webhook-secrets.ts'
 import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
 import { createRouter } from './router.ts'
 
 /** The receiving end of a service's edges. */
 export interface Server {
+  /** Reads the settings of the authenticators and webhooks. @throws HF_CONFIG_INVALID */
+  verify(): void
   /** Handles a request from another service in the system. Never rejects. */
   readonly handle: WireHandler
   /**
@@ -41,23 +45,34 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   const drainState = new DrainState(serviceContext.world)
   const loadMonitor = new LoadMonitor(serviceContext.world)
   const dependencies = createServiceCallFactory(serviceContext)
+  const { basePath } = serviceContext.system.http
   const server = {
     serviceContext,
     accessControl: new AccessControl(serviceContext),
+    authentication: new Authentication(serviceContext),
     drainState,
     loadMonitor,
-    router: createRouter(serviceContext.service),
+    router: createRouter(serviceContext.service, 'internal', basePath),
     publicPolicy: publicPolicy(serviceContext.public),
     dependencies,
     receive,
   }
-  const publicServer = { ...server, router: createRouter(serviceContext.service, 'public') }
+  const publicServer = {
+    ...server,
+    router: createRouter(serviceContext.service, 'public', basePath),
+  }
   const pipeline = createServerPipeline(server)
   return {
+    verify: () => {
+      server.authentication.start()
+      assertWebhookSecrets(serviceContext.service, serviceContext.environment)
+    },
     handle: (request) => pipeline(createRequestContext(server, request)),
     handlePublic: (untrusted) => {
       const { request, address } = restrict(untrusted, server.publicPolicy)
-      return pipeline(createRequestContext(publicServer, request, address))
+      const incoming = createRequestContext(publicServer, request, address)
+      incoming.unrestricted = untrusted
+      return pipeline(incoming)
     },
     drain: async () => {
       await drainState.drain()

@@ -10,7 +10,7 @@ import {
   type PublicClient,
   type Trace,
 } from '../../telemetry/index.ts'
-import { type Criticality, DEADLINE_MS_MAX } from '../../model/index.ts'
+import { type Criticality, DEADLINE_MS_MAX, type Principal } from '../../model/index.ts'
 import { criticalities } from '../../policy/index.ts'
 import type { IncomingRequest, TimedSignal, WireResponse } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
@@ -18,6 +18,7 @@ import type { CallFactory } from '../client/client.ts'
 import { readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import type { AccessControl } from './access-control.ts'
+import type { Authentication, PresentedCredentials } from './authentication.ts'
 import type { DrainState } from './drain.ts'
 import type { PendingRequest, LoadMonitor, AdmittedRequest } from './load-monitor.ts'
 import type { PublicPolicy } from './public-request.ts'
@@ -31,6 +32,7 @@ export interface ServerContext {
   readonly router: Router
   readonly accessControl: AccessControl
   readonly publicPolicy: PublicPolicy
+  readonly authentication: Authentication
   readonly drainState: DrainState
   readonly loadMonitor: LoadMonitor
   /** Makes the service's outgoing calls. */
@@ -63,6 +65,14 @@ export interface RequestContext {
   client: PublicClient | undefined
   /** The name of the caller. Set by the `identity` stage. */
   caller: string
+  /** The request with all of its headers. Only authentication and `http/` may read it. */
+  unrestricted: IncomingRequest
+  /** The end user's credentials, if there are any. Set by the `credentials` stage. */
+  credentials: PresentedCredentials | undefined
+  /** The name under which an authenticated user's requests are counted, once it is known. */
+  account: string | undefined
+  /** The end user. Set by the `authenticate` stage. */
+  principal: Principal | undefined
   /** The criticality that the caller sent. Outgoing calls inherit it. */
   readonly criticality: Criticality
   /**
@@ -87,6 +97,8 @@ export interface RequestContext {
   admitted: AdmittedRequest | undefined
   /** The input before validation. Set by the `body` stage. */
   rawInput: unknown
+  /** Set by the `body` stage if the request is a webhook with a valid signature. */
+  webhook: { readonly eventId: string | undefined } | undefined
   /** The input after validation. Set by the `input` stage. */
   input: unknown
   /** The idempotency key, or `undefined` if the operation has none. */
@@ -176,6 +188,10 @@ export function createRequestContext(
     publicAddress,
     client: undefined,
     caller: ANONYMOUS,
+    unrestricted: request,
+    credentials: undefined,
+    account: undefined,
+    principal: undefined,
     criticality: readCriticality(criticalityHeader),
     userPriority: readUserPriority(criticalityHeader),
     startedMs,
@@ -185,6 +201,7 @@ export function createRequestContext(
     quotaRemaining: undefined,
     admitted: undefined,
     rawInput: undefined,
+    webhook: undefined,
     input: undefined,
     key: undefined,
     degraded: undefined,
@@ -197,7 +214,8 @@ export function createRequestContext(
  * address, unless the server authenticated it. The `public:` prefix cannot collide with an internal
  * caller's name, because those names contain no colon.
  */
-export function accountOf({ caller, publicAddress, request }: RequestContext): string {
+export function accountOf({ account, caller, publicAddress, request }: RequestContext): string {
+  if (account !== undefined) return account
   return publicAddress === undefined ? caller : `public:${request.caller ?? publicAddress}`
 }
 
