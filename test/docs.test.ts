@@ -124,6 +124,7 @@ test('the configuration reference lists exactly the environment variables that a
   const text = read(
     'packages/holdfast/src/host/*config.ts',
     'packages/holdfast/src/adapters/serve.ts',
+    'packages/holdfast/src/adapters/jwt/jwt.ts',
   )
     .map((source) => source.text)
     .join('\n')

@@ -61,9 +61,11 @@ testOnEachEngine(
     assert.deepEqual(applied, [...HF, { scope: 'service', fileName: '0001_orders.sql' }])
     assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
     assert.deepEqual(await listTables(database), [
+      'hf.accepted_token',
       'hf.active_subscription',
       'hf.cancelable_event',
       'hf.inbox',
+      'hf.leader',
       'hf.lease',
       'hf.migration',
       'hf.outbox',
@@ -74,6 +76,7 @@ testOnEachEngine(
       'hf.saga_definition',
       'hf.schedule',
       'hf.subscription',
+      'hf.token_epoch',
       'public.orders',
     ])
   },

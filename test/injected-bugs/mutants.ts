@@ -5,6 +5,7 @@
  * replace. Mutants that the simulator can detect are also listed in `framework-bugs.ts`.
  */
 import type { Patch } from './bug.ts'
+import { leaseMutants } from './lease-mutants.ts'
 import { sagaMutants } from './saga-mutants.ts'
 
 /** An incorrect implementation, and the test that detects it. */
@@ -82,9 +83,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/messaging/relay/partition-leases.ts',
-        original:
-          'return lease === undefined || lease.deadline.hasPassed() ? undefined : lease.token',
-        replacement: 'return lease?.token ?? 1n',
+        original: 'return this.#leases.get(leaseNameOf(partition))?.token',
+        replacement: 'return this.#leases.get(leaseNameOf(partition))?.token ?? 1n',
       },
     ],
     killedBy: {
@@ -314,9 +314,9 @@ function totalBytes(`,
     description: 'the caller is not part of the scope',
     patches: [
       {
-        file: 'packages/holdfast/src/rpc/server/execute.ts',
-        original: '${compensates ?? operation.name}${owner}`',
-        replacement: '${compensates ?? operation.name}`; void owner',
+        file: 'packages/holdfast/src/rpc/server/idempotency-scope.ts',
+        original: "if (command.idempotencyKey === 'from-caller')",
+        replacement: 'if (false)',
       },
     ],
     killedBy: {
@@ -370,6 +370,7 @@ function totalBytes(`,
       test: 'a batch leaves out events that were consumed, canceled or repeated',
     },
   },
+  ...leaseMutants,
   ...sagaMutants,
 ]
 

@@ -13,6 +13,30 @@ export {
   type Effect,
   type ExternalResponse,
 } from './errors/index.ts'
+export {
+  apiKey,
+  type ApiKeyOptions,
+  gatewayHeader,
+  type GatewayHeaderOptions,
+  sessionCookie,
+  type SessionCookieOptions,
+} from './auth/index.ts'
+export {
+  type Authenticator,
+  type AuthorizationContext,
+  type AuthorizationRule,
+  type AuthorizationRules,
+  type CredentialContext,
+  type IdempotencyScope,
+  type Principal,
+  type PrincipalContext,
+  type PrincipalOf,
+  requirePrincipal,
+  type SecurityScheme,
+  type Tenancy,
+  type ToPrincipal,
+} from './model/index.ts'
+export { acceptToken } from './coordination/index.ts'
 export type { Duration } from './time/index.ts'
 export {
   command,
@@ -23,6 +47,7 @@ export {
   edge,
   event,
   external,
+  leader,
   override,
   client,
   query,
@@ -50,6 +75,8 @@ export {
   type TransactionContext,
   type Contract,
   type ContractOf,
+  type CookieOptions,
+  type CorsOptions,
   type DatabaseDeclaration,
   type DatabaseOptions,
   type Dependency,
@@ -68,6 +95,17 @@ export {
   type Handler,
   type HandlerInput,
   type HandlerOutput,
+  type FencedCall,
+  type Leader,
+  type LeaderContext,
+  type LeaderEffect,
+  type LeaderLease,
+  type LeaderOptions,
+  type LeaderPrepareContext,
+  type LeaderRound,
+  type HttpApiOptions,
+  type HttpResponse,
+  type HttpRoute,
   type Outcome,
   type Override,
   type PrepareContext,
@@ -88,6 +126,11 @@ export {
   type System,
   type TransactionIsolation,
   type Use,
+  type VerifiedWebhook,
+  type Webhook,
+  type WebhookRequest,
+  type WebhookScheme,
+  type WebhookVerifier,
 } from './model/index.ts'
 export {
   type CancelSagaResult,

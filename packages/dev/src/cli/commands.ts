@@ -51,6 +51,15 @@ export function addCommands(cli: Command): void {
     .option('--client <names...>', 'also issue certificates for programs that are not services')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./certs/certs.ts')).certs(folder, options))
+  cli
+    .command('token')
+    .description('print a token for a user, which `holdfast dev` accepts')
+    .argument('<user>', 'the `sub` claim')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--claims <json>', 'further claims, such as \'{"org":"acme"}\'')
+    .action(async (user, folder, options) =>
+      (await import('./token.ts')).token(user, folder, options),
+    )
   addTestingCommands(cli)
   addAnalysisCommands(cli)
 }
@@ -63,7 +72,11 @@ function addTestingCommands(cli: Command): void {
     .option('--seeds <count>', 'number of seeds to run', '100')
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
-    .option('--mode <name>', 'random, exhaustive-crash or exhaustive-partition', 'random')
+    .option(
+      '--mode <name>',
+      'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause',
+      'random',
+    )
     .option(
       '--previous-version <version>',
       'run a previous version alongside this one, such as git:main',
@@ -165,9 +178,17 @@ function addAnalysisCommands(cli: Command): void {
 function addExportCommands(cli: Command): void {
   cli
     .command('openapi')
-    .description('export operations as OpenAPI 3.1')
+    .description('export public operations as OpenAPI 3.1')
     .argument(...FOLDER_ARGUMENT)
-    .action(async (folder) => (await import('./export.ts')).exportDocument('openapi', folder))
+    .option(
+      '--server <origin>',
+      'an origin of the API (repeatable)',
+      (origin, earlier: readonly string[] | undefined) => [...(earlier ?? []), origin],
+    )
+    .option('--internal', 'also describe internal operations and their callers')
+    .action(async (folder, options) =>
+      (await import('./export.ts')).exportDocument('openapi', folder, options),
+    )
   cli
     .command('asyncapi')
     .description('export events as AsyncAPI 3')

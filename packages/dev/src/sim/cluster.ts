@@ -10,7 +10,12 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
+import { createTestIssuer } from '../tokens/index.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
+import { FencingMonitor } from './monitors/fencing.ts'
+import type { MonitorViolation } from './monitors/observed-message.ts'
+import { withStandbyInstances } from './faults/pause-leader.ts'
 import { never } from './current-process.ts'
 import type { SimulatedBroker } from './network/broker.ts'
 import { SimulatedDiscovery } from './network/discovery.ts'
@@ -71,6 +76,8 @@ export interface ClusterOptions {
   readonly surroundings: ProcessHost
   /** Called after each commit on any server. */
   readonly onCommit: () => void
+  /** Called when a server has accepted a stale fencing token. */
+  readonly onFencingViolation: (violation: MonitorViolation) => void
 }
 
 /** All processes and servers of one run. */
@@ -100,7 +107,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const primaries = new Map<string, Primary>()
   const replicas: Replica[] = []
   const processes: Process[] = []
-  const instances = drawInstanceCounts(seed, options.instances)
+  const instances = drawInstanceCounts(seed, withStandbyInstances(system, options.instances))
   const instanceOrigins = listInstanceOrigins(instances)
   const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
   const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
@@ -214,6 +221,7 @@ function createDatabaseServer(
     postgres,
     clockError: chooseClockError(`db:${name}`, clusterOptions),
     onCommit,
+    fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
 }
@@ -236,6 +244,9 @@ function chooseClockError(
     driftPpm: signedRandom('drift') * CLOCK_SKEW_MAX.driftPpm,
   }
 }
+
+/** Makes `jwt()` trust the tokens of the workload. */
+const ISSUER_VARIABLES = createTestIssuer().environment
 
 /** The parts of the cluster that a service's process uses. */
 interface ServiceEnvironment {
@@ -304,13 +315,18 @@ function createServiceMain(
       onTelemetry: createTelemetryListener(name),
       access: options.access,
       broker: options.broker?.connect(incarnation),
-      environment: { ...options.environment },
+      environment: {
+        ...ISSUER_VARIABLES,
+        ...simulatedWebhookSecrets(service),
+        ...options.environment,
+      },
       // The previous version of a rolling deploy may not have every dependency yet.
       overrides: options.overrides?.filter((each) =>
         service.dependencies.some((listed) => listed.name === each['~override'].name),
       ),
     })
-    const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
+    const handle = withBrowserSupport(system, service, host.handle)
+    const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
     await host.start()
     ready.add(incarnation)
     const stop = async (): Promise<void> => {

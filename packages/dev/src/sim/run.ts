@@ -154,6 +154,7 @@ export class Run {
       faults,
       network,
       onCommit: () => this.#invariants.markChanged(),
+      onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
       surroundings: this.#createProcessHost(),
     })
     const { servers } = this.#cluster
@@ -296,6 +297,7 @@ export class Run {
       try {
         const workloadDone = this.#options.workload(
           createWorkloadContext({
+            system: this.#system,
             world,
             typedNetwork: this.#network.connect(incarnation),
             record: (operation, outcome) => this.#recorder.record(operation, outcome),

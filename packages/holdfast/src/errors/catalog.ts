@@ -128,6 +128,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the method is not allowed',
     fix: 'Use one of the methods in the `Allow` header.',
   },
+  HF_ORIGIN_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the origin is not allowed',
+    fix: "If you trust the page, add its origin to the system's `http.cors.origins`.",
+  },
+  HF_WEBHOOK_UNVERIFIED: {
+    effect: 'none',
+    status: 401,
+    title: 'the webhook could not be verified',
+    fix: "Check the route's secret and the sender's clock, and that no proxy changes the body.",
+  },
   HF_IDEMPOTENCY_KEY_MISSING: {
     effect: 'none',
     status: 400,
@@ -182,6 +194,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the caller exceeded its quota',
     fix: "Retry after `Retry-After`, or ask the service's owner for a higher `quota`.",
   },
+  HF_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 401,
+    title: 'the request is not authenticated',
+    fix: 'Send a valid credential. `WWW-Authenticate` lists the accepted kinds.',
+  },
+  HF_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the user may not do this',
+    fix: 'Use the credential of a user who has this permission.',
+  },
+  HF_AUTHENTICATION_UNAVAILABLE: {
+    effect: 'none',
+    status: 503,
+    title: 'the credential cannot be checked now',
+    fix: 'Retry later. If the error persists, check that the service can reach the JWKS URL.',
+  },
   HF_DB_UNREACHABLE: {
     effect: 'none',
     status: 503,
@@ -205,6 +235,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 409,
     title: 'the transaction was rolled back because of a conflict',
     fix: 'Retry the request. Holdfast has already retried the transaction within the deadline.',
+  },
+  HF_DB_RESTORED: {
+    effect: 'none',
+    status: 503,
+    title: 'the database was restored to an earlier state',
+    fix: 'Leaders continue without intervention. Check whether the work that they did after the backup may be repeated.',
+  },
+  HF_LEASE_LOST: {
+    effect: 'none',
+    status: 409,
+    title: 'the lease is no longer held',
+    fix: 'Stop the work of this term. The current leader continues it. If this happens often, look for long pauses or raise `ttl`.',
+  },
+  HF_LEASE_STORE_UNAVAILABLE: {
+    effect: 'unknown',
+    status: 503,
+    title: 'etcd is unavailable',
+    fix: 'Check the endpoints, the credentials and that a majority of the members is running. Holdfast keeps trying.',
   },
   HF_DB_READ_ONLY: {
     effect: 'none',

@@ -16,14 +16,17 @@ const orders = service(
     cancel: command({ input: any, output: any }),
   }),
   store,
-  { handlers: { show: () => 1, place: () => 1, cancel: () => 1 } },
+  {
+    authorize: { show: 'anyone', place: 'anyone' },
+    handlers: { show: () => 1, place: () => 1, cancel: () => 1 },
+  },
 )
 const prices = service(
   contract('prices', {
     newest: query({ input: any, output: any, http: { route: 'GET /orders/newest' } }),
   }),
   store,
-  { handlers: { newest: () => 1 } },
+  { authorize: { newest: 'anyone' }, handlers: { newest: () => 1 } },
 )
 
 /** A fake host that responds with its name and the handler that was used. */
@@ -42,7 +45,10 @@ function createFakeHost(name: string): ServiceHost {
 /** Returns the response body, or the status if the request reached no service. */
 async function send(method: string, path: string): Promise<string> {
   const hosts = new Map([orders, prices].map(({ name }) => [name, createFakeHost(name)]))
-  const handle = createGateway({ name: 'shop', services: [orders, prices] }, hosts)
+  const handle = createGateway(
+    { http: { basePath: '', cors: undefined }, name: 'shop', services: [orders, prices] },
+    hosts,
+  )
   const request = { method, path, headers: {} } as unknown as IncomingRequest
   const { status, body } = await handle(request)
   return status === 200 ? Buffer.from(body).toString() : String(status)

@@ -6,8 +6,8 @@
  * freshness. A caller's requirements, such as deadlines and retries, are declared on its edge.
  *
  * Invariants:
- *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`
- *       and `upcast`, which are pure.
+ *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`,
+ *       `upcast` and a webhook's verifier, which are pure.
  *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear in
  *       URLs, table rows and metrics.
  */
@@ -16,7 +16,9 @@ import { HoldfastError } from '../errors/index.ts'
 import { type Compensation, type CompensationRules, findCompensated } from './compensation.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
+import { type FieldName, ROUTE_OPTIONS, type RouteOptions } from './http-route.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
+import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './principal.ts'
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
@@ -31,18 +33,24 @@ type NoRefusals = Readonly<Record<never, Schema>>
 
 /**
  * The public HTTP route of an operation, in addition to its internal route `POST
- * /contract/operation`. Path and query parameters arrive as strings, so declare a numeric one with
- * `z.coerce.number()`.
+ * /contract/operation`. Path and query parameters are decoded into the types that the input schema
+ * expects. See `docs/http-api.md`.
  */
-export interface HttpRoute<ErrorName extends string = string> {
+export interface HttpRoute<
+  ErrorName extends string = string,
+  Field extends string = string,
+> extends RouteOptions<Field> {
   /**
    * The method and path, such as `'POST /orders'`. Parameters, as in `'GET /orders/:orderId'`,
    * become fields of the input.
    */
-  readonly route: `${'GET' | 'POST' | 'PUT' | 'DELETE'} /${string}`
+  readonly route: `${'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'} /${string}`
   /** The HTTP status of a successful response. @defaultValue 200 */
   readonly status?: number
   /**
+   * The 4xx status of each business error on this route, such as `{ notFound: 404 }`. Errors that are
+   * not listed have 422. Internal callers receive `refused` in either case.
+   *
    * For an external service: the 2xx, 4xx or 5xx statuses of each business error, such as `{
    * declined: 402 }`. A response becomes the first listed error that has its status and whose
    * schema in `refuses` accepts its body. It is then not retried and does not count against the
@@ -76,6 +84,8 @@ export interface Command<
   readonly refuses: R
   readonly keyed: Keyed
   readonly idempotencyKey: IdempotencyKeySource<never> | undefined
+  /** Which requests share a derived key. @defaultValue 'principal' */
+  readonly idempotencyScope?: IdempotencyScope
   /**
    * How long the idempotency key is retained, in milliseconds. After that, a request with the same
    * key runs the command again.
@@ -160,6 +170,8 @@ export type Upcasters = Readonly<Record<number, (payload: unknown) => unknown>>
 export type NamedOperation<Op, Name extends string = string> = Op & {
   readonly contract: string
   readonly name: Name
+  /** Present if the contract declares a principal. Only then do calls carry one. */
+  readonly acceptsPrincipal?: true
 }
 
 /**
@@ -182,6 +194,8 @@ export interface Contract {
   readonly '~contract': {
     readonly name: string
     readonly operations: Readonly<Record<string, Operation>>
+    /** The schema of the principal, if the service acts for end users. */
+    readonly principal?: Schema
   }
 }
 
@@ -197,6 +211,14 @@ type Resolved<Ops, Op> =
       ? Command<I, Schema<void>, NoRefusals, true, Name>
       : never
     : Op
+
+/** Records in an operation's type that it has a public route, which `authorize` must cover. */
+type Routed<Route> = [Route] extends [never] ? unknown : { readonly http: object }
+
+/** Infers `Route` if the options declare a public route. */
+interface RouteOption<Route> {
+  readonly http?: { readonly route: Route }
+}
 
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
   /** The schema of the input, from Zod, Valibot, ArkType or any other Standard Schema library. */
@@ -215,7 +237,7 @@ interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals>
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string>
+  readonly http?: HttpRoute<keyof NoInfer<R> & string, FieldName<InputOf<NoInfer<I>>>>
 }
 
 /** The options that make a command idempotent. */
@@ -226,6 +248,15 @@ interface IdempotencyOptions<I extends Schema> {
    * `'from-caller'` to use the caller's `Idempotency-Key` header.
    */
   readonly idempotencyKey: IdempotencyKeySource<OutputOf<I>>
+  /**
+   * Which requests share a key that is derived from the input, if the contract declares a
+   * principal. With `'principal'`, each user has separate keys, and so does work without a user.
+   * Choose `'tenant'` or `'service'` if the command must take effect once even when different users
+   * or a background job send it. They then receive the same stored response.
+   *
+   * @defaultValue 'principal'
+   */
+  readonly idempotencyScope?: IdempotencyScope
   /**
    * How long the idempotency key and the stored response are retained. Choose a period longer than
    * any retry, including the redrive of a dead letter.
@@ -241,7 +272,7 @@ interface IdempotencyOptions<I extends Schema> {
  */
 export const RETENTION_MS_DEFAULT: number = 366 * 86_400_000
 
-const HTTP_OPTIONS: readonly string[] = ['route', 'status', 'errorStatus']
+const HTTP_OPTIONS: readonly string[] = ['route', 'status', 'errorStatus', ...ROUTE_OPTIONS]
 
 /**
  * Declares a command: an operation that changes state in one transaction. Without an
@@ -254,15 +285,22 @@ export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R> & IdempotencyOptions<I>): Command<I, O, R, true, undefined>
+  Route extends string = never,
+>(
+  options: CommandOptions<I, O, R> & IdempotencyOptions<I> & RouteOption<Route>,
+): Command<I, O, R, true, undefined> & Routed<Route>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R>): Command<I, O, R, false, undefined>
+  Route extends string = never,
+>(
+  options: CommandOptions<I, O, R> & RouteOption<Route>,
+): Command<I, O, R, false, undefined> & Routed<Route>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
     readonly idempotencyKey?: IdempotencyKeySource<never>
+    readonly idempotencyScope?: IdempotencyScope
     readonly retention?: Duration
   },
 ): Command {
@@ -272,10 +310,12 @@ export function command(
     'refuses',
     'http',
     'idempotencyKey',
+    'idempotencyScope',
     'retention',
   ])
   assertKnownOptions('command: http', options.http ?? {}, HTTP_OPTIONS)
-  const { retention } = options
+  const { retention, idempotencyScope } = options
+  checkIdempotencyScope(idempotencyScope, options.idempotencyKey)
   return {
     kind: 'command',
     input: options.input,
@@ -283,6 +323,7 @@ export function command(
     refuses: options.refuses ?? {},
     keyed: options.idempotencyKey !== undefined,
     idempotencyKey: options.idempotencyKey,
+    ...(idempotencyScope === undefined ? {} : { idempotencyScope }),
     retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
     compensates: undefined,
     http: options.http,
@@ -298,6 +339,7 @@ export function query<
   I extends Schema,
   O extends Schema,
   R extends Refusals = NoRefusals,
+  Route extends string = never,
 >(options: {
   /** The schema of the input, from any Standard Schema library. */
   readonly input: I
@@ -315,11 +357,13 @@ export function query<
    *
    * @defaultValue none
    */
-  readonly http?: HttpRoute<keyof NoInfer<R> & string>
-}): Query<I, O, R> {
+  readonly http?: HttpRoute<keyof NoInfer<R> & string, FieldName<InputOf<NoInfer<I>>>> & {
+    readonly route: Route
+  }
+}): Query<I, O, R> & Routed<Route> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)
-  return {
+  const declared: Query<I, O, R> = {
     kind: 'query',
     input: options.input,
     output: options.output,
@@ -327,6 +371,8 @@ export function query<
     freshness: options.freshness ?? 'latest',
     http: options.http,
   }
+  // `Route` is inferred only if `http` is present.
+  return declared as Query<I, O, R> & Routed<Route>
 }
 
 /**
@@ -425,6 +471,9 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
 /**
  * Declares a contract: the named set of commands, queries and events that a service provides.
  *
+ * With `options.principal`, the schema of an end user, the service's handlers receive the user that
+ * they act for, and pass it on with their calls and events (`docs/authentication.md`).
+ *
  * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
  *   `http.errorStatus` or a `compensation` is invalid.
  * @example
@@ -432,10 +481,22 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (c) => c.orderId }),
  * })
  */
+export function contract<Ops extends Operations, P extends Schema<unknown, Principal>>(
+  name: string,
+  operations: Ops & NoInfer<CompensationRules<Ops>>,
+  options: { readonly principal: P },
+): ContractOf<Ops> & { readonly '~contract': { readonly principal: P } }
 export function contract<Ops extends Operations>(
   name: string,
   operations: Ops & NoInfer<CompensationRules<Ops>>,
+): ContractOf<Ops>
+export function contract<Ops extends Operations>(
+  name: string,
+  operations: Ops,
+  options: { readonly principal?: Schema } = {},
 ): ContractOf<Ops> {
+  assertKnownOptions(`contract '${name}'`, options, ['principal'])
+  const marker = options.principal === undefined ? {} : { acceptsPrincipal: true }
   for (const each of [name, ...Object.keys(operations)]) {
     if (!NAME_PATTERN.test(each))
       throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
@@ -451,12 +512,12 @@ export function contract<Ops extends Operations>(
   if (duplicate !== undefined)
     throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
-    entries.map(([key, op]) => [key, { ...op, contract: name, name: key }]),
+    entries.map(([key, op]) => [key, { ...op, ...marker, contract: name, name: key }]),
   )
   // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...named,
-    '~contract': { name, operations: named },
+    '~contract': { name, operations: named, ...options },
   }) as unknown as ContractOf<Ops>
 }
 
@@ -472,12 +533,17 @@ function resolveCompensations(
   return [...declared].map(([key, op]) => {
     if (op.kind !== 'compensation') return [key, op]
     // `findCompensated` has checked the kind.
-    const { input, idempotencyKey, retentionMs } = findCompensated(name, declared, [
-      key,
-      op,
-    ]) as Command
+    const { input, idempotencyKey, idempotencyScope, retentionMs } = findCompensated(
+      name,
+      declared,
+      [key, op],
+    ) as Command
     const { compensates } = op
-    return [key, { ...command({ input }), keyed: true, idempotencyKey, retentionMs, compensates }]
+    const scope = idempotencyScope === undefined ? {} : { idempotencyScope }
+    return [
+      key,
+      { ...command({ input }), keyed: true, idempotencyKey, ...scope, retentionMs, compensates },
+    ]
   })
 }
 

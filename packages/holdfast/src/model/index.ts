@@ -3,6 +3,32 @@
  * and do no I/O.
  */
 export {
+  type Authenticator,
+  type AuthenticatorHost,
+  type CredentialContext,
+  readSetting,
+  type SecurityScheme,
+  type Setting,
+  type ToPrincipal,
+  Unverified,
+  type Verifier,
+} from './authenticator.ts'
+export type {
+  AuthorizationContext,
+  AuthorizationRule,
+  AuthorizationRules,
+  Tenancy,
+} from './authorization.ts'
+export {
+  type AnyPrincipal,
+  IDEMPOTENCY_SCOPES,
+  type IdempotencyScope,
+  type Principal,
+  type PrincipalContext,
+  type PrincipalOf,
+  requirePrincipal,
+} from './principal.ts'
+export {
   BATCH_SIZE_MAX,
   type BatchContext,
   type BatchSubscriptionOptions,
@@ -96,7 +122,12 @@ export {
   FIRST_ATTEMPT_RATIO,
   REQUESTS_IN_FLIGHT_MAX,
 } from './limits.ts'
-export { assertKnownOptions, describeUnknownOption } from './options.ts'
+export {
+  assertKnownOptions,
+  assertOneOf,
+  describeUnknownOption,
+  invalidDeclaration,
+} from './options.ts'
 export { type Outcome, Refused } from './outcome.ts'
 export type {
   BreakerOption,
@@ -146,6 +177,23 @@ export { unchecked } from './unchecked.ts'
 export { client, type ClientDeclaration } from './client.ts'
 export { listPermissions, type Permission } from './permissions.ts'
 export {
+  type Cors,
+  type CorsOptions,
+  type HttpApi,
+  type HttpApiOptions,
+  withBasePath,
+} from './http-api.ts'
+export type { CookieOptions, HttpResponse } from './http-response.ts'
+export {
+  HTTP_TOKEN,
+  type VerifiedWebhook,
+  type Webhook,
+  type WebhookRequest,
+  type WebhookScheme,
+  type WebhookVerifier,
+} from './http-route.ts'
+export type { HttpRoute } from './contract.ts'
+export {
   type Saga,
   saga,
   type SagaConcurrency,
@@ -179,3 +227,16 @@ export type {
 } from './saga-client.ts'
 export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './saga-steps.ts'
 export type { Upcasters } from './contract.ts'
+export {
+  leader,
+  leaderOperation,
+  resolveLeaderTtlMs,
+  type FencedCall,
+  type Leader,
+  type LeaderContext,
+  type LeaderEffect,
+  type LeaderLease,
+  type LeaderOptions,
+  type LeaderPrepareContext,
+  type LeaderRound,
+} from './leader.ts'

@@ -8,12 +8,20 @@
  *   S2. Each command and query of the contract has exactly one handler.
  */
 import { HoldfastError } from '../errors/index.ts'
+import {
+  type AuthenticationOptions,
+  type AuthorizeOption,
+  resolveAuth,
+  type ServiceAuth,
+} from './authorization.ts'
 import type { Contract } from './contract.ts'
 import { checkDependencies, type Dependency } from './dependency.ts'
 import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
+import { assertLeadersFit, type Leader } from './leader.ts'
+import { findRouteProblems } from './http-route.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import type { Saga } from './saga.ts'
@@ -23,7 +31,7 @@ import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */
-export interface ServiceOptions<C extends Contract, Tx> {
+export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
   /**
@@ -32,7 +40,7 @@ export interface ServiceOptions<C extends Contract, Tx> {
    */
   readonly dependencies?: readonly Dependency[]
   /**
-   * The rate limit for each internal caller and each public client address.
+   * The rate limit for each internal caller, each principal and each anonymous client address.
    *
    * @defaultValue no rate limit
    */
@@ -57,6 +65,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
   readonly subscriptions?: readonly Subscription<C, Tx>[]
   /** The sagas that this service runs. It subscribes to the events that they wait for. */
   readonly sagas?: readonly Saga[]
+  /** The work that only one instance does at a time, declared with `leader`. */
+  readonly leaders?: readonly Leader<C, Tx>[]
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -76,7 +86,7 @@ export interface Quota {
 }
 
 /** A declared service. The host, the map and the simulator all work from this value. */
-export interface Service {
+export interface Service extends ServiceAuth {
   readonly name: string
   readonly contract: Contract
   readonly db: DatabaseDeclaration
@@ -93,6 +103,7 @@ export interface Service {
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
   readonly sagas: readonly Saga[]
+  readonly leaders: readonly Leader[]
 }
 
 /**
@@ -103,21 +114,25 @@ export interface Service {
  * and `subscribe` (ADR 0014).
  *
  * @throws HF_DECLARATION_INVALID if a handler is missing or matches no command or query (S2), or if
- *   two routes differ only in the names of their parameters.
+ *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`.
  */
 export function service<C extends Contract, Tx>(
   contract: C,
   db: DatabaseDeclaration<Tx>,
-  options: ServiceOptions<C, Tx>,
+  options: ServiceOptions<C, Tx> & AuthorizeOption<NoInfer<C>>,
 ): Service {
   const where = `service '${contract['~contract'].name}'`
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
     'sagas',
+    'leaders',
     'uses',
     'schedules',
     'dependencies',
+    'authenticate',
+    'authorize',
+    'tenancy',
     'quota',
     'serverTiming',
     'team',
@@ -130,12 +145,14 @@ export function service<C extends Contract, Tx>(
   assertImplementsContract(contract, Object.keys(definitions))
   const { sagas = [] } = options
   assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
+  assertLeadersFit(where, options.leaders ?? [], options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
     contract,
     db,
     uses: options.uses ?? [],
     dependencies: checkDependencies(where, options.dependencies),
+    ...resolveAuth(contract, options),
     ...(options.quota === undefined ? {} : { quota: resolveQuota(where, options.quota) }),
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
@@ -147,6 +164,7 @@ export function service<C extends Contract, Tx>(
     ),
     subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
     sagas,
+    leaders: options.leaders ?? [],
   })
 }
 
@@ -174,13 +192,25 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
       .filter((each) => !operationNames.includes(each))
       .map((each) => `the handler '${each}' matches no command or query of the contract`),
     ...findConflictingRoutes(contract),
-    ...Object.values(operations)
-      .filter((each) => each.kind !== 'event' && each.http?.errorStatus !== undefined)
-      .map((each) => `'${each.name}' has http.errorStatus, which is only for external services`),
+    ...findCompensatedWebhooks(contract),
+    ...Object.values(operations).flatMap((each) =>
+      each.kind === 'event' ? [] : findRouteProblems(each).map((text) => `${each.name}: ${text}`),
+    ),
   ]
   if (problems.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {
     detail: `service '${name}': ${problems.join('; ')}`,
+  })
+}
+
+/** A compensation identifies its original by the fingerprint, which a webhook does not have. */
+function findCompensatedWebhooks(contract: Contract): readonly string[] {
+  const { operations } = contract['~contract']
+  return Object.values(operations).flatMap((each) => {
+    const name = each.kind === 'command' ? each.compensates : undefined
+    const original = name === undefined ? undefined : operations[name]
+    const isWebhook = original?.kind === 'command' && original.http?.webhook !== undefined
+    return isWebhook ? `'${name}' is a webhook, so it cannot have a compensation` : []
   })
 }
 

@@ -10,7 +10,9 @@ import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
 import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'
 import { deepFreeze } from './freeze.ts'
-import { assertKnownOptions } from './options.ts'
+import { type HttpApi, type HttpApiOptions, resolveHttpApi } from './http-api.ts'
+import { SERVER_ROUTE_OPTIONS } from './http-route.ts'
+import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { Service } from './service.ts'
 
 /** A service outside the system. In production, `HOLDFAST_URL_<NAME>` gives its address. */
@@ -32,6 +34,13 @@ export function external(
 ): ExternalService {
   const { name } = contract['~contract']
   assertKnownOptions(`external service '${name}'`, options, ['stub'])
+  for (const operation of Object.values(contract['~contract'].operations)) {
+    const http = operation.kind === 'event' ? undefined : operation.http
+    const option = SERVER_ROUTE_OPTIONS.find((each) => http?.[each] !== undefined)
+    if (option === undefined) continue
+    const problem = `${operation.name} has http.${option}, which external services do not support`
+    throw invalidDeclaration(`external service '${name}'`, problem)
+  }
   return { name, contract, stub: options.stub }
 }
 
@@ -61,6 +70,7 @@ export interface System {
   readonly external: readonly ExternalService[]
   readonly clients: readonly ClientDeclaration[]
   readonly eventEdges: readonly EventEdge[]
+  readonly http: HttpApi
 }
 
 /** Returns the first system among the exports of a module, or `undefined` if there is none. */
@@ -85,10 +95,12 @@ export function system(
   options: {
     readonly services: readonly Service[]
     readonly external?: readonly ExternalService[]
+    /** The base path and CORS settings of all public routes. @defaultValue neither */
+    readonly http?: HttpApiOptions
     readonly clients?: readonly ClientDeclaration[]
   },
 ): System {
-  assertKnownOptions(`system '${name}'`, options, ['services', 'external', 'clients'])
+  assertKnownOptions(`system '${name}'`, options, ['services', 'external', 'clients', 'http'])
   const { services, external: externalServices = [], clients = [] } = options
   const reachable = new Set([...services, ...externalServices].map((one) => one.name))
   const problems = [
@@ -107,6 +119,7 @@ export function system(
     external: externalServices,
     clients,
     eventEdges: services.flatMap(buildEventEdges),
+    http: resolveHttpApi(`system '${name}'`, options.http),
   })
 }
 

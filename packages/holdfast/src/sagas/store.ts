@@ -14,7 +14,7 @@
  *   R4. Claims for a limited saga are serialized by a row lock, so the limit holds across instances.
  */
 import type { Database, Statement } from '../db/index.ts'
-import type { Saga, SagaStatus } from '../model/index.ts'
+import type { Principal, Saga, SagaStatus } from '../model/index.ts'
 import type { Progress, StoredSignal } from './progress.ts'
 import { DEFINITION_LIVE_SQL } from './releases.ts'
 
@@ -28,7 +28,9 @@ export interface Requests {
 
 /** The context of the transaction that started a saga. */
 export interface StoredContext {
-  readonly traceparent?: string
+  readonly traceparent?: string | undefined
+  /** The end user for whom the steps run. */
+  readonly principal?: Principal | undefined
 }
 
 /** A saga that this process has claimed. */

@@ -22,6 +22,7 @@ import type { Operations } from '../../../../holdfast/src/model/contract.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'
+import { openToAnyone } from '../../../../../test/support/authorize.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
@@ -42,7 +43,7 @@ function shop(operations: Operations): System {
   )
   return system('shop', {
     services: [
-      service(named, db, { handlers: handle as never }),
+      service(named, db, { authorize: openToAnyone(named) as never, handlers: handle as never }),
       service(contract('web', {}), db, {
         handlers: {},
         uses: [edge(named, { deadline: '1s' })],
@@ -209,6 +210,27 @@ test('changing the key, the kind or the route of an operation is breaking', () =
   assert.match(changes(at('GET /a'), at('GET /b')).join(), /^route-changed: .*`GET \/a`.*`GET \/b`/)
   assert.deepEqual(changes({ buy: command({ input }) }, { buy: query({ input, output: Order }) }), [
     'kind-changed: the command is now a query',
+  ])
+})
+
+test('changing the status of a business error, a header or form support breaks public clients', () => {
+  const shape = { input: z.object({ locale: z.string() }), refuses: { gone: z.null() } }
+  const route = 'POST /a'
+  const before = {
+    buy: command({ ...shape, http: { route, headers: { locale: 'X-A' }, form: true } }),
+  }
+  const after = {
+    buy: command({
+      ...shape,
+      http: { route, headers: { locale: 'x-b' }, errorStatus: { gone: 410 } },
+    }),
+  }
+
+  assert.deepEqual(changes(before, before), [])
+  assert.deepEqual(changes(before, after), [
+    'route-changed: the status of `gone` changed from 422 to 410',
+    'route-changed: the source of `locale` changed from the header `x-a` to the header `x-b`',
+    'route-changed: the route no longer accepts forms',
   ])
 })
 

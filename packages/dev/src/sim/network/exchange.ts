@@ -33,6 +33,7 @@ import { randomFor } from '../prng.ts'
 import { verifiedCaller } from './identity.ts'
 import { SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
 import { corruptResponse } from './corruption.ts'
+import { maybePauseLeaderCall } from '../faults/pause-leader.ts'
 import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
@@ -231,7 +232,9 @@ export class Exchange implements AbortListener {
     const rangeUs = DELAY_US.max - DELAY_US.min
     const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
     const injectedDelayUs = isDelayed ? faults.scaleDuration(`delay:${this.#id}`, delayUs) : 0
-    const pausedUs = maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
+    const pausedUs =
+      maybePauseLeaderCall(from, faults, ordinal) ||
+      maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
     this.#transmit(this.#latencyUs('request') + injectedDelayUs + pausedUs, false)
   }
 
@@ -327,6 +330,7 @@ export class Exchange implements AbortListener {
     const response: WireResponse = {
       status: handlerResponse.status,
       headers: lowercaseHeaders(handlerResponse.headers),
+      ...(handlerResponse.cookies === undefined ? {} : { cookies: [...handlerResponse.cookies] }),
       body: new Uint8Array(handlerResponse.body),
     }
     this.#network.monitor.onResponse?.(this.#routed, response)

@@ -12,6 +12,8 @@ import {
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
+  leaderOperation,
+  withBasePath,
 } from 'holdfast/internal'
 
 /**
@@ -27,12 +29,15 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: the operations, and schedules such as `orders@expire`. */
+/** Lists everything that has a handler: operations, schedules and leaders. */
 export function listHandlers(system: System): readonly string[] {
   const scheduled = system.services.flatMap(({ name, schedules }) =>
     schedules.map((each) => scheduleOperation(name, each.name)),
   )
-  return [...listOperations(system), ...scheduled]
+  const led = system.services.flatMap(({ name, leaders }) =>
+    leaders.map((each) => leaderOperation(name, each.name)),
+  )
+  return [...listOperations(system), ...scheduled, ...led]
 }
 
 /**
@@ -62,10 +67,12 @@ export function findOperationByRoute(
   { method, path }: Pick<OutgoingRequest, 'method' | 'path'>,
 ): Operation | undefined {
   const [pathname = ''] = path.split('?', 1)
+  const isExternal = system.external.some(({ name }) => name === target)
+  const basePath = isExternal ? '' : system.http.basePath
   return operationsByService(system)
     .get(target)
     ?.find((operation) =>
-      routesOf(operation).some((each) => matchesRequest(each, method, pathname)),
+      routesOf(operation, basePath).some((each) => matchesRequest(each, method, pathname)),
     )
 }
 
@@ -81,9 +88,10 @@ function operationsByService({
   )
 }
 
-function routesOf(operation: Operation): readonly string[] {
+function routesOf(operation: Operation, basePath: string): readonly string[] {
   if (operation.kind === 'event') return []
-  const declared = operation.http === undefined ? [] : [operation.http.route]
+  const declared =
+    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
   return [...declared, `POST /${operation.contract}/${operation.name}`]
 }
 

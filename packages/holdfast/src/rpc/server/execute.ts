@@ -24,7 +24,10 @@ import {
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
-import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
+import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
+import { confineToTenant } from '../../auth/index.ts'
+import { runWithPrincipal } from '../../telemetry/index.ts'
+import { inboxScopeOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
@@ -40,10 +43,13 @@ export function execution(server: ServerContext): Interceptor {
       const operation = operationOf(incoming)
       const handler = handlers[operation.name]
       assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
-      if (operation.kind === 'command' && operation.compensates !== undefined)
-        return handleCompensation(server, incoming, handler, operation.compensates)
+      const compensates = operation.kind === 'command' ? operation.compensates : undefined
       const perform = operation.kind === 'query' ? handleQuery : handleCommand
-      return perform(server, incoming, handler)
+      return runWithPrincipal(incoming.principal, () =>
+        compensates === undefined
+          ? perform(server, incoming, handler)
+          : handleCompensation(server, incoming, handler, compensates),
+      )
     },
   }
 }
@@ -57,11 +63,17 @@ function toReply(
   { status, body: text, isReplayed }: CommandResponse,
 ): Reply {
   const { degraded } = incoming
-  const response = createReply(status, bodyFor(text, isPublic(incoming)), isReplayed)
+  const head = isPublic(incoming) ? headOf(text) : undefined
+  const response = createReply(
+    head?.status ?? status,
+    bodyFor(text, isPublic(incoming)),
+    isReplayed,
+  )
   // A replayed response was produced earlier, so any degradation during this attempt does not apply
   // to it.
   if (degraded !== undefined && !isReplayed) response.headers[header.degraded] = degraded
-  return response
+  if (head === undefined) return response
+  return { ...response, headers: { ...head.headers, ...response.headers }, cookies: head.cookies }
 }
 
 /** Makes a request wait for the handler scheduler, and rejects it if the wait was too long. */
@@ -156,23 +168,17 @@ async function runTimedPrepare(
 /**
  * Returns the inbox claim that deduplicates the command, or `undefined` if the command has no
  * idempotency key.
- *
- * A key that the caller chose is scoped to that caller. Otherwise a caller could read another
- * caller's response by guessing the key. A key that the contract derives from the input identifies
- * an entity, so it is shared by all callers. A compensation uses the claim of the command that it
- * `compensates`.
+ * A compensation uses the claim of the command that it `compensates`.
  */
 function buildClaim(incoming: RequestContext, compensates?: string): Claim | undefined {
-  const { key, caller, rawInput, input } = incoming
-  if (key === undefined) return undefined
+  const { key, rawInput, input } = incoming
   const operation = operationOf(incoming)
-  // The scope omits a public client's address, because a client that retries from another network
-  // must get the stored response.
-  const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
-  const owner =
-    operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''
-  const scope = `call:${operation.contract}.${compensates ?? operation.name}${owner}`
-  return { scope, id: key, fingerprint: fingerprint(rawInput, input) }
+  if (key === undefined || operation.kind !== 'command') return undefined
+  const scope = inboxScopeOf({ ...operation, name: compensates ?? operation.name }, incoming)
+  const sharedBy = operation.idempotencyScope
+  // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
+  if (operation.http?.webhook !== undefined) return { scope, id: key, sharedBy }
+  return { scope, id: key, fingerprint: fingerprint(rawInput, input), sharedBy }
 }
 
 /** Runs a command handler once, inside its transaction. */
@@ -190,6 +196,7 @@ async function runCommandHandler(
     ...scope.context,
     input: copyForAttempt(input),
     refuse,
+    response: encoder.response,
     idempotencyKey: key,
     prepared: copyForAttempt(prepared),
   }
@@ -232,11 +239,15 @@ async function runQueryHandler(
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: serviceContext.service.db.wrapExecutor(tx),
+    tx: serviceContext.service.db.wrapExecutor(
+      confineToTenant(serviceContext.service, tx, incoming.principal),
+    ),
+    principal: incoming.principal,
     sagas: serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS,
     use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
+    response: encoder.response,
     prepared: copyForAttempt(prepared),
   }
   try {

@@ -5,6 +5,8 @@
  *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
  *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
  */
+import { confineToTenant } from '../../auth/index.ts'
+import { currentPrincipal } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { currentTransaction, findDatabaseError } from '../../db/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
@@ -21,10 +23,12 @@ export function isReadError(error: HoldfastError): boolean {
 
 /** Runs `work` in a read-only transaction (P1). */
 export async function runRead<T>(
-  { database, service: { db } }: ServiceContext,
+  { database, service }: ServiceContext,
   deadline: Deadline,
   work: (tx: unknown) => T | PromiseLike<T>,
 ): Promise<T> {
+  const { db } = service
+  const principal = currentPrincipal()
   const timeoutMs = deadline.remainingMs()
   if (timeoutMs <= 0)
     throw new HoldfastError('HF_DEADLINE_EXPIRED', {
@@ -32,7 +36,9 @@ export async function runRead<T>(
     })
   const options = { timeoutMs, readOnly: true, isolation: db.isolation ?? 'read committed' }
   try {
-    return await database.transaction(options, async (tx) => work(db.wrapExecutor(tx)))
+    return await database.transaction(options, async (tx) =>
+      work(db.wrapExecutor(confineToTenant(service, tx, principal))),
+    )
   } catch (cause) {
     const error = findDatabaseError(cause)
     if (error === undefined) throw cause
