@@ -16,7 +16,7 @@ import {
   subscribe,
   subscribeBatch,
 } from '../../packages/holdfast/src/model/index.ts'
-import { createServiceStarter, noMigrations, post } from '../method/services.ts'
+import { benchClient, createServiceStarter, noMigrations, post } from '../method/services.ts'
 import { ORDERS_TABLE, PRODUCERS, SHIPMENTS_TABLE, type StartPipeline } from './pipeline.ts'
 
 const Order = z.object({ orderId: z.string() })
@@ -75,7 +75,7 @@ export function holdfastPipeline(
   return async ({ source, target }, onConsumed) => {
     const consumer = consumers[subscription]
     const start = createServiceStarter({
-      system: system('bench', { services: [ordersService, consumer] }),
+      system: system('bench', { services: [ordersService, consumer], clients: [benchClient(orders)] }),
       poolSize: PRODUCERS,
       onConsumed(eventId) {
         onConsumed(orderIdByEventId.get(eventId) ?? '')

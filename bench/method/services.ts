@@ -7,6 +7,9 @@ import {
 } from '../../packages/holdfast/src/adapters/index.ts'
 import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
+  client,
+  type Contract,
+  edge,
   type Rows,
   type Service,
   sql,
@@ -80,6 +83,11 @@ export function createServiceStarter({
   }
 }
 
+/** Declares the client that `post` calls as. */
+export function benchClient(...targets: readonly Contract[]): ReturnType<typeof client> {
+  return client('bench', { uses: targets.map((target) => edge(target, { only: 'all', deadline: '5s' })) })
+}
+
 /** Runs a command without a network. Retries if the service sheds it, which happens after the machine stalls. */
 export async function post(
   { handle }: Pick<ServiceHost, 'handle'>,
@@ -92,6 +100,7 @@ export async function post(
       method: 'POST',
       path,
       headers: { 'content-type': 'application/json' },
+      caller: 'bench',
       readBody: async () => bytes,
       signal: new AbortController().signal,
     })

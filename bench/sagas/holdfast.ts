@@ -16,7 +16,7 @@ import {
   type SqlExecutor,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
-import { noMigrations, post } from '../method/services.ts'
+import { benchClient, noMigrations, post } from '../method/services.ts'
 import type { Engine, EngineOptions } from './engine.ts'
 
 const Order = z.object({ id: z.string() })
@@ -92,7 +92,7 @@ export async function startHoldfast(options: EngineOptions): Promise<Engine> {
   const onCompleted = new Map<string, () => void>()
   const host = createServiceHost({
     service: ordersService,
-    system: system('bench', { services: [ordersService, providerService] }),
+    system: system('bench', { services: [ordersService, providerService], clients: [benchClient(orders)] }),
     world: nodeWorld(httpNetwork()),
     connections: connectPostgres({ url: options.databaseUrl, poolSize: options.poolSize }),
     migrations: [],

@@ -26,7 +26,7 @@ import {
 } from '../../packages/holdfast/src/world/index.ts'
 import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
-import { noMigrations, noopDatabase, post } from '../method/services.ts'
+import { benchClient, noMigrations, noopDatabase, post } from '../method/services.ts'
 import { cpuUs } from '../method/usage.ts'
 
 const CALLS = 20_000
@@ -66,6 +66,7 @@ const hubService = service(hub, noMigrations, {
 })
 const star = system('star', {
   services: [hubService, ...leaves.map(({ leafService }) => leafService)],
+  clients: [benchClient(hub)],
 })
 
 const emptyResponse: WireResponse = { status: 204, headers: {}, body: new Uint8Array() }

@@ -12,7 +12,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import { EventCounter } from '../events/counter.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
-import { createServiceStarter, noMigrations } from '../method/services.ts'
+import { benchClient, createServiceStarter, noMigrations } from '../method/services.ts'
 
 const TABLE = 'create table notes (order_id text not null)'
 const NOTE = 'insert into notes values ($1)'
@@ -46,7 +46,7 @@ export async function startShop(source: string, targets: readonly string[]): Pro
   const services = [ordersService, ...declarations.map(({ declared }) => declared)]
   const consumed = new EventCounter()
   const start = createServiceStarter({
-    system: system('bench', { services }),
+    system: system('bench', { services, clients: [benchClient(...services.map((each) => each.contract))] }),
     poolSize: PRODUCERS,
     onConsumed: () => consumed.increment(),
   })
