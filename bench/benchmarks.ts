@@ -12,5 +12,17 @@ import { install, memory, startup } from './startup/bench.ts'
 
 /** The benchmarks by name, in the order in which `all` runs them. */
 export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
-  Object.entries({ policy, call, events, sagas, overload, scale, sim, startup, install, memory, growth }),
+  Object.entries({
+    policy,
+    call,
+    events,
+    sagas,
+    overload,
+    scale,
+    sim,
+    startup,
+    install,
+    memory,
+    growth,
+  }),
 )

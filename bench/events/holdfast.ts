@@ -75,7 +75,10 @@ export function holdfastPipeline(
   return async ({ source, target }, onConsumed) => {
     const consumer = consumers[subscription]
     const start = createServiceStarter({
-      system: system('bench', { services: [ordersService, consumer], clients: [benchClient(orders)] }),
+      system: system('bench', {
+        services: [ordersService, consumer],
+        clients: [benchClient(orders)],
+      }),
       poolSize: PRODUCERS,
       onConsumed(eventId) {
         onConsumed(orderIdByEventId.get(eventId) ?? '')

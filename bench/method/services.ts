@@ -85,7 +85,9 @@ export function createServiceStarter({
 
 /** Declares the client that `post` calls as. */
 export function benchClient(...targets: readonly Contract[]): ReturnType<typeof client> {
-  return client('bench', { uses: targets.map((target) => edge(target, { only: 'all', deadline: '5s' })) })
+  return client('bench', {
+    uses: targets.map((target) => edge(target, { only: 'all', deadline: '5s' })),
+  })
 }
 
 /** Runs a command without a network. Retries if the service sheds it, which happens after the machine stalls. */

@@ -12,7 +12,8 @@ export async function addSleepingSagas(client: Client, count: number): Promise<v
      where name = 'sleeping' and owner is null and not is_ready`,
     [count],
   )
-  if (rowCount !== count) throw new Error(`Expected ${count} sleeping sagas, but added ${rowCount}.`)
+  if (rowCount !== count)
+    throw new Error(`Expected ${count} sleeping sagas, but added ${rowCount}.`)
   // Otherwise the server would do this work during a sample.
   await client.query('vacuum analyze hf.saga')
   await client.query('checkpoint')

@@ -92,7 +92,10 @@ export async function startHoldfast(options: EngineOptions): Promise<Engine> {
   const onCompleted = new Map<string, () => void>()
   const host = createServiceHost({
     service: ordersService,
-    system: system('bench', { services: [ordersService, providerService], clients: [benchClient(orders)] }),
+    system: system('bench', {
+      services: [ordersService, providerService],
+      clients: [benchClient(orders)],
+    }),
     world: nodeWorld(httpNetwork()),
     connections: connectPostgres({ url: options.databaseUrl, poolSize: options.poolSize }),
     migrations: [],

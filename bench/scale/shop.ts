@@ -46,7 +46,10 @@ export async function startShop(source: string, targets: readonly string[]): Pro
   const services = [ordersService, ...declarations.map(({ declared }) => declared)]
   const consumed = new EventCounter()
   const start = createServiceStarter({
-    system: system('bench', { services, clients: [benchClient(...services.map((each) => each.contract))] }),
+    system: system('bench', {
+      services,
+      clients: [benchClient(...services.map((each) => each.contract))],
+    }),
     poolSize: PRODUCERS,
     onConsumed: () => consumed.increment(),
   })

@@ -19,8 +19,8 @@ export const sagaMutants: readonly Mutant[] = [
     patches: [
       patch(
         'store.ts',
-        'token = $3 and owner = $4',
-        '$3::int is not null and $4::text is not null',
+        'saga.token = ${token} and saga.owner is not distinct from ${owner}',
+        '${token}::int is not null and ${owner}::text is not null',
       ),
     ],
     killedBy: {
@@ -31,7 +31,9 @@ export const sagaMutants: readonly Mutant[] = [
   {
     number: 'M25',
     description: 'a saga is suspended without checking for new events',
-    patches: [patch('store.ts', 'and changes = $5', 'and $5::int is not null')],
+    patches: [
+      patch('store.ts', 'and saga.changes = ${changes}', 'and ${changes}::int is not null'),
+    ],
     killedBy: {
       file: RACES,
       test: 'R3: an event that arrives while the saga is being suspended wakes it',

@@ -57,7 +57,7 @@ function intercepting(around: <T>(text: string, send: () => Promise<T>) => Promi
   })
 }
 
-const isCheckpoint = (text: string): boolean => text.includes('update hf.saga set status')
+const isCheckpoint = (text: string): boolean => text.includes('set (status,')
 
 /** Returns a rig whose only instance stops at the gate before its first checkpoint. */
 async function openStoppingAtCheckpoint(gate: Gate, declared: ReturnType<typeof waiting>) {

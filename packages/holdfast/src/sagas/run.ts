@@ -19,6 +19,7 @@ import { executeTransaction } from '../execution/index.ts'
 import type { Call, CallStep, EdgeOperation, LocalStep, Saga, SagaStatus } from '../model/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
 import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
+import type { CheckpointWriter } from './checkpoint-writer.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
 import {
   type CallOutcome,
@@ -34,10 +35,10 @@ import { definitionOf, type Release } from './releases.ts'
 import {
   type Checkpoint,
   type ClaimedSaga,
+  type Guard,
   NOT_SAVED_SQLSTATE,
   readRequests,
   type Requests,
-  save,
   saveOrAbort,
 } from './store.ts'
 import { decodeState, type State } from './values.ts'
@@ -48,6 +49,7 @@ export interface RunOptions {
   readonly saga: Saga
   readonly release: Release
   readonly call: Call
+  readonly checkpoints: CheckpointWriter
   /** The monotonic times between which the database made the claim. */
   readonly claimedBetweenMs: readonly [number, number]
   /** Returns true if the run must release the saga at its next checkpoint. */
@@ -157,7 +159,7 @@ class SagaRun {
     const wakeAtMs = isPaused ? undefined : this.#now().latestMs + RECHECK_MS
     const next = { kind: 'release', wakeAtMs } as const
     const checkpoint = { status, definition, progress, signals: undefined, stuckReason, next }
-    await save(this.#options.serviceContext.database, this.#claimed, checkpoint)
+    await this.#options.checkpoints.save(this.#guard(), checkpoint)
     if (stuckReason !== this.#stuckReason) this.#report({ change: 'stuck', detail: stuckReason })
   }
 
@@ -218,18 +220,18 @@ class SagaRun {
 
   /** Saves a change and returns the next actions. There are none if the claim has been lost. */
   async #save(change: Change): Promise<readonly Action[]> {
-    const { database } = this.#options.serviceContext
+    const { checkpoints } = this.#options
     /* oxlint-disable no-await-in-loop -- An attempt follows only after a conflict. */
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const prepared = await this.#prepare(change)
-      if (await save(database, this.#fence(), prepared.checkpoint)) return this.#accept(prepared)
+      if (await checkpoints.save(this.#guard(), prepared.checkpoint)) return this.#accept(prepared)
       if (!(await this.#refresh())) break
     }
     /* oxlint-enable no-await-in-loop */
     return []
   }
 
-  #fence(): Parameters<typeof save>[1] {
+  #guard(): Guard {
     const { name, id, token, owner } = this.#claimed
     return { name, id, token, owner, changes: this.#requests.changes }
   }
@@ -317,7 +319,7 @@ class SagaRun {
           } as never)
           if (isAbort(result) && failure === undefined) throw new Aborted(result)
           const next = await this.#prepare((draft) => recordLocal(draft, action, result))
-          tx.beforeCommit(saveOrAbort(this.#fence(), next.checkpoint))
+          tx.beforeCommit(saveOrAbort({ guard: this.#guard(), checkpoint: next.checkpoint }))
           return next
         },
       )

@@ -15,6 +15,7 @@
  */
 import type { Database, Statement } from '../db/index.ts'
 import type { Principal, Saga, SagaStatus } from '../model/index.ts'
+import { queryByIndex } from './planner-settings.ts'
 import type { Progress, StoredSignal } from './progress.ts'
 import { DEFINITION_LIVE_SQL } from './releases.ts'
 
@@ -94,6 +95,8 @@ const REQUESTS = `signals, cancel_reason as "cancelReason", is_paused as "isPaus
 export interface QueueState {
   readonly name: string
   readonly hasReady: boolean
+  /** True if a ready saga has a concurrency key. */
+  readonly hasKeys: boolean
   readonly isPaused: boolean
   /** The limit that an operator has set. */
   readonly maxConcurrency: number | null
@@ -103,8 +106,8 @@ export interface QueueState {
 
 /** Makes expired timers and claims ready, and returns the state of each name's queue. */
 export async function poll(database: Database, names: readonly string[]): Promise<QueueState[]> {
-  const { rows } = await database.query<QueueState>(
-    `with due as (
+  const { rows } = await queryByIndex<QueueState>(database, {
+    text: `with due as (
        select name, id from hf.saga where not is_ready and wake_at <= now()
        order by wake_at limit ${BATCH_ROWS} for no key update skip locked),
      woken as (
@@ -114,10 +117,12 @@ export async function poll(database: Database, names: readonly string[]): Promis
        (select count(*)::int from woken) as woken,
        name in (select name from woken) or (
          select true from hf.saga where saga.name = wanted.name and is_ready
-         order by key limit 1) is not null as "hasReady"
+         order by key limit 1) is not null as "hasReady",
+       (select true from hf.saga where saga.name = wanted.name and is_ready and key > ''
+        order by key limit 1) is not null as "hasKeys"
      from unnest($1::text[]) as wanted(name) left join hf.saga_control using (name)`,
-    [names],
-  )
+    params: [names],
+  })
   return rows
 }
 
@@ -127,15 +132,16 @@ export async function findReadyKeys(
   name: string,
   { after, limit }: { readonly after: string | undefined; readonly limit: number },
 ): Promise<readonly string[]> {
-  const { rows } = await database.query<{ key: string }>(
-    `with recursive keys(key, position) as (
+  const { rows } = await queryByIndex<{ key: string }>(database, {
+    text: `with recursive keys(key, position) as (
        select ${firstReadyKey(after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
        union all
        select ${firstReadyKey('saga.key > keys.key')}, position + 1 from keys
        where key is not null and position < $3)
      select key from keys where key is not null order by position`,
-    [name, after ?? '', limit],
-  )
+    params: [name, after ?? '', limit],
+    isPlannedOnce: true,
+  })
   return rows.map(({ key }) => key)
 }
 
@@ -167,47 +173,67 @@ export async function claim(database: Database, request: ClaimRequest): Promise<
   const { maxPerKey } = saga.concurrency
   const paramsFor = (limit: number): readonly unknown[] => {
     const share = Math.ceil(limit / keys.length)
-    return [saga.name, owner, keys, share, maxPerKey ?? null, limit, definitions]
+    return [saga.name, owner, keys, share, limit, definitions]
   }
   if (max === undefined && maxPerKey === undefined) {
-    const { rows } = await database.query<ClaimedSaga>(CLAIM_SQL, paramsFor(request.limit))
+    const statement = { text: CLAIM_SQL, params: paramsFor(request.limit), isPlannedOnce: true }
+    const { rows } = await queryByIndex<ClaimedSaga>(database, statement)
     return { claimed: rows, isFull: false }
   }
+  // The counts are planned each time, because only the sizes of the indexes tell which one is right.
   return database.transaction({ timeoutMs: CLAIM_TIMEOUT_MS }, async (tx) => {
     await tx.query('select 1 from hf.saga_control where name = $1 for update', [saga.name])
-    const { rows } = await tx.query<{ count: number }>(
-      'select count(*)::int from hf.saga where name = $1 and owner is not null',
-      [saga.name],
-    )
+    const { rows } = await queryByIndex<{ count: number }>(tx, {
+      text: 'select count(*)::int from hf.saga where name = $1 and owner is not null',
+      params: [saga.name],
+    })
     const free = (max ?? Infinity) - (rows[0]?.count ?? 0)
     if (free <= 0) return { claimed: [], isFull: true }
-    const claimed = await tx.query<ClaimedSaga>(CLAIM_SQL, paramsFor(Math.min(free, request.limit)))
+    const params = [...paramsFor(Math.min(free, request.limit)), maxPerKey ?? null]
+    const claimed = await tx.query<ClaimedSaga>(LIMITED_CLAIM_SQL, params)
     return { claimed: claimed.rows, isFull: claimed.rowCount >= free }
   })
 }
 
-const CLAIM_SQL = `
+const claimSql = (limitPerKey: string): string => `
   with chosen as (
     select oldest.id from unnest($3::text[]) with ordinality as wanted(key, position), lateral (
       select id from hf.saga
       where name = $1 and is_ready and key = wanted.key and definition not in (
         select hash from hf.saga_definition
-        where name = $1 and hash <> all($7::text[]) and ${DEFINITION_LIVE_SQL})
-      order by wake_at
-      limit case when $5::int is null then $4::int else greatest(0, least($4::int, $5::int - (
-        select count(*) from hf.saga where name = $1 and key = wanted.key and owner is not null))) end
-      for no key update skip locked) as oldest
-    order by position limit $6)
+        where name = $1 and hash <> all($6::text[]) and ${DEFINITION_LIVE_SQL})
+      order by wake_at limit ${limitPerKey} for no key update skip locked) as oldest
+    order by position limit $5)
   update hf.saga set is_ready = false, owner = $2, token = token + 1, wake_at = ${inMs(`${CLAIM_MS}`)}
   where name = $1 and id = any(array(select id from chosen))
   returning name, id, key, token, owner, status, definition, context, progress, ${REQUESTS},
     stuck_reason as "stuckReason", ${epochMs('started_at')} as "startedAtMs",
     ${epochMs('clock_timestamp()')} as "nowMs"`
 
+const CLAIM_SQL = claimSql('$4')
+
+const LIMITED_CLAIM_SQL = claimSql(`
+  case when $7::int is null then $4::int else greatest(0, least($4::int, $7::int - (
+    select count(*) from hf.saga where name = $1 and key = wanted.key and owner is not null))) end`)
+
 /** The fields that identify a claim. */
 export type Fence = Pick<ClaimedSaga, 'name' | 'id' | 'token' | 'owner'>
 
-const FENCE = 'name = $1 and id = $2 and token = $3 and owner = $4'
+/** What a row must still contain for a checkpoint to be saved (R2, R3). */
+export type Guard = Fence & Pick<Requests, 'changes'>
+
+/** A checkpoint of one saga. */
+export interface Write {
+  readonly guard: Guard
+  readonly checkpoint: Checkpoint
+}
+
+// With `owner =`, the planner could scan the index of all claimed sagas instead of the primary key.
+const holdsClaim = (token: string, owner: string): string =>
+  `saga.token = ${token} and saga.owner is not distinct from ${owner}`
+
+const passesGuard = (token: string, owner: string, changes: string): string =>
+  `${holdsClaim(token, owner)} and saga.changes = ${changes}`
 
 /** Reads what has changed since the claim, or returns `undefined` if the claim is lost. */
 export async function readRequests(
@@ -215,74 +241,117 @@ export async function readRequests(
   fence: Fence,
 ): Promise<Requests | undefined> {
   const { rows } = await database.query<Requests>(
-    `select ${REQUESTS} from hf.saga where ${FENCE}`,
+    `select ${REQUESTS} from hf.saga where name = $1 and id = $2 and ${holdsClaim('$3', '$4')}`,
     [fence.name, fence.id, fence.token, fence.owner],
   )
   return rows[0]
 }
 
-/** Saves a checkpoint, or returns false if R2 or R3 forbids it. */
-export async function save(
-  database: Database,
-  fence: Fence & Pick<Requests, 'changes'>,
-  checkpoint: Checkpoint,
-): Promise<boolean> {
-  const { rowCount } = await database.query(SAVE_SQL, saveParams(fence, checkpoint))
+/** Saves a checkpoint, or returns false if R2 or R3 forbids it. It waits if the row is locked. */
+export async function save(database: Database, write: Write): Promise<boolean> {
+  const { rowCount } = await database.query(SAVE_SQL, saveParams(write))
   return rowCount === 1
 }
 
 /** Builds a statement that saves a checkpoint, or else aborts its transaction. */
-export function saveOrAbort(
-  fence: Fence & Pick<Requests, 'changes'>,
-  checkpoint: Checkpoint,
-): Statement {
-  return { text: SAVE_OR_ABORT_SQL, params: saveParams(fence, checkpoint) }
+export function saveOrAbort(write: Write): Statement {
+  return { text: SAVE_OR_ABORT_SQL, params: saveParams(write), isPlannedOnce: true }
 }
 
-function saveParams(
-  { name, id, token, owner, changes }: Fence & Pick<Requests, 'changes'>,
-  { status, definition, progress, signals, stuckReason, next }: Checkpoint,
-): readonly unknown[] {
-  return [
-    name,
-    id,
-    token,
-    owner,
-    changes,
+/** Saves the checkpoints that R2 and R3 allow and whose rows are not locked, and returns them. */
+export async function saveUnlocked(
+  database: Database,
+  writes: readonly Write[],
+): Promise<ReadonlySet<Write>> {
+  const entries = writes.map(({ guard, checkpoint }, index) => ({
+    index,
+    ...guard,
+    ...toRecord(checkpoint),
+  }))
+  const { rows } = await queryByIndex<{ index: number }>(database, {
+    text: SAVE_UNLOCKED_SQL,
+    params: [JSON.stringify(entries)],
+    isPlannedOnce: true,
+  })
+  return new Set(rows.flatMap(({ index }) => writes[index] ?? []))
+}
+
+function saveParams({ guard, checkpoint }: Write): readonly unknown[] {
+  const { name, id, token, owner, changes } = guard
+  return [name, id, token, owner, changes, JSON.stringify(toRecord(checkpoint))]
+}
+
+/** Returns the fields of `RECORD_COLUMNS`. A field that is left out is null. */
+function toRecord({
+  status,
+  definition,
+  progress,
+  signals,
+  stuckReason,
+  next,
+}: Checkpoint): object {
+  return {
     status,
     definition,
-    JSON.stringify(progress),
-    signals === undefined ? null : JSON.stringify(signals),
-    stuckReason ?? null,
-    next.kind === 'keep' ? next.forMs : null,
-    next.kind === 'release' ? (next.wakeAtMs ?? null) : null,
-    next.kind === 'finish' ? next.retentionMs : null,
-  ]
+    progress,
+    signals,
+    stuck_reason: stuckReason,
+    keep_ms: next.kind === 'keep' ? next.forMs : undefined,
+    wake_ms: next.kind === 'release' ? next.wakeAtMs : undefined,
+    retain_ms: next.kind === 'finish' ? next.retentionMs : undefined,
+  }
 }
 
-// `greatest` usually leaves wake_at unchanged, so that the update does not touch any index.
-const SAVE_SQL = `
-  update hf.saga set status = $6, definition = $7, progress = $8::jsonb,
-    signals = coalesce($9::jsonb, signals), stuck_reason = $10,
-    owner = case when $11::float8 is not null then owner end,
-    is_ready = coalesce(to_timestamp($12::float8 / 1000) <= clock_timestamp(), false),
-    wake_at = case when $11::float8 is null then to_timestamp($12::float8 / 1000)
-                   else greatest(wake_at, ${inMs('$11')}) end,
-    expires_at = ${inMs('$13')}, updated_at = clock_timestamp()
-  where ${FENCE} and changes = $5`
+const RECORD_COLUMNS = `status text, definition text, progress jsonb, signals jsonb,
+  stuck_reason text, keep_ms float8, wake_ms float8, retain_ms float8`
 
+const SAVED_COLUMNS = `(status, definition, progress, signals, stuck_reason, owner, is_ready,
+  wake_at, expires_at, updated_at)`
+
+// `greatest` usually leaves wake_at unchanged, so that the update does not touch any index.
+const SAVED_VALUES = `next.status, next.definition, next.progress,
+  coalesce(next.signals, saga.signals), next.stuck_reason,
+  case when keep_ms is not null then saga.owner end,
+  coalesce(to_timestamp(wake_ms / 1000) <= clock_timestamp(), false),
+  case when keep_ms is null then to_timestamp(wake_ms / 1000)
+       else greatest(saga.wake_at, ${inMs('keep_ms')}) end,
+  ${inMs('retain_ms')}, clock_timestamp()`
+
+const SET_IF_GUARDED = `set ${SAVED_COLUMNS} = (
+    select ${SAVED_VALUES} from jsonb_to_record($6::jsonb) as next(${RECORD_COLUMNS}))
+  where ${passesGuard('$3', '$4', '$5')}`
+
+const SAVE_SQL = `update hf.saga ${SET_IF_GUARDED} and name = $1 and id = $2`
+
+// A handler's transaction cannot have planner settings, but an upsert always finds its row by the
+// primary key, so its plan can be cached. If it inserts a row instead, the assertion rolls that back.
 const SAVE_OR_ABORT_SQL = `
-  with saved as (${SAVE_SQL} returning 1)
-  select hf.assert_saga_saved(exists (select 1 from saved))`
+  with saved as (
+    insert into hf.saga as saga (name, id, status, is_paused) values ($1, $2, 'running', true)
+    on conflict (name, id) do update ${SET_IF_GUARDED} returning token)
+  select hf.assert_saga_saved(exists (select 1 from saved where token > 0))`
+
+// A row that another transaction has just updated has a new ctid, so it is skipped like a locked one.
+const SAVE_UNLOCKED_SQL = `
+  update hf.saga set ${SAVED_COLUMNS} = (${SAVED_VALUES})
+  from jsonb_to_recordset($1::jsonb)
+    as next(index int, name text, id text, token int, owner text, changes int, ${RECORD_COLUMNS}),
+    lateral (
+      select ctid from hf.saga
+      where saga.name = next.name and saga.id = next.id
+        and ${passesGuard('next.token', 'next.owner', 'next.changes')}
+      for no key update skip locked) as locked
+  where saga.ctid = locked.ctid returning next.index`
 
 /** Deletes a batch of sagas whose retention has ended, and returns their number. */
 export async function purgeExpired(database: Database): Promise<number> {
-  const { rowCount } = await database.query(
-    `delete from hf.saga using (
+  const { rowCount } = await queryByIndex(database, {
+    text: `delete from hf.saga using (
        select name, id from hf.saga where expires_at <= now()
        order by expires_at limit ${BATCH_ROWS} for update skip locked) as expired
      where saga.name = expired.name and saga.id = expired.id`,
-  )
+    params: [],
+  })
   return rowCount
 }
 

@@ -15,6 +15,7 @@ import type { Call, Saga } from '../model/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import { Deadline } from '../time/index.ts'
 import { uuid } from '../world/index.ts'
+import { CheckpointWriter } from './checkpoint-writer.ts'
 import { HEARTBEAT_MS, Release } from './releases.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
@@ -33,9 +34,12 @@ const STOP_GRACE_MS = 5_000
 /** The sagas of one name, as this instance sees them. */
 interface Queue {
   readonly saga: Saga
+  readonly checkpoints: CheckpointWriter
   running: number
   /** False if the last claim found nothing more to claim. */
   mayHaveReady: boolean
+  /** False if every ready saga has the empty key. An earlier release may have declared keys. */
+  mayHaveKeys: boolean
   isPaused: boolean
   operatorLimit: number | undefined
   lastKey: string | undefined
@@ -47,6 +51,10 @@ export function createSagaWorker(
   calls: CallFactory,
 ): BackgroundWorker {
   return new SagaWorker(serviceContext, calls)
+}
+
+function isLimited({ saga, operatorLimit }: Queue): boolean {
+  return (operatorLimit ?? saga.concurrency.max ?? saga.concurrency.maxPerKey) !== undefined
 }
 
 class SagaWorker implements BackgroundWorker {
@@ -71,9 +79,23 @@ class SagaWorker implements BackgroundWorker {
     this.#runtime = sagaRuntimeOf(serviceContext)
     this.#release = new Release(database, service.sagas)
     // Nothing is claimed until a poll has read the operator's settings.
-    const idle = { mayHaveReady: false, isPaused: true, operatorLimit: undefined }
+    const idle = {
+      mayHaveReady: false,
+      mayHaveKeys: true,
+      isPaused: true,
+      operatorLimit: undefined,
+    }
     this.#queues = new Map(
-      service.sagas.map((saga) => [saga.name, { saga, running: 0, lastKey: undefined, ...idle }]),
+      service.sagas.map((saga) => [
+        saga.name,
+        {
+          saga,
+          checkpoints: new CheckpointWriter(database),
+          running: 0,
+          lastKey: undefined,
+          ...idle,
+        },
+      ]),
     )
     this.#nextPoll = Deadline.in(world.clock, 0)
     this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
@@ -136,6 +158,7 @@ class SagaWorker implements BackgroundWorker {
       const queue = this.#queues.get(state.name)
       if (queue === undefined) continue
       queue.mayHaveReady ||= state.hasReady
+      queue.mayHaveKeys = state.hasKeys || queue.saga.concurrency.key !== undefined
       queue.isPaused = state.isPaused
       queue.operatorLimit = state.maxConcurrency ?? undefined
       if (state.woken === BATCH_ROWS) this.#nextPoll = Deadline.in(world.clock, 0)
@@ -153,6 +176,10 @@ class SagaWorker implements BackgroundWorker {
     const canClaim = (): boolean => queue.running < SLOTS && !queue.isPaused && !this.#isStopping
     if (!queue.mayHaveReady || !canClaim()) return
     queue.mayHaveReady = false
+    if (!queue.mayHaveKeys) {
+      await this.#claim(queue, [''])
+      return
+    }
     let hasSeenAllKeys = false
     let isFromStart = queue.lastKey === undefined
     /* oxlint-disable no-await-in-loop -- Each page of keys starts after the previous one. */
@@ -174,12 +201,13 @@ class SagaWorker implements BackgroundWorker {
     const { database, world } = this.#serviceContext
     const { saga, operatorLimit = Infinity } = queue
     const max = Math.min(operatorLimit, saga.concurrency.max ?? Infinity)
+    const limit = SLOTS - queue.running
     const sentMs = world.clock.monotonicMs()
     const { claimed, isFull } = await claim(database, {
       saga,
       owner: this.#owner,
       keys,
-      limit: SLOTS - queue.running,
+      limit,
       max: max === Infinity ? undefined : max,
       definitions: this.#release.supersedes(saga),
     })
@@ -189,7 +217,7 @@ class SagaWorker implements BackgroundWorker {
     // The empty key is the only one of a saga that declares no key, so nothing comes after it.
     const last = keys.findLast((key) => claimed.some((each) => each.key === key))
     queue.lastKey = saga.concurrency.key === undefined && last === '' ? undefined : last
-    if (!isFull) this.#wake(queue)
+    if (!isFull && (queue.mayHaveKeys || claimed.length === limit)) this.#wake(queue)
     return true
   }
 
@@ -202,21 +230,24 @@ class SagaWorker implements BackgroundWorker {
       saga: queue.saga,
       release: this.#release,
       call,
+      checkpoints: queue.checkpoints,
       claimedBetweenMs,
       shouldYield: () => this.#isStopping || queue.isPaused,
     })
-      .then((result) => this.#afterRun(claimed, result))
+      .then((result) => this.#afterRun(queue, claimed, result))
       .catch((error: unknown) => this.#reportError(error))
       .finally(() => {
         this.#runs.delete(run)
         queue.running -= 1
-        // The saga may be ready again, or its slot may be what another saga waits for.
-        this.#wake(queue)
+        // Under a limit, the last claim may have left sagas that waited for this one.
+        queue.mayHaveReady ||= isLimited(queue)
+        this.#wakeup.signal()
       })
     this.#runs.set(run, controller)
   }
 
-  #afterRun(claimed: ClaimedSaga, { status, wakeInMs }: RunResult): void {
+  #afterRun(queue: Queue, claimed: ClaimedSaga, { status, wakeInMs }: RunResult): void {
+    queue.mayHaveReady ||= wakeInMs <= 0
     this.#runtime.notify(claimed, status)
     if (wakeInMs < this.#nextPoll.remainingMs())
       this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, Math.max(0, wakeInMs))
