@@ -6,7 +6,7 @@
  * transaction, so it commits exactly once.
  *
  * Invariants:
- *   U1. An action starts only after the checkpoint that records it has been saved.
+ *   U1. A call is sent only after the checkpoint that records it has been saved.
  *   U2. If it is unknown whether a checkpoint was saved, the run ends without writing again. The
  *       claim then expires, and the next run reads what is stored.
  *   U3. Every attempt of a call has the same idempotency key, in every process.
@@ -34,6 +34,7 @@ import { findStuckReason, type Progress } from './progress.ts'
 import { definitionOf, type Release } from './releases.ts'
 import {
   type Checkpoint,
+  CLAIM_MS,
   type ClaimedSaga,
   type Guard,
   NOT_SAVED_SQLSTATE,
@@ -224,11 +225,24 @@ class SagaRun {
     /* oxlint-disable no-await-in-loop -- An attempt follows only after a conflict. */
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const prepared = await this.#prepare(change)
+      if (this.#canSkip(prepared)) return this.#accept(prepared)
       if (await checkpoints.save(this.#guard(), prepared.checkpoint)) return this.#accept(prepared)
       if (!(await this.#refresh())) break
     }
     /* oxlint-enable no-await-in-loop */
     return []
+  }
+
+  /**
+   * True if a checkpoint only announces a saga's first local step, and the claim already covers that
+   * step. The step has no effect unless its own checkpoint commits. Later claims do save, so that
+   * repeated crashes are counted.
+   */
+  #canSkip({ draft, checkpoint: { next, signals }, actions }: Prepared): boolean {
+    const { token, nowMs } = this.#claimed
+    if (token !== 1 || this.#rounds > 0 || !actions.some(isLocal)) return false
+    if (draft.notices.length > 0 || signals !== undefined) return false
+    return next.kind === 'keep' && this.#now().latestMs + next.forMs <= nowMs + CLAIM_MS
   }
 
   #guard(): Guard {
