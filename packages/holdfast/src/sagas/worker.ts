@@ -66,6 +66,7 @@ class SagaWorker implements BackgroundWorker {
   readonly #wakeup = new Wakeup()
   readonly #runs = new Map<Promise<void>, AbortController>()
   #owner = ''
+  #claims = 0
   #loop: Promise<void> | undefined
   #isStopping = false
   #nextPoll: Deadline
@@ -202,10 +203,12 @@ class SagaWorker implements BackgroundWorker {
     const { saga, operatorLimit = Infinity } = queue
     const max = Math.min(operatorLimit, saga.concurrency.max ?? Infinity)
     const limit = SLOTS - queue.running
+    this.#claims += 1
     const sentMs = world.clock.monotonicMs()
     const { claimed, isFull } = await claim(database, {
       saga,
-      owner: this.#owner,
+      // A failover can reissue a token to this same process, so each claim has its own owner (R2).
+      owner: `${this.#owner}/${this.#claims}`,
       keys,
       limit,
       max: max === Infinity ? undefined : max,
