@@ -116,7 +116,8 @@ describe('Q1: the statements of the worker do not read a backlog', () => {
     test(`with statistics that are ${statistics}`, async () => {
       await using database = await open(1)
       const analyzeIf = async (when: string): Promise<void> => {
-        if (statistics === when) await database.transaction(LONG, (tx) => tx.query('analyze hf.saga'))
+        if (statistics === when)
+          await database.transaction(LONG, (tx) => tx.query('analyze hf.saga'))
       }
       // PostgreSQL caches a plan after five executions, here while the table is small.
       for (let round = 0; round < 7; round += 1) {
@@ -135,26 +136,32 @@ describe('Q1: the statements of the worker do not read a backlog', () => {
   }
 })
 
+async function openClaimed() {
+  const database = await open(4)
+  await insert(database, 4, READY)
+  return { database, claimed: await claimFour(database) }
+}
+
+async function findSaved(database: Database, claimed: readonly ClaimedSaga[]): Promise<boolean[]> {
+  const { rows } = await database.query(`select id from hf.saga where progress->>'state' = 'saved'`)
+  return claimed.map(({ id }) => rows.some((row) => row['id'] === id))
+}
+
 describe('a group of checkpoints', () => {
-  async function openClaimed() {
-    const database = await open(4)
-    await insert(database, 4, READY)
-    return { database, claimed: await claimFour(database) }
-  }
-
-  async function findSaved(database: Database, claimed: readonly ClaimedSaga[]): Promise<boolean[]> {
-    const { rows } = await database.query(`select id from hf.saga where progress->>'state' = 'saved'`)
-    return claimed.map(({ id }) => rows.some((row) => row['id'] === id))
-  }
-
   test('G1: it shares a commit, and each row is compared with its own claim', async () => {
     const { database, claimed } = await openClaimed()
     await using _ = database
     const [a, b, c, d] = claimed
-    const stale = [{ ...a, token: 0 }, { ...a, owner: 'other' }, { ...a, changes: 1 }]
+    const stale = [
+      { ...a, token: 0 },
+      { ...a, owner: 'other' },
+      { ...a, changes: 1 },
+    ]
     const writer = new CheckpointWriter(database)
 
-    const results = await Promise.all([b, ...stale, c, d].map((each) => writer.save(each, checkpoint)))
+    const results = await Promise.all(
+      [b, ...stale, c, d].map((each) => writer.save(each, checkpoint)),
+    )
 
     assert.deepEqual(results, [true, false, false, false, true, true])
     assert.deepEqual(await findSaved(database, claimed), [false, true, true, true])
@@ -188,7 +195,7 @@ describe('a group of checkpoints', () => {
   test('G3: it is not written again if its outcome is unknown', async (t) => {
     const { database, claimed } = await openClaimed()
     await using _ = database
-    const lost = new HoldfastError('HF_DB_UNREACHABLE', { effect: 'unknown' })
+    const lost = new HoldfastError('HF_DB_UNREACHABLE', { detail: 'lost', effect: 'unknown' })
     const queryAll = t.mock.method(database, 'queryAll', () => Promise.reject(lost))
     const writer = new CheckpointWriter(database)
 
