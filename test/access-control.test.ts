@@ -61,6 +61,8 @@ async function start(
     migrations: [{ number: 1, name: 'log', sql: TABLES }],
     resolve: () => 'http://127.0.0.1:1',
     access,
+    // These tests also cover callers that only claim a name.
+    environment: { HOLDFAST_ALLOW_PLAINTEXT: 'true' },
     onTelemetry: (event) => event.type === 'access.denied' && denials.push(event),
   })
   await host.start()

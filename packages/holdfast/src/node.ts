@@ -48,14 +48,10 @@ export {
   type OnceResult,
   type Outbox,
 } from './execution/index.ts'
+export { createServiceHost } from './adapters/index.ts'
 export type { AccessMode, PublicOptions } from './context/index.ts'
 export { type EtcdOptions, fence } from './coordination/index.ts'
-export {
-  createServiceHost,
-  readMigrations,
-  type RunningSystem,
-  type ServiceHost,
-} from './host/index.ts'
+export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
 export type { TelemetryEvent, TelemetryListener } from './telemetry/index.ts'
 export type { ConnectionPool, Migration } from './db/index.ts'
 export type { BrokerFactory } from './messaging/index.ts'

@@ -20,3 +20,4 @@ export {
 } from './principal.ts'
 export { redactError } from './redact-error.ts'
 export { confineToTenant, verifyTenancy } from './tenancy.ts'
+export { qualifyId, unqualifyId } from './tenant-id.ts'

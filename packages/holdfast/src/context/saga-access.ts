@@ -11,6 +11,8 @@ export interface SagaEvent {
   readonly declared: NamedOperation<Event>
   /** The payload as parsed by the event's schema. */
   readonly parsed: unknown
+  /** The tenant on whose behalf the event was emitted. */
+  readonly tenant: string | undefined
   readonly eventId: string
   /** The version and the JSON of the payload as it was delivered. */
   readonly version: number

@@ -4,9 +4,9 @@
  */
 export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'
-export { type HostStats, createServiceHost, type ServiceHost } from './host.ts'
+export { type HostStats, createServiceHost, type HostOptions, type ServiceHost } from './host.ts'
 export { readMigrations } from './migrations.ts'
 export { readSchema } from './read-schema.ts'
 export { type RunningSystem, runSystem, type SystemOptions } from './run-system.ts'
 export { checkOverrides, type DependencySources } from './dependencies.ts'
-export { assertPortsAreProtected, type MeshConfig } from './security-config.ts'
+export { allowsPlaintext, assertPortsAreProtected, type MeshConfig } from './security-config.ts'

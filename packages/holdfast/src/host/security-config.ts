@@ -128,6 +128,16 @@ function readMesh(
   return { kind: 'mesh', header, sidecar, identity, identities }
 }
 
+/** Returns true if unauthenticated callers are accepted at an address without explicit permission. */
+export function allowsPlaintext(address: string, nodeEnv: string | undefined): boolean {
+  if (nodeEnv === 'development' || nodeEnv === 'test') return true
+  return nodeEnv !== 'production' && isLoopback(address)
+}
+
+function isLoopback(address: string): boolean {
+  return address === 'localhost' || isInRanges(address, LOOPBACK)
+}
+
 /**
  * Checks that the internal ports may be opened. Without protection, this needs explicit permission,
  * a development environment, or a loopback address outside production.
@@ -139,11 +149,9 @@ export function assertPortsAreProtected(
   nodeEnv: string | undefined,
 ): void {
   if (security.kind !== 'plaintext' || security.isAllowed) return
-  if (nodeEnv === 'development' || nodeEnv === 'test') return
-  const isLoopback = internalHost === 'localhost' || isInRanges(internalHost, LOOPBACK)
-  if (isLoopback && nodeEnv !== 'production') return
+  if (allowsPlaintext(internalHost, nodeEnv)) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers${isLoopback ? ', and NODE_ENV is production' : ''}`,
+    detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers${isLoopback(internalHost) ? ', and NODE_ENV is production' : ''}`,
     fix: 'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), as docs/mutual-tls.md describes. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
   })
 }

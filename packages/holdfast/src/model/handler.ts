@@ -50,7 +50,7 @@ export type Emit<C extends Contract> = {
   readonly [K in keyof OfKind<C, 'event'>]: {
     (payload: EmitPayload<OfKind<C, 'event'>[K]>, options?: EmitOptions): void
     /**
-     * Cancels the delayed events of this type that were emitted with `cancelId`, and returns how
+     * Cancels this tenant's delayed events of this type that have this `cancelId`, and returns how
      * many there were. If the transaction commits, no subscriber ever receives those. The result is
      * 0 if delivery has begun, or if there is no such event.
      *

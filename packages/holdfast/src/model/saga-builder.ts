@@ -56,6 +56,7 @@ export interface SleepStep extends BaseStep {
 export interface Signal {
   readonly event: NamedOperation<Event>
   readonly id: (event: never) => unknown
+  readonly tenant: ((event: never) => unknown) | undefined
   readonly save: StepFunction | undefined
 }
 
@@ -143,6 +144,7 @@ interface Options {
   readonly timeout?: Duration
   readonly onTimeout?: StepFunction
   readonly id?: StepFunction
+  readonly tenant?: StepFunction
   readonly items?: StepFunction
   readonly until?: StepFunction
   readonly max?: number
@@ -224,9 +226,9 @@ export class StepBuilder {
   }
 
   waitFor(name: string, event: NamedOperation<Event>, options: Options): this {
-    assertKnownOptions(this.#where(name), options, ['id', 'save', ...WAIT_OPTIONS])
-    const { id, save, ...wait } = options
-    return this.waitForAny(name, () => [{ event, options: { id, save } }], wait)
+    assertKnownOptions(this.#where(name), options, ['id', 'tenant', 'save', ...WAIT_OPTIONS])
+    const { id, tenant, save, ...wait } = options
+    return this.waitForAny(name, () => [{ event, options: { id, tenant, save } }], wait)
   }
 
   waitForAny(
@@ -366,8 +368,10 @@ function toCompensation(
 function toSignal(where: string, choice: SignalChoice): Signal {
   const { event } = choice
   const options: Options = choice.options
-  assertKnownOptions(where, options, ['id', 'save'])
+  assertKnownOptions(where, options, ['id', 'tenant', 'save'])
   if (Reflect.get(Object(event), 'kind') !== 'event')
     throw invalidDeclaration(where, 'pass an event of a contract, such as `risk.cleared`')
-  return { event, id: requireFunction(where, 'id', options.id), save: options.save }
+  const tenant =
+    options.tenant === undefined ? undefined : requireFunction(where, 'tenant', options.tenant)
+  return { event, id: requireFunction(where, 'id', options.id), tenant, save: options.save }
 }

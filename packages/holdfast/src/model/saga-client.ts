@@ -62,7 +62,7 @@ export interface StartedSaga {
  */
 export type CancelSagaResult = 'canceled' | 'pending' | 'too-late' | 'not-found'
 
-/** Reads the sagas of this service. */
+/** Reads the sagas of this service. Each tenant has its own IDs, and sees only its own sagas. */
 export interface SagaReader {
   /**
    * Returns a saga, or `undefined` if it has not started or is no longer retained.
@@ -81,7 +81,7 @@ export interface SagaWriter extends SagaReader {
    * Starts a saga if the transaction commits. Starting the same ID again has no effect.
    *
    * @throws HF_SAGA_INVALID if the state or the ID is invalid.
-   * @throws HF_SAGA_CONFLICT if the ID was already started with a different state.
+   * @throws HF_SAGA_CONFLICT if the ID was already started with a different state or by another user.
    */
   start<Input>(saga: SagaReference<Input>, state: NoInfer<Input>): Promise<StartedSaga>
   /** Cancels a saga if the transaction commits. */

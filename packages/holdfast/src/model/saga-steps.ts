@@ -15,6 +15,7 @@ import type {
 } from './contract.ts'
 import type { EdgeOperation } from './edge.ts'
 import type { TransactionContext } from './handler.ts'
+import type { PrincipalOf } from './principal.ts'
 
 /** A saga retries its calls, so a command needs an `idempotencyKey` in its contract. */
 export interface SagaStepNeedsAKey {
@@ -53,6 +54,8 @@ export interface SagaAbort {
 export interface StepContext<T extends StepTypes> {
   /** The saga's ID. */
   readonly id: string
+  /** The user who started the saga, as they were at that time, or `undefined` if no user did. */
+  readonly principal: PrincipalOf<T['contract']> | undefined
   /** A copy of the saga's state. To change the state, return the changed fields. */
   readonly state: T['state']
   /** The current item of the enclosing `each` loop, or `undefined` outside of one. */
@@ -191,6 +194,13 @@ export interface LocalStepOptions<T extends StepTypes> extends LocalPivotOptions
 export interface SignalOptions<T extends StepTypes, E> {
   /** Returns the ID of the saga that the event is for, or `undefined` if it is for none. */
   readonly id: (event: ReceivedPayload<E>) => string | undefined
+  /**
+   * Returns the tenant of that saga, for an event that was not emitted on behalf of a tenant. An
+   * event that was can reach only the sagas of its own tenant.
+   *
+   * @defaultValue such an event reaches only sagas that were started without a tenant
+   */
+  readonly tenant?: (event: ReceivedPayload<E>) => string | undefined
   /** Copies parts of the event into the state. @defaultValue the state does not change */
   readonly save?: (
     context: UpdateContext<T> & { readonly event: ReceivedPayload<E> },

@@ -38,7 +38,7 @@ export interface SagaOptions<C extends Contract, Tx, S extends Schema> {
    * and save. The schema must accept its own output, so it can have defaults but not conversions.
    */
   readonly state: S
-  /** Returns the saga's ID, 1 to 255 characters. Each ID starts once, while it is retained. */
+  /** Returns the saga's ID, 1 to 255 characters. Each ID starts once per tenant, while it is retained. */
   readonly id: (state: OutputOf<S>) => string
   /** Adds the steps. A saga can run at most 1,000 steps, including all iterations of its loops. */
   readonly steps: (
@@ -101,6 +101,8 @@ export interface SagaConcurrency<State> {
 /** A declared saga. List it in its service's `sagas`. */
 export interface Saga<Input = never, State = unknown> extends SagaReference<Input, State> {
   readonly service: string
+  /** The principal schema of the service's contract, if it has one. */
+  readonly principal: Schema | undefined
   readonly state: Schema
   readonly id: (state: never) => unknown
   readonly steps: readonly SagaStep[]
@@ -173,6 +175,7 @@ export function saga<C extends Contract, Tx, S extends Schema<unknown, object>>(
   const declared: Saga<InputOf<S>, OutputOf<S>> = {
     name,
     service: contract['~contract'].name,
+    principal: contract['~contract'].principal,
     state: options.state,
     id: options.id,
     steps: builder.steps,

@@ -12,8 +12,8 @@ import {
   type NamedOperation,
   type SqlExecutor,
 } from '../model/index.ts'
-import { currentContext, type Trace } from '../telemetry/index.ts'
-import { encodePrincipal } from '../auth/index.ts'
+import { currentContext, currentPrincipal, type Trace } from '../telemetry/index.ts'
+import { encodePrincipal, qualifyId } from '../auth/index.ts'
 import { unstorable, jsonOf, type Serialization, serialize } from '../serialization/index.ts'
 import { cancelStored } from './cancellation.ts'
 
@@ -112,9 +112,9 @@ export function createEmitter(contract: Contract, tx?: SqlExecutor): Emitter {
     }
     emitted.push(bufferEvent(event, payload, options && parseDeliveryTime(options)))
   }
-  const cancel = (name: string, cancelId: string): Promise<number> => {
+  const cancel = (name: string, id: string): Promise<number> => {
     assert(isOpen && tx !== undefined, `${service}.${name} must be canceled in a transaction`)
-    assertCancelId(cancelId)
+    const cancelId = toStoredCancelId(id)
     const kept = emitted.filter((each) => each.name !== name || each.cancelId !== cancelId)
     const unwritten = emitted.length - kept.length
     emitted = kept
@@ -169,14 +169,15 @@ function parseDeliveryTime(options: EmitOptions): DeliveryTime {
     (hasOneTime ? undefined : 'the options must have either `delay` or `at`')
   if (problem !== undefined)
     throw new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${problem}` })
-  const cancelable = 'cancelId' in options ? { cancelId: assertCancelId(options.cancelId) } : {}
+  const cancelable = 'cancelId' in options ? { cancelId: toStoredCancelId(options.cancelId) } : {}
   if ('delay' in options) return { afterMs: durationMs(options.delay), ...cancelable }
   const atMs = options.at.getTime()
   if (Number.isFinite(atMs)) return { atMs, ...cancelable }
   throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid date' })
 }
 
-function assertCancelId(cancelId: unknown): string {
+/** Checks a cancel ID, and qualifies it with the current tenant. */
+function toStoredCancelId(cancelId: unknown): string {
   if (typeof cancelId !== 'string') {
     const detail = `\`cancelId\` has the type ${typeof cancelId}, but it must be a string`
     throw new HoldfastError('HF_EVENT_INVALID', { detail })
@@ -185,7 +186,7 @@ function assertCancelId(cancelId: unknown): string {
     cancelId.length === 0 || cancelId.length > CANCEL_ID_LENGTH_MAX
       ? `has ${cancelId.length} characters, but it must have 1 to ${CANCEL_ID_LENGTH_MAX}`
       : unstorable(cancelId)
-  if (problem === undefined) return cancelId
+  if (problem === undefined) return qualifyId(currentPrincipal()?.tenant, cancelId)
   throw new UnstorableEventError('HF_EVENT_INVALID', { detail: `\`cancelId\` ${problem}` })
 }
 

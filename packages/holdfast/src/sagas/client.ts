@@ -5,23 +5,35 @@
  *   C1. A saga exists if and only if the transaction that started it commits.
  *   C2. An event for a saga that has not started creates the saga's row as `unmatched`. The event
  *       and the start therefore lock the same row, and neither can miss the other.
+ *   C3. The `id` of a row includes the tenant (`qualifyId`), so no tenant reaches another's saga.
  */
 import { createHash } from 'node:crypto'
+import { parsePrincipal, qualifyId } from '../auth/index.ts'
 import type { Executor } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
-import type {
-  CancelSagaResult,
-  Saga,
-  SagaSnapshot,
-  SagaStatus,
-  StartedSaga,
+import {
+  type AnyPrincipal,
+  assertKnownOptions,
+  type CancelSagaResult,
+  type Principal,
+  type Saga,
+  type SagaSnapshot,
+  type SagaStatus,
+  type StartedSaga,
 } from '../model/index.ts'
 import { canonicalJson, unstorable } from '../serialization/index.ts'
-import { currentContext, formatTraceparent } from '../telemetry/index.ts'
+import { currentContext, currentPrincipal, formatTraceparent } from '../telemetry/index.ts'
 import type { Progress, StoredSignal } from './progress.ts'
 import { definitionOf } from './releases.ts'
 import { inMs, type StoredContext, WAKE_SQL } from './store.ts'
-import { checkIdentifier, decodeState, encodeState, toStoredJson, toStoredText } from './values.ts'
+import {
+  checkIdentifier,
+  decodeState,
+  encodeState,
+  invalidValue,
+  toStoredJson,
+  toStoredText,
+} from './values.ts'
 
 /** Bounds the unconsumed events of one saga. */
 const SIGNALS_MAX = 100
@@ -31,14 +43,22 @@ const SIGNAL_BYTES_MAX = 4 * 1024 * 1024
  * Starts a saga in the transaction of `executor`, for code that does not run in a Holdfast handler.
  * The service's host must use the same database. It picks the saga up within a second of the commit.
  *
- * @throws HF_SAGA_INVALID if the state or the ID is invalid.
- * @throws HF_SAGA_CONFLICT if the ID was already started with a different state.
+ * @param options - `principal` is the user for whom the steps run. It is parsed with the contract's
+ *   schema, and its tenant owns the saga. By default there is none.
+ * @throws HF_SAGA_INVALID if the state, the ID or the principal is invalid.
+ * @throws HF_SAGA_CONFLICT if the ID was already started with a different state or by another user.
  */
 export async function startSaga<Input>(
   executor: Executor,
   saga: Saga<Input>,
   state: NoInfer<Input>,
+  options: { readonly principal?: AnyPrincipal | undefined } = {},
 ): Promise<StartedSaga> {
+  assertKnownOptions('startSaga', options, ['principal'])
+  const principal =
+    options.principal === undefined
+      ? currentPrincipal()
+      : await checkPrincipal(saga, options.principal)
   const { json, value } = await encodeState(saga, state)
   // Both functions were declared for this saga's state.
   const id = checkIdentifier(saga.id(value as never), `the ID of '${saga.name}'`)
@@ -53,23 +73,37 @@ export async function startSaga<Input>(
     key ?? '',
     hash,
     fingerprint,
-    JSON.stringify(captureContext()),
+    JSON.stringify(captureContext(principal)),
     JSON.stringify(progress),
   ]
-  const { rowCount } = await executor.query(START_SQL, [saga.name, id, ...values])
+  const storedId = qualifyId(principal?.tenant, id)
+  const { rowCount } = await executor.query(START_SQL, [saga.name, storedId, ...values])
   if (rowCount === 1) return { id, isNew: true }
   const same = await executor.query(
-    'select 1 from hf.saga where name = $1 and id = $2 and fingerprint = $3',
-    [saga.name, id, fingerprint],
+    `select 1 from hf.saga where name = $1 and id = $2 and fingerprint = $3
+       and context->'principal'->>'id' is not distinct from $4`,
+    [saga.name, storedId, fingerprint, principal?.id ?? null],
   )
   if (same.rowCount === 1) return { id, isNew: false }
   throw new HoldfastError('HF_SAGA_CONFLICT', {
-    detail: `'${saga.name}' was already started for the ID '${toStoredText(id)}' with a different state`,
+    detail: `'${saga.name}' was already started for the ID '${toStoredText(id)}' with a different state or by another user`,
   })
 }
 
-function captureContext(): StoredContext {
-  const { trace, principal } = currentContext() ?? {}
+async function checkPrincipal(
+  { name, service, principal: schema }: Saga,
+  value: object,
+): Promise<Principal> {
+  const parsed =
+    schema === undefined
+      ? { problem: `the contract '${service}' declares no \`principal\`` }
+      : await parsePrincipal(schema, Object(value))
+  if ('principal' in parsed) return parsed.principal
+  throw invalidValue(`the principal for '${name}' is invalid: ${parsed.problem}`)
+}
+
+function captureContext(principal: Principal | undefined): StoredContext {
+  const trace = currentContext()?.trace
   return { traceparent: trace && formatTraceparent(trace), principal }
 }
 
@@ -86,14 +120,18 @@ const START_SQL = `
  * Reads a saga with `executor`, for code that does not run in a Holdfast handler. Returns
  * `undefined` if the saga has not started or is no longer retained.
  *
+ * @param options - `tenant` is the tenant that owns the saga. By default there is none.
  * @throws HF_SAGA_INVALID if the stored state does not match the schema.
  */
 export async function getSaga<State>(
   executor: Executor,
   saga: Saga<never, State>,
   id: string,
+  options: { readonly tenant?: string | undefined } = {},
 ): Promise<SagaSnapshot<State> | undefined> {
-  if (unstorable(id) !== undefined) return undefined
+  assertKnownOptions('getSaga', options, ['tenant'])
+  const storedId = qualifyId(options.tenant ?? currentPrincipal()?.tenant, id)
+  if (unstorable(storedId) !== undefined) return undefined
   // The JSON is read as text, because an application's driver can have its own type parsers.
   const { rows } = await executor.query<{
     status: SagaStatus
@@ -102,7 +140,7 @@ export async function getSaga<State>(
   }>(
     `select status, (progress - 'steps')::text as progress, stuck_reason as stuck from hf.saga
      where name = $1 and id = $2 and status <> 'unmatched'`,
-    [saga.name, id],
+    [saga.name, storedId],
   )
   const [row] = rows
   if (row === undefined) return undefined

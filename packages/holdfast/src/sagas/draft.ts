@@ -6,6 +6,7 @@ import { isHoldfastError } from '../errors/index.ts'
 import { copyForAttempt } from '../execution/index.ts'
 import type {
   EdgeOperation,
+  Principal,
   RetryPolicy,
   Saga,
   SagaAbort,
@@ -20,6 +21,7 @@ import { describeError, invalidValue, type State, toStoredText, updateState } fr
 export interface DraftSource {
   readonly saga: Saga
   readonly id: string
+  readonly principal?: Principal | undefined
   readonly progress: Progress
   readonly state: State
   readonly signals: readonly StoredSignal[]
@@ -105,7 +107,8 @@ export class Draft {
   /** Builds the context of a step's function. */
   contextFor(item: unknown): object {
     const state = copyForAttempt(this.state.value)
-    return { id: this.id, state, item: copyForAttempt(item), abort }
+    const { principal } = this.#source
+    return { id: this.id, principal, state, item: copyForAttempt(item), abort }
   }
 
   /** Calls a function of a step that must not be asynchronous. */

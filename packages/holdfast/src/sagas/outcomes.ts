@@ -19,6 +19,7 @@ export type CallOutcome =
 
 /** Errors that usually mean that the saga and the callee disagree, and not that one is down. */
 const PERMANENT_CODES: ReadonlySet<Code> = new Set([
+  'HF_CALLER_DENIED',
   'HF_CALL_CLIENT_ERROR',
   'HF_CALL_UNDECLARED',
   'HF_IDEMPOTENCY_KEY_CANCELLED',

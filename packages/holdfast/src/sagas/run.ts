@@ -12,11 +12,20 @@
  *   U3. Every attempt of a call has the same idempotency key, in every process.
  */
 import { createHash } from 'node:crypto'
+import { unqualifyId } from '../auth/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { findDatabaseError } from '../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { executeTransaction } from '../execution/index.ts'
-import type { Call, CallStep, EdgeOperation, LocalStep, Saga, SagaStatus } from '../model/index.ts'
+import {
+  type Call,
+  type CallStep,
+  deepFreeze,
+  type EdgeOperation,
+  type LocalStep,
+  type Saga,
+  type SagaStatus,
+} from '../model/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
 import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
@@ -175,7 +184,8 @@ class SagaRun {
     assert(this.#state !== undefined, 'the state is loaded before the first round')
     return new Draft({
       saga,
-      id: this.#claimed.id,
+      id: unqualifyId(this.#claimed.id),
+      principal: deepFreeze(this.#claimed.context.principal),
       progress: this.#progress,
       state: this.#state,
       signals: this.#requests.signals,

@@ -1,6 +1,7 @@
 /**
  * Gives the handlers of a running service access to its sagas, and connects them to its worker.
  */
+import { qualifyId } from '../auth/index.ts'
 import type { SagaAccess, SagaEvent, ServiceContext } from '../context/index.ts'
 import type { Executor, Transaction } from '../db/index.ts'
 import { assert } from '../errors/index.ts'
@@ -14,7 +15,7 @@ import {
   type SagaWaiter,
   type SagaWriter,
 } from '../model/index.ts'
-import { currentContext, type SagaChange } from '../telemetry/index.ts'
+import { currentContext, currentPrincipal, type SagaChange } from '../telemetry/index.ts'
 import { Deadline, type Duration, durationMs } from '../time/index.ts'
 import { Wakeup } from '../messaging/index.ts'
 import { cancelSaga, getSaga, signalSaga, startSaga } from './client.ts'
@@ -52,14 +53,14 @@ export class SagaRuntime implements SagaAccess {
       start: async (reference, state) => {
         const saga = this.#declared(reference)
         const started = await startSaga(executor, saga, state)
-        if (started.isNew) tx.afterCommit(this.#announce(saga, started.id, 'started'))
+        if (started.isNew) tx.afterCommit(this.#announce(saga, toStoredId(started.id), 'started'))
         return started
       },
       cancel: async (reference, id) => {
         const { name } = this.#declared(reference)
         const reason = `Canceled by ${currentContext()?.operation ?? 'a handler'}`
         tx.afterCommit(() => this.onReady(name))
-        return cancelSaga(executor, { name, id }, reason)
+        return cancelSaga(executor, { name, id: toStoredId(id) }, reason)
       },
     }
   }
@@ -74,16 +75,13 @@ export class SagaRuntime implements SagaAccess {
     }
   }
 
-  async signal(tx: Transaction, { declared, parsed, ...signal }: SagaEvent): Promise<void> {
+  async signal(tx: Transaction, { declared, parsed, tenant, ...signal }: SagaEvent): Promise<void> {
     const event = `${declared.contract}.${declared.name}`
     for (const saga of this.#context.service.sagas) {
       const ids = sagaSignals(saga)
         .filter((each) => `${each.event.contract}.${each.event.name}` === event)
-        // The function was declared for this event's payload.
-        .map((each) => each.id(parsed as never))
-      for (const found of new Set(ids)) {
-        if (found === undefined) continue
-        const id = checkIdentifier(found, `the saga ID for ${event}`)
+        .flatMap((each) => findAddressee(each, parsed, tenant) ?? [])
+      for (const id of new Set(ids)) {
         // oxlint-disable-next-line no-await-in-loop -- A transaction runs one statement at a time.
         const status = await signalSaga(frameworkExecutor(tx), saga, id, { ...signal, event })
         const problem = UNMATCHED[status]
@@ -109,7 +107,7 @@ export class SagaRuntime implements SagaAccess {
     const { database, world } = this.#context
     const allowedMs = (currentContext()?.deadline?.remainingMs() ?? Infinity) * WAIT_DEADLINE_RATIO
     const deadline = Deadline.in(world.clock, Math.min(durationMs(timeout), allowedMs))
-    const key = `${saga.name}/${id}`
+    const key = `${saga.name}/${toStoredId(id)}`
     const wakeup = new Wakeup()
     const waits = this.#waits.get(key) ?? new Set()
     this.#waits.set(key, waits.add(wakeup))
@@ -153,6 +151,27 @@ const UNMATCHED: Readonly<Partial<Record<SagaStatus | 'unmatched', string>>> = {
   compensating: 'is being compensated',
   completed: 'has completed',
   compensated: 'has been compensated',
+}
+
+function toStoredId(id: string): string {
+  return qualifyId(currentPrincipal()?.tenant, id)
+}
+
+/** Returns the stored ID of the saga that an event is for. Its payload cannot override its tenant. */
+function findAddressee(
+  signal: ReturnType<typeof sagaSignals>[number],
+  payload: unknown,
+  ownTenant: string | undefined,
+): string | undefined {
+  const event = `${signal.event.contract}.${signal.event.name}`
+  // Both functions were declared for this event's payload.
+  const id = signal.id(payload as never)
+  if (id === undefined) return undefined
+  const tenant = ownTenant ?? signal.tenant?.(payload as never)
+  return qualifyId(
+    tenant === undefined ? undefined : checkIdentifier(tenant, `the tenant for ${event}`),
+    checkIdentifier(id, `the saga ID for ${event}`),
+  )
 }
 
 function isFinished(status: SagaStatus): boolean {

@@ -1,0 +1,54 @@
+/**
+ * Creates a service host for an application's own server.
+ *
+ * `serve` checks at startup that its internal ports are protected. A host cannot see where it is
+ * mounted, so it applies the same rule to each request whose caller the transport has not verified.
+ */
+import { HoldfastError } from '../errors/index.ts'
+import {
+  allowsPlaintext,
+  createServiceHost as createHost,
+  type HostOptions,
+  type ServiceHost,
+} from '../host/index.ts'
+import { problemReply } from '../rpc/index.ts'
+import type { WireHandler } from '../world/index.ts'
+
+const REPORT_INTERVAL_MS = 60_000
+
+const UNVERIFIED = {
+  detail: 'the connection does not prove who is calling',
+  fix: 'Serve `handle` with mutual TLS, as docs/mutual-tls.md describes, or mount `handlePublic`. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
+}
+
+/**
+ * Creates the host of a service. It does nothing until `start` is called.
+ *
+ * `handle` responds with HF_PEER_UNAUTHENTICATED (effect none) to a caller that the transport has
+ * not verified, unless `HOLDFAST_ALLOW_PLAINTEXT` is `true`, `NODE_ENV` is `development` or `test`,
+ * or the caller is on loopback and `NODE_ENV` is not `production`. Both variables are read from
+ * `environment`, and otherwise from `process.env`. Health checks are always answered.
+ */
+export function createServiceHost(options: HostOptions): ServiceHost {
+  const { service, world, environment, onTelemetry } = options
+  const host = createHost(options)
+  const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
+  if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host
+  const nodeEnv = read('NODE_ENV')
+  let nextReportMs = -Infinity
+  const handle: WireHandler = async (request) => {
+    if (request.caller !== undefined || allowsPlaintext(request.remoteAddress ?? '', nodeEnv))
+      return host.handle(request)
+    const health = await host.health.handle(request)
+    if (health !== undefined) return health
+    const error = new HoldfastError('HF_PEER_UNAUTHENTICATED', UNVERIFIED)
+    const nowMs = world.clock.monotonicMs()
+    if (nowMs >= nextReportMs) {
+      nextReportMs = nowMs + REPORT_INTERVAL_MS
+      const source = { service: service.name, operation: 'handle', traceId: undefined }
+      onTelemetry({ type: 'error', ...source, code: error.code, error })
+    }
+    return problemReply(error)
+  }
+  return { ...host, handle }
+}

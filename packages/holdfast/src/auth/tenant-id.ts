@@ -1,0 +1,21 @@
+/**
+ * Gives each tenant its own saga IDs and cancel IDs, by storing them as `@<tenant>/<id>`.
+ *
+ * Invariants:
+ *   N1. Two stored IDs are equal only if their tenants and their IDs are equal.
+ *   N2. Work without a tenant cannot name a tenant's ID, because it includes anonymous requests.
+ *
+ * Rejected alternative: global IDs with an owner. One tenant could then take an ID before another
+ * one uses it, and could find out which IDs exist.
+ */
+
+/** Returns the form in which an ID is stored. Without a tenant, that is usually the ID itself. */
+export function qualifyId(tenant: string | undefined, id: string): string {
+  if (tenant === undefined && !id.startsWith('@')) return id
+  return `@${(tenant ?? '').replaceAll(/[%/]/g, encodeURIComponent)}/${id}`
+}
+
+/** Returns the ID that was passed to `qualifyId`. */
+export function unqualifyId(stored: string): string {
+  return stored.startsWith('@') ? stored.slice(stored.indexOf('/') + 1) : stored
+}

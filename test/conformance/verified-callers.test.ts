@@ -1,0 +1,190 @@
+/**
+ * Tests access control together with the transports that verify, or fail to verify, the caller.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempDisposableSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { edge } from 'holdfast'
+import {
+  createClient,
+  createServiceHost,
+  fetchHandler,
+  httpNetwork,
+  mutualTlsNetwork,
+  nodeListener,
+  nodeWorld,
+  serve,
+  type TelemetryEvent,
+} from 'holdfast/node'
+import { Client } from 'pg'
+import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
+import { responseToError } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { decideRetry } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
+import { nodeRandom } from '../../packages/holdfast/src/world/index.ts'
+import {
+  accessSystem,
+  cloudEvent,
+  payments as paymentsContract,
+  serviceOf,
+  TABLES,
+} from '../support/access-system.ts'
+import { freshPostgresUrl, postgres } from '../support/databases.ts'
+import { curl, openssl, type RawRequest } from '../support/outside-clients.ts'
+
+const DEADLINE = { 'holdfast-deadline-ms': '60000' }
+
+function refund(id: string): RawRequest {
+  const headers = { ...DEADLINE, 'holdfast-caller': 'support', 'content-type': 'application/json' }
+  return { path: '/payments/refund', headers, body: JSON.stringify({ id }) }
+}
+
+function charged(id: string): RawRequest {
+  const headers = {
+    ...DEADLINE,
+    'holdfast-caller': 'payments',
+    'content-type': 'application/cloudevents+json',
+  }
+  return {
+    path: '/holdfast/events',
+    headers,
+    body: JSON.stringify(cloudEvent('payments.charged', id)),
+  }
+}
+
+test('with development certificates, only an edge or the producer has an effect', async () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'holdfast-certs-'))
+  const shop = accessSystem()
+  const names = [...shop.services, ...shop.clients].map(({ name }) => name)
+  const variables = await ensureCertificates(folder.path, [...names, 'stranger'])
+  const [paymentsUrl, ledgerUrl] = [await freshPostgresUrl(), await freshPostgresUrl()]
+  const environment = {
+    ...variables,
+    NODE_ENV: 'production',
+    PORT: '0',
+    DATABASE_URL_ORDERS: await freshPostgresUrl(),
+    DATABASE_URL_PAYMENTS: paymentsUrl,
+    DATABASE_URL_LEDGER: ledgerUrl,
+  }
+  const running = await serve(shop, { environment })
+  await using _ = { [Symbol.asyncDispose]: async () => running.drain() }
+  const [, payments = '', ledger = ''] = running.services.map(({ origin }) => origin)
+  const filesOf = (name: string) => {
+    const file = String(variables['HOLDFAST_TLS_CERT']).replace('{service}', name)
+    return { certFile: file, keyFile: file }
+  }
+
+  for (const [id, client] of Object.entries({ curl, openssl })) {
+    for (const name of ['orders', 'ledger', 'stranger'])
+      assert.equal(await client(payments, refund('forged'), filesOf(name)), 403)
+    for (const name of ['orders', 'support', 'stranger'])
+      assert.equal(await client(ledger, charged('forged'), filesOf(name)), 403)
+    await client(payments, refund(id), filesOf('support'))
+    await client(ledger, charged(id), filesOf('payments'))
+  }
+  const network = await mutualTlsNetwork({
+    name: 'support',
+    identity: String(variables['HOLDFAST_IDENTITY']),
+    caFile: String(variables['HOLDFAST_TLS_CA']),
+    ...filesOf('support'),
+  })
+  const call = createClient({ name: 'support', world: nodeWorld(network), resolve: () => payments })
+  const pay = edge(paymentsContract, { deadline: '30s', only: 'all' })
+  await call(pay.refund, { id: 'tool' })
+  await assert.rejects(call(pay.charge, { id: 'tool' }), { code: 'HF_CALLER_DENIED' })
+  await network.close()
+
+  assert.deepEqual(await readLog(paymentsUrl), ['refund curl', 'refund openssl', 'refund tool'])
+  assert.deepEqual(await readLog(ledgerUrl), ['charged curl', 'charged openssl'])
+})
+
+async function readLog(url: string): Promise<string[]> {
+  const client = new Client(url)
+  await client.connect()
+  const { rows } = await client
+    .query<{ entry: string }>('select entry from log order by 1')
+    .finally(async () => client.end())
+  return rows.map(({ entry }) => entry)
+}
+
+test("a mesh's 403 without problem details never counts toward a dead letter", () => {
+  const decide = (status: number) => {
+    const response = {
+      status,
+      headers: { 'content-type': 'text/plain' },
+      body: Buffer.from('RBAC: access denied'),
+    }
+    return decideRetry(responseToError({ edge: 'a>b' }, 'b', response), 1_000, nodeRandom).kind
+  }
+
+  assert.equal(decide(403), 'unreachable')
+  assert.notEqual(decide(400), 'unreachable')
+})
+
+async function startHost(environment: Readonly<Record<string, string>>) {
+  const [system, network, telemetry] = [accessSystem(), httpNetwork(), new Array<TelemetryEvent>()]
+  const host = createServiceHost({
+    service: serviceOf(system, 'payments'),
+    system,
+    world: nodeWorld(network),
+    connections: await postgres.fresh(),
+    migrations: [{ number: 1, name: 'log', sql: TABLES }],
+    resolve: () => 'http://127.0.0.1:1',
+    onTelemetry: (each) => telemetry.push(each),
+    environment,
+  })
+  await host.start()
+  const send = async (connection: { remoteAddress?: string; caller?: string }) => {
+    const { path, headers, body = '' } = refund('r1')
+    const request = new Request(`http://payments${path}`, { method: 'POST', headers, body })
+    return (await fetchHandler(host.handle)(request, connection)).status
+  }
+  return {
+    host,
+    telemetry,
+    send,
+    [Symbol.asyncDispose]: async () => host.drain().then(async () => network.close()),
+  }
+}
+
+test('in production, `handle` on a plain server believes no caller header', async () => {
+  await using running = await startHost({ NODE_ENV: 'production' })
+  await using server = createServer(nodeListener(running.host.handle)).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const origin = `http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}`
+
+  for (const request of [refund('forged'), charged('forged')])
+    assert.equal(await curl(origin, request), 403)
+
+  assert.equal(await curl(origin, { path: '/livez', headers: {} }), 200)
+  const reports = running.telemetry.filter(
+    ({ type }) => type === 'error' || type === 'request.completed',
+  )
+  assert.deepEqual(
+    reports.map((each) => 'code' in each && each.code),
+    ['HF_PEER_UNAUTHENTICATED'],
+  )
+  assert.equal(await running.send({ caller: 'support' }), 200)
+})
+
+test('elsewhere, `handle` follows the rule of `serve`', async () => {
+  const cases = [
+    [{ NODE_ENV: 'staging' }, [200, 403, 403]],
+    [{ NODE_ENV: 'development' }, [200, 200, 200]],
+    [{ NODE_ENV: 'production', HOLDFAST_ALLOW_PLAINTEXT: 'true' }, [200, 200, 200]],
+  ] as const
+  for (const [environment, expected] of cases) {
+    await using running = await startHost(environment)
+    const statuses = []
+    for (const connection of [
+      { remoteAddress: '::ffff:127.0.0.1' },
+      { remoteAddress: '10.0.0.1' },
+      {},
+    ])
+      statuses.push(await running.send(connection))
+    assert.deepEqual(statuses, expected)
+  }
+})
