@@ -127,9 +127,10 @@ export interface Work {
   }) => unknown
 }
 
+const listTenants = async (tx: SqlExecutor) =>
+  (await tx.query<{ tenant: string }>('select tenants_with_notes() as tenant')).rows
+
 function declareDesk(works: readonly Work[], hasJobs: boolean) {
-  const listTenants = async (tx: SqlExecutor) =>
-    (await tx.query<{ tenant: string }>('select tenants_with_notes() as tenant')).rows
   return service(desk, database, {
     authenticate: authenticate(),
     authorize: { run: 'anyone' },

@@ -104,22 +104,21 @@ test('with development certificates, only an edge or the producer has an effect'
 async function readLog(url: string): Promise<string[]> {
   const client = new Client(url)
   await client.connect()
-  const { rows } = await client
-    .query<{ entry: string }>('select entry from log order by 1')
-    .finally(async () => client.end())
+  const { rows } = await client.query<{ entry: string }>('select entry from log order by 1')
+  await client.end()
   return rows.map(({ entry }) => entry)
 }
 
-test("a mesh's 403 without problem details never counts toward a dead letter", () => {
-  const decide = (status: number) => {
-    const response = {
-      status,
-      headers: { 'content-type': 'text/plain' },
-      body: Buffer.from('RBAC: access denied'),
-    }
-    return decideRetry(responseToError({ edge: 'a>b' }, 'b', response), 1_000, nodeRandom).kind
+const decide = (status: number) => {
+  const response = {
+    status,
+    headers: { 'content-type': 'text/plain' },
+    body: Buffer.from('RBAC: access denied'),
   }
+  return decideRetry(responseToError({ edge: 'a>b' }, 'b', response), 1_000, nodeRandom).kind
+}
 
+test("a mesh's 403 without problem details never counts toward a dead letter", () => {
   assert.equal(decide(403), 'unreachable')
   assert.notEqual(decide(400), 'unreachable')
 })

@@ -395,7 +395,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_SAGA_CONFLICT: {
     effect: 'none',
     status: 409,
-    title: 'the saga was already started with a different state or by another user',
+    title: 'the saga was already started with another state or user',
     fix: 'Use a new ID for each distinct saga, and start the same ID only with the same state.',
   },
   HF_SAGA_SIGNALS_FULL: {
