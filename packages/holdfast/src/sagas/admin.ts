@@ -131,7 +131,7 @@ export async function showSaga(database: Database, name: string, id: string): Pr
 }
 
 /** Returns the latest 100 changes to a saga and to all sagas with its name, oldest first. */
-export async function readSagaAudit(database: Database, target: Target): Promise<SagaAuditEntry[]> {
+async function readSagaAudit(database: Database, target: Target): Promise<SagaAuditEntry[]> {
   const { rows } = await database.query<SagaAuditEntry>(
     `select ${epochMs('at')} as "atMs", id, action, actor, detail from hf.saga_audit
      where name = $1 and (id is null or id = $2) order by at desc limit 100`,

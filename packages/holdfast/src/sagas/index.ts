@@ -13,7 +13,6 @@ export {
   listSagaControls,
   listSagas,
   type Operator,
-  readSagaAudit,
   retrySaga,
   type SagaAuditEntry,
   type SagaControl,

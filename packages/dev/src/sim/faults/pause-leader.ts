@@ -19,7 +19,7 @@ const PAUSE_TTLS = 2.5
 const WEIGHT = 4
 
 /** Matches the name or target of a fault that pauses a leader. */
-export const LEADER_PAUSE = / as leader \S+ before \w+/
+export const LEADER_PAUSE: RegExp = / as leader \S+ before \w+/
 
 /** Gives each service with a leader a second instance to take over, unless the scenario decides. */
 export function withStandbyInstances({ services }: System, instances: Instances = {}): Instances {

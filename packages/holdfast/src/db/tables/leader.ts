@@ -6,7 +6,7 @@
 export const STALE_TOKEN_SQLSTATE = 'HF001'
 
 /** Creates the tables and functions. */
-export const LEADER_TABLES = `
+export const LEADER_TABLES: string = `
 create table hf.leader (
   name   text primary key,
   round  bigint not null,
