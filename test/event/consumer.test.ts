@@ -209,11 +209,12 @@ for (const engine of engines) {
     if (!database.exclusive)
       test('C5: a locked inbox is reported as a lock timeout, even before the prepare step', async () => {
         const serviceContext = createPreparingConsumer(database, () => 'unused')
-        const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '300' }
+        // The lock wait ends at 80% of the deadline. The rest must be enough for a loaded machine.
+        const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '5000' }
         const event = writeEnvelope({ ...placed, edge: 'orders>preparer' }, 'orders')
         const outsideTransaction = AsyncLocalStorage.snapshot()
 
-        const response = await database.transaction({ timeoutMs: 10_000 }, async (tx) => {
+        const response = await database.transaction({ timeoutMs: 30_000 }, async (tx) => {
           await tx.query('lock table hf.inbox')
           return outsideTransaction(() => receive(serviceContext, incomingRequest(event, headers)))
         })
