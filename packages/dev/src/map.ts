@@ -4,6 +4,7 @@
 export {
   checkThresholds,
   findBreakingChanges,
+  findSagaConflicts,
   diffMaps,
   toJson,
   buildMap,
@@ -20,6 +21,7 @@ export {
   type Thresholds,
   type MapOptions,
   type Observation,
+  type SagaConflict,
   type Severity,
   type SvgOptions,
   type SystemMap,

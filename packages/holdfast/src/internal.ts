@@ -98,6 +98,12 @@ export {
   type EdgeOperation,
   edgeOperations,
   client,
+  flattenSteps,
+  type LeaderEffect,
+  type RetryPolicy,
+  type Saga,
+  type SagaStep,
+  type Schedule,
   listPermissions,
   type Permission,
   type EdgePolicy,
@@ -140,6 +146,7 @@ export {
   readRetryAfterMs,
   createClient,
 } from './rpc/index.ts'
+export { definitionOf, findIncompatibilities } from './sagas/index.ts'
 export {
   addFrameworkFolder,
   currentContext,

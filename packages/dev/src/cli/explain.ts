@@ -14,12 +14,14 @@ import {
   type ExplainedStage,
   HoldfastError,
   type EdgeOperation,
+  edgeOperations,
   type System,
   loadSystem,
   paint,
   print,
   printJson,
 } from 'holdfast/internal'
+import { describeBackgroundUses } from '../map/index.ts'
 
 interface ExplainOptions {
   readonly json?: boolean
@@ -29,6 +31,8 @@ interface NamedOperation {
   /** For example, `orders>payments.authorize`. */
   readonly name: string
   readonly reference: EdgeOperation
+  /** Describes each use by a saga, a schedule or a leader. */
+  readonly background: readonly string[]
   /** The file and line of the declaration, relative to the working directory. */
   readonly location: string | undefined
 }
@@ -54,8 +58,9 @@ export async function explainEdge(
   const target = matching[0]?.reference.target ?? ''
   const service = system.services.find((each) => each.name === target)
   const isExternal = service === undefined
-  const explained = matching.map(({ name: edge, reference, location }) => {
-    return { edge, location, out: explain(reference, { isExternal }).map(withConnection) }
+  const explained = matching.map(({ name: edge, reference, location, background }) => {
+    const out = explain(reference, { isExternal }).map(withConnection)
+    return { edge, location, background, out }
   })
   // The server stages of an external service are unknown.
   const serverStages = isExternal ? [] : explainServer(service).map(withSockets)
@@ -93,18 +98,12 @@ function toFixedSettings(numbers: Readonly<Record<string, number>>): readonly Ex
 function listOperations(system: System): readonly NamedOperation[] {
   return system.services.flatMap((service) =>
     service.uses.flatMap((edge) =>
-      Object.entries<unknown>(edge).flatMap(([operation, reference]) =>
-        operation === '~edge'
-          ? []
-          : // Apart from `~edge`, an edge has one property for each callable operation.
-            [
-              {
-                name: `${service.name}>${edge['~edge'].target}.${operation}`,
-                reference: reference as EdgeOperation,
-                location: toRelativeLocation(edge['~edge'].location),
-              },
-            ],
-      ),
+      edgeOperations(edge).map((reference) => ({
+        name: `${service.name}>${reference.target}.${reference.operation.name}`,
+        reference,
+        background: describeBackgroundUses(service, reference),
+        location: toRelativeLocation(edge['~edge'].location),
+      })),
     ),
   )
 }
@@ -112,11 +111,13 @@ function listOperations(system: System): readonly NamedOperation[] {
 interface EdgeExplanation {
   readonly edge: string
   readonly location: string | undefined
+  readonly background: readonly string[]
   readonly out: readonly ExplainedStage[]
 }
 
-function printEdge({ edge, location, out }: EdgeExplanation): void {
+function printEdge({ edge, location, background, out }: EdgeExplanation): void {
   print(paint('bold', edge))
+  for (const line of background) print(`  ${line}`)
   printStages(out, location)
   print('')
 }

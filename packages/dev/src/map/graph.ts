@@ -7,13 +7,14 @@
  * A declaration lists the edges of a service, but not which handler uses which edge. The graph
  * therefore overestimates: a handler that can make calls is assumed to call each operation that its
  * service uses once, and a handler that can emit is assumed to emit every event. The `causes`
- * option replaces this estimate for individual handlers.
+ * option replaces this estimate for individual handlers. An operation that a saga or a leader
+ * declares is assumed to be in `uses` for that reason, and is left out of the estimate.
  *
  * Invariants:
  *   G1. A handler without a prepare phase makes no calls, because it has no access to `call`.
  *   G2. A query emits no events, because it has no access to `emit`.
- *   G3. Without `causes`, the graph contains every possible call and event, and counts each call
- *       once.
+ *   G3. Without `causes`, the graph contains every other possible call and event, and counts
+ *       each call once.
  */
 import {
   HoldfastError,
@@ -29,6 +30,13 @@ import {
   type Subscription,
   type System,
 } from 'holdfast/internal'
+import {
+  type BackgroundCaller,
+  type BackgroundWork,
+  buildBackgroundWork,
+  findBackgroundCallers,
+  findWaitingSagas,
+} from './background.ts'
 import { keyName } from './render/key-name.ts'
 import { type EdgePolicySummary, summarizePolicy } from './edge-policy.ts'
 
@@ -48,6 +56,8 @@ export interface CallEdge {
   readonly policy: EdgePolicySummary
   /** The same policy object that the edge enforces at run time. */
   readonly resolved: ResolvedPolicy
+  /** The sagas, schedules and leaders that use the edge. */
+  readonly backgroundCallers: readonly BackgroundCaller[]
 }
 
 /** The edge from an event to one of its subscribers. */
@@ -64,6 +74,8 @@ export interface EventEdge {
   readonly orderedBy: string | undefined
   /** Which acknowledgement lets the producer delete the event, when a broker is used. */
   readonly ack: Acknowledgement
+  /** The names of the target's sagas that wait for the event. */
+  readonly awaitedBy: readonly string[]
 }
 
 /** A call that a handler may make, and how many times per execution. */
@@ -115,7 +127,7 @@ export interface ClientNode {
 }
 
 /** The nodes and edges of a declared system. */
-export interface Graph {
+export interface Graph extends BackgroundWork {
   readonly system: string
   readonly services: readonly ServiceNode[]
   readonly stores: readonly Store[]
@@ -166,6 +178,7 @@ export function buildGraph(system: System, causes: Causes = {}): Graph {
     handlers: applyCauses(handlers, calls, causes),
     clients: system.clients.map((each) => buildClient(each, contracts)),
     permissions: listPermissions(system),
+    ...buildBackgroundWork(system.services),
   }
 }
 
@@ -198,11 +211,17 @@ export function mergeEdgesByName(calls: readonly CallEdge[]): ReadonlyMap<string
   return merged
 }
 
+/** Returns true if a saga uses the edge only to compensate a step. */
+export function isCompensation({ backgroundCallers }: CallEdge): boolean {
+  return backgroundCallers.some((each) => each.isCompensation)
+}
+
 function mergeEdges(one: CallEdge, other: CallEdge): CallEdge {
   const slower = other.policy.deadlineMs > one.policy.deadlineMs ? other : one
   const attemptsMax = Math.max(one.policy.attemptsMax, other.policy.attemptsMax)
   const hasFallback = one.policy.hasFallback && other.policy.hasFallback
-  return { ...slower, policy: { ...slower.policy, attemptsMax, hasFallback } }
+  const backgroundCallers = [...one.backgroundCallers, ...other.backgroundCallers]
+  return { ...slower, backgroundCallers, policy: { ...slower.policy, attemptsMax, hasFallback } }
 }
 
 function contractsOf({ services, external }: System): ReadonlyMap<string, Contract> {
@@ -215,7 +234,8 @@ function operationsOf(contract: Contract): Contract['~contract']['operations'] {
 
 function buildCallEdges(service: Service, contracts: ReadonlyMap<string, Contract>): CallEdge[] {
   return service.uses.flatMap((edge) =>
-    Object.values(referencesOf(edge)).map(({ target, operation, policy }) => {
+    Object.values(referencesOf(edge)).map((reference) => {
+      const { target, operation, policy } = reference
       const name = `${service.name}>${target}.${operation.name}`
       assertDeclared(name, operation.kind, contracts.get(target), operation.name)
       return {
@@ -227,6 +247,7 @@ function buildCallEdges(service: Service, contracts: ReadonlyMap<string, Contrac
         isIdempotent: operation.kind === 'query' || operation.keyed,
         policy: summarizePolicy(policy),
         resolved: policy,
+        backgroundCallers: findBackgroundCallers(service, reference),
       }
     }),
   )
@@ -249,6 +270,7 @@ function buildEventEdges(service: Service, contracts: ReadonlyMap<string, Contra
       event: event.name,
       orderedBy: event.orderingKey === undefined ? undefined : keyName(event.orderingKey),
       ack: isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
+      awaitedBy: findWaitingSagas(service, `${event.contract}.${event.name}`),
     }
   })
 }
@@ -283,7 +305,9 @@ function assertDeclared(
 }
 
 function buildHandlers(service: Service, calls: readonly CallEdge[]): HandlerNode[] {
-  const uses = calls.map((edge) => ({ edge, times: 1 }))
+  const uses = calls
+    .filter(({ backgroundCallers }) => backgroundCallers.every(({ kind }) => kind === 'schedule'))
+    .map((edge) => ({ edge, times: 1 }))
   const operations = Object.values(operationsOf(service.contract))
   const events = operations.filter((each) => each.kind === 'event')
   const emits = events.map((each) => `${service.name}.${each.name}`)

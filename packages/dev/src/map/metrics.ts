@@ -12,8 +12,10 @@ import type { Path } from './path.ts'
 export interface CallMetrics extends Latency {
   readonly edge: CallEdge
   readonly fit: AttemptsThatFit
-  /** The worst-case number of calls in flight, or `undefined` if no request rate is given. */
+  /** The worst-case number of calls in flight, or `undefined` if the edge's rate is unknown. */
   readonly inFlight: number | undefined
+  /** True if sagas, schedules or leaders use the edge, and no handler of a request or event does. */
+  readonly isBackgroundOnly: boolean
 }
 
 /** The computed metrics of a system, which are the input to the lints. */

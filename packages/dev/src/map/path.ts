@@ -6,6 +6,9 @@
  * the system calls. Events are not part of a path, because the response does not wait for
  * subscribers. The services that they reach are listed in `asyncDependencies`, and each
  * subscription starts its own path.
+ *
+ * No response waits for a saga, a schedule or a leader either. An operation that only they call
+ * starts its own path, so that thresholds still apply to it.
  */
 import { DELIVERIES_MAX, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from 'holdfast/internal'
 import { findHeaviestPath, type Load, computeLoads } from './analysis/amplification.ts'
@@ -17,7 +20,7 @@ import {
 } from './analysis/availability.ts'
 import type { CallGraph, CallStep } from './analysis/call-graph.ts'
 import { computeDepths } from './analysis/depth.ts'
-import type { Graph, HandlerNode } from './graph.ts'
+import type { CallEdge, Graph, HandlerNode } from './graph.ts'
 import { type Latency, stepLatency, computeWaits, type WorkMs } from './analysis/latency.ts'
 import { slowRequestRatio } from './analysis/tail-latency.ts'
 
@@ -31,6 +34,8 @@ export interface Path {
   /** For example, `POST /orders` or `event inventory.reserved`. */
   readonly entryPoint: string
   readonly isEvent: boolean
+  /** True if only sagas, schedules or leaders call the handler. */
+  readonly isBackground: boolean
   /** The longest time that the handler waits for its dependencies, excluding its own work. */
   readonly waits: Latency & { readonly path: readonly string[] }
   readonly amplification: Omit<Load, 'heaviest'> & {
@@ -45,7 +50,7 @@ export interface Path {
    */
   readonly fanOut: { readonly calls: number; readonly tailRatio: number }
   readonly availability: PathAvailability
-  /** The services that the path reaches only asynchronously, through events. */
+  /** The services that the path reaches only asynchronously, through events and sagas. */
   readonly asyncDependencies: readonly string[]
 }
 
@@ -61,15 +66,16 @@ export function buildPaths(
   callGraph: CallGraph,
   assumptions: Assumptions,
 ): readonly Path[] {
+  const indexes = new Map(callGraph.handlers.map(({ name }, index) => [name, index]))
   const context: PathContext = {
     callGraph,
     assumptions,
     waits: computeWaits(callGraph, assumptions.workMs),
     depths: computeDepths(callGraph),
-    triggers: findTriggeredHandlers(callGraph),
+    triggers: findTriggeredHandlers(graph, callGraph, indexes),
+    backgroundCallees: findBackgroundCallees(graph),
     availabilityOf: createAvailabilityCalculator(graph, assumptions.availability),
   }
-  const indexes = new Map(callGraph.handlers.map(({ name }, index) => [name, index]))
   return findEntryPoints(graph, callGraph).map((handler) =>
     buildPath(context, get(indexes, handler.name)),
   )
@@ -81,8 +87,9 @@ interface PathContext {
   readonly assumptions: Assumptions
   readonly waits: readonly Latency[]
   readonly depths: readonly number[]
-  /** For each handler, the handlers that it triggers through calls and events. */
+  /** For each handler, the handlers that it triggers through calls, events and sagas. */
   readonly triggers: readonly (readonly number[])[]
+  readonly backgroundCallees: ReadonlySet<string>
   readonly availabilityOf: (handler: string) => PathAvailability
 }
 
@@ -99,6 +106,17 @@ function findEntryPoints(
   )
 }
 
+/** Returns the operations that background work calls and declared clients do not. */
+function findBackgroundCallees({ calls, clients }: Graph): ReadonlySet<string> {
+  const background = calls.filter(({ backgroundCallers }) => backgroundCallers.length > 0)
+  const ofClients = new Set(clients.flatMap((each) => each.calls.map(calleeName)))
+  return new Set(background.map(calleeName).filter((each) => !ofClients.has(each)))
+}
+
+function calleeName({ target, operation }: Pick<CallEdge, 'target' | 'operation'>): string {
+  return `${target}.${operation}`
+}
+
 function buildPath(context: PathContext, root: number): Path {
   const { callGraph, assumptions, waits, depths } = context
   const handler = at(callGraph.handlers, root)
@@ -113,6 +131,7 @@ function buildPath(context: PathContext, root: number): Path {
     name: handler.name,
     entryPoint: describeEntryPoint(handler),
     isEvent,
+    isBackground: handler.route === undefined && context.backgroundCallees.has(handler.name),
     waits: {
       // The caller or the relay stops waiting after this time.
       enforcedMs: Math.min(isEvent ? DELIVERY_MS_MAX : DEADLINE_MS_MAX, enforcedMs),
@@ -174,16 +193,30 @@ function fanOutOf(loads: ReadonlyMap<number, Load>, root: number): Path['fanOut'
   return { calls, tailRatio: slowRequestRatio(calls) }
 }
 
-/** Returns, for each handler, the indexes of its callees and of the subscribers to its events. */
-function findTriggeredHandlers({ handlers, steps }: CallGraph): readonly (readonly number[])[] {
+/**
+ * Returns, for each handler, the indexes of its callees, of the subscribers to its events, and of
+ * the callees of the sagas that it can start. A query cannot start a saga.
+ */
+function findTriggeredHandlers(
+  { calls }: Graph,
+  { handlers, steps }: CallGraph,
+  indexes: ReadonlyMap<string, number>,
+): readonly (readonly number[])[] {
   const subscribers = Map.groupBy(handlers.keys(), (index) => at(handlers, index).subscribesTo)
-  return handlers.map(({ emits }, index) => [
+  const sagaCalls = Map.groupBy(
+    calls.filter(({ backgroundCallers }) => backgroundCallers.some(({ kind }) => kind === 'saga')),
+    ({ source }) => source,
+  )
+  return handlers.map(({ emits, kind, service }, index) => [
+    ...(kind === 'query' ? [] : (sagaCalls.get(service) ?? [])).map((edge) =>
+      get(indexes, calleeName(edge)),
+    ),
     ...at(steps, index).map(({ to }) => to),
     ...emits.flatMap((event) => subscribers.get(event) ?? []),
   ])
 }
 
-/** Returns the services that the path reaches only through events. */
+/** Returns the services that the path reaches only through events and sagas. */
 function findAsyncDependencies(
   { callGraph, triggers }: PathContext,
   loads: ReadonlyMap<number, Load>,

@@ -17,6 +17,7 @@ import type { Finding } from './lints/finding.ts'
 import { type Causes, type Graph, buildGraph } from './graph.ts'
 import { stepLatency, computeWaits, type WorkMs } from './analysis/latency.ts'
 import { lintDeclarations } from './lints/declaration-lints.ts'
+import { lintLeaders } from './lints/leader-lints.ts'
 import { lintLoad } from './lints/load-lints.ts'
 import type { Observation } from './observed/aggregate.ts'
 import { buildPaths } from './path.ts'
@@ -115,6 +116,7 @@ export function buildMap(system: System, options: MapOptions = {}): SystemMap {
     broker: options.broker ?? HTTP_PUSH,
     findings: sortBySeverity([
       ...lintDeclarations(metrics),
+      ...lintLeaders(graph),
       ...lintPolicies(metrics, workMs),
       ...lintLoad(metrics, (service) => instances[service] ?? 1),
       ...drift,
@@ -164,13 +166,16 @@ function computeCallMetrics(
 ): readonly CallMetrics[] {
   const waits = computeWaits(callGraph, workMs)
   const indexes = new Map(callGraph.handlers.map(({ name }, index) => [name, index]))
+  const onPaths = new Set(graph.handlers.flatMap(({ calls }) => calls.map(({ edge }) => edge)))
   return graph.calls.map((edge) => {
     const to = get(indexes, `${edge.target}.${edge.operation}`)
     const latency = stepLatency(callGraph, waits, { to, times: 1, edge }, workMs)
-    const rate = rateOf(edge.name)
+    const isBackgroundOnly = edge.backgroundCallers.length > 0 && !onPaths.has(edge)
+    const rate = isBackgroundOnly ? undefined : rateOf(edge.name)
     return {
       edge,
       ...latency,
+      isBackgroundOnly,
       fit: attemptsThatFit(edge.policy),
       inFlight:
         rate === undefined

@@ -5,6 +5,7 @@
  * the SQL that claims and saves it, and `worker.ts` finds the sagas that are due.
  */
 export { getSaga, startSaga } from './client.ts'
+export { definitionOf, findIncompatibilities } from './releases.ts'
 export { SagaRuntime } from './runtime.ts'
 export { createSagaWorker } from './worker.ts'
 export {

@@ -114,6 +114,31 @@ function describeChange(name: string, stored: Outline, current: Outline): string
     : `step '${name}' was removed or renamed`
 }
 
+/** A change that sagas of an earlier definition cannot continue on. */
+export interface Incompatibility {
+  /** Only sagas that have started this step are affected. If it is `undefined`, all of them are. */
+  readonly step: string | undefined
+  readonly problem: string
+}
+
+/** Compares an earlier definition with this release's saga of the same name, if it has one. */
+export function findIncompatibilities(
+  { outline: stored }: Definition,
+  saga: Saga | undefined,
+): readonly Incompatibility[] {
+  if (saga === undefined) return [{ step: undefined, problem: 'this release does not declare it' }]
+  const { version } = stored
+  if (version !== saga.version && saga.upcast[version] === undefined)
+    return [
+      { step: undefined, problem: `this release has no upcaster for state version ${version}` },
+    ]
+  const { outline } = definitionOf(saga)
+  return findChangedSteps(stored, outline).map((step) => ({
+    step,
+    problem: describeChange(step, stored, outline),
+  }))
+}
+
 /** Tells a worker how to continue a saga that another definition ran last. */
 export interface Takeover {
   /** Why this release cannot run the saga (V1). */
@@ -246,19 +271,14 @@ export class Release {
         `saga '${other.name}': ${problem} (unfinished sagas that need it: ${found}, such as '${example}')`,
       ]
     }
-    if (saga === undefined) return count('true', [], 'this release does not declare it')
-    const { version } = other.outline
-    if (version !== saga.version && saga.upcast[version] === undefined)
-      return count('true', [], `this release has no upcaster for state version ${version}`)
-    const { outline } = definitionOf(saga)
     const problems: string[] = []
-    for (const name of findChangedSteps(other.outline, outline)) {
+    for (const { step, problem } of findIncompatibilities(other, saga)) {
+      const [condition, values] = step === undefined ? ['true', []] : [HAS_STARTED, [step]]
       // oxlint-disable-next-line no-await-in-loop -- Each check can be a long scan.
-      problems.push(
-        ...(await count(HAS_STARTED, [name], describeChange(name, other.outline, outline))),
-      )
+      problems.push(...(await count(condition, values, problem)))
     }
-    return problems.length > 0 ? problems : this.#findUnreadableState(saga, other)
+    if (problems.length > 0 || saga === undefined) return problems
+    return this.#findUnreadableState(saga, other)
   }
 
   async #findUnreadableState(saga: Saga, other: Definition): Promise<readonly string[]> {

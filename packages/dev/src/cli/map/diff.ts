@@ -7,6 +7,8 @@
  */
 import {
   diffMaps,
+  findSagaConflicts,
+  renderSagaConflicts,
   renderDifferences,
   buildGraph,
   buildMap,
@@ -27,9 +29,11 @@ export async function printDifferences(
     const oldSystem = await loadSystem(old)
     return buildMap(oldSystem, restrictAssumptions(oldSystem, assumptions))
   })
-  const differences = diffMaps(before, buildMap(system, assumptions))
-  if (json) printJson({ since: diff, differences })
-  else print(renderDifferences(differences, diff))
+  const after = buildMap(system, assumptions)
+  const [differences, sagaConflicts] = [diffMaps(before, after), findSagaConflicts(before, after)]
+  if (json) return printJson({ since: diff, differences, sagaConflicts })
+  print(renderDifferences(differences, diff))
+  if (sagaConflicts.length > 0) print(`\n${renderSagaConflicts(sagaConflicts)}`)
 }
 
 /** Restricts the assumptions to the services and stores that exist in `system`. */

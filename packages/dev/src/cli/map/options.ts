@@ -10,6 +10,7 @@ export interface MapCommandOptions {
   readonly mermaid?: boolean
   readonly svg?: string
   readonly team?: string
+  readonly saga?: string
   readonly diff?: string
   readonly fromOtlp?: string
   readonly availability?: readonly string[]
@@ -28,7 +29,10 @@ export interface MapCommandOptions {
 const OTLP_OPTIONS: ReadonlySet<string> = new Set(['fromOtlp', 'json', 'svg'])
 
 /** The options that render a single map, and so cannot be used with `--diff`. */
-const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team'])
+const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team', 'saga'])
+
+/** The options that can be used with `--saga`. */
+const SAGA_OPTIONS: ReadonlySet<string> = new Set(['saga', 'json', 'mermaid', 'svg'])
 
 /**
  * Rejects options that would be ignored, because an ignored threshold would look like one that was
@@ -51,6 +55,13 @@ export function assertCompatibleOptions(options: MapCommandOptions): void {
     throw new HoldfastError('HF_USAGE', {
       detail: `${toFlag(ignored)} cannot be used with --diff, because it renders a single map`,
       fix: `Run \`holdfast map\` once with ${toFlag(ignored)}, and once with --diff.`,
+    })
+  }
+  const ignoredBySaga = Object.keys(options).find((name) => !SAGA_OPTIONS.has(name))
+  if (options.saga !== undefined && ignoredBySaga !== undefined) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: `${toFlag(ignoredBySaga)} cannot be used with --saga, because it applies to the whole map`,
+      fix: 'Only --json, --mermaid and --svg can be used with --saga.',
     })
   }
   if (team === undefined || svg !== undefined) return

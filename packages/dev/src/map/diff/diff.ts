@@ -1,11 +1,24 @@
 /**
  * Compares two maps of the same system, and lists the services, databases, permissions, edges,
- * paths and findings that were added, removed or changed.
+ * sagas, schedules, leaders, paths and findings that were added, removed or changed.
  *
  * Two maps that print the same text have no differences. Assumptions and observations are not
  * compared.
  */
 import { describeCall, describeEntryPoint, describeEvent } from '../render/edge-label.ts'
+import { type LeaderNode, listSteps, type SagaNode, type StepNode } from '../background.ts'
+import {
+  describeAction,
+  describeCompensation,
+  describeLeader,
+  describeLimits,
+  describeSaga,
+  describeSchedule,
+  effectName,
+  formatCron,
+  formatLongDuration,
+  formatProtection,
+} from '../render/background-label.ts'
 import { formatFinding } from '../render/text.ts'
 import type { HandlerNode } from '../graph.ts'
 import type { Path } from '../path.ts'
@@ -16,7 +29,18 @@ import type { CallMetrics } from '../metrics.ts'
 /** An item on the map that was added, removed or changed. */
 export interface Difference {
   readonly change: 'added' | 'removed' | 'changed'
-  readonly kind: 'service' | 'store' | 'permission' | 'call' | 'event' | 'path' | 'finding'
+  readonly kind:
+    | 'service'
+    | 'store'
+    | 'permission'
+    | 'call'
+    | 'event'
+    | 'saga'
+    | 'step'
+    | 'schedule'
+    | 'leader'
+    | 'path'
+    | 'finding'
   readonly name: string
   /** The old values of the attributes that differ. It is empty for an added item. */
   readonly before: readonly string[]
@@ -46,6 +70,10 @@ const KINDS: readonly Difference['kind'][] = [
   'permission',
   'call',
   'event',
+  'saga',
+  'step',
+  'schedule',
+  'leader',
   'path',
   'finding',
 ]
@@ -94,6 +122,12 @@ function collectItems({ graph, calls, paths, findings, broker }: SystemMap): Map
     ...graph.events.map((each): MapItem => {
       return { kind: 'event', name: each.name, attributes: { '': describeEvent(each, broker) } }
     }),
+    ...graph.sagas.flatMap(toSagaItems),
+    ...graph.schedules.map((each): MapItem => {
+      const attributes = { runs: `\`${formatCron(each)}\``, '': describeSchedule(each).join('; ') }
+      return { kind: 'schedule', name: each.id, attributes }
+    }),
+    ...graph.leaders.map(toLeaderItem),
     ...paths.map((each) => toPathItem(each, handlers.get(each.name))),
     ...findings.map((each): MapItem => {
       const name = `${each.code} at ${each.location}`
@@ -142,6 +176,47 @@ function toCallItem(metrics: CallMetrics, callee: HandlerNode | undefined): MapI
       'suppresses retries:': suppressesRetries ? 'yes' : 'no',
     },
   }
+}
+
+function toSagaItems(saga: SagaNode): readonly MapItem[] {
+  const attributes = {
+    '': describeSaga(saga).join('; '),
+    'state version': String(saga.declared.version),
+    'steps:': formatOrder(saga.steps),
+  }
+  const steps = listSteps(saga.steps).map((step): MapItem => {
+    const [compensation, limits] = [describeCompensation(step), describeLimits(step, saga)]
+    return {
+      kind: 'step',
+      name: `${saga.id}/${step.name}`,
+      attributes: {
+        '': describeAction(step),
+        'phase:': step.phase,
+        ...(step.isConditional ? { 'conditional:': 'yes' } : {}),
+        ...(compensation === undefined ? {} : { 'compensation:': compensation }),
+        ...(limits.length === 0 ? {} : { 'limits:': limits.join('; ') }),
+        ...('retry' in step
+          ? { 'retry delay up to': formatLongDuration(step.retry.maxDelayMs) }
+          : {}),
+      },
+    }
+  })
+  return [{ kind: 'saga', name: saga.id, attributes }, ...steps]
+}
+
+/** Formats the order and nesting of steps: `reserve, checks(risk | limit), charge`. */
+function formatOrder(steps: readonly StepNode[]): string {
+  const format = (step: StepNode): string =>
+    'branches' in step ? `${step.name}(${step.branches.map(formatOrder).join(' | ')})` : step.name
+  return steps.map(format).join(', ')
+}
+
+function toLeaderItem(leader: LeaderNode): MapItem {
+  const effects = leader.effects.map(
+    (each) => [`${effectName(each)}:`, formatProtection(each)] as const,
+  )
+  const attributes = { '': describeLeader(leader).join('; '), ...Object.fromEntries(effects) }
+  return { kind: 'leader', name: leader.id, attributes }
 }
 
 function toPathItem(path: Path, handler: HandlerNode | undefined): MapItem {

@@ -6,6 +6,7 @@
  */
 import type { BreakingChange } from './compatibility.ts'
 import type { Difference } from './diff.ts'
+import type { SagaConflict } from './saga-conflicts.ts'
 import { plural } from 'holdfast/internal'
 
 const SIGNS = { added: '+', removed: '−', changed: '~' } as const
@@ -53,6 +54,18 @@ export function renderBreakingChanges(all: readonly BreakingChange[], revision: 
     ...table(['change', 'location', 'description', 'affects'], rows),
     '',
     `${plural(all.length, 'breaking change')}, ${affectedCount} with affected consumers.`,
+  ].join('\n')
+}
+
+/** Renders the changes that running sagas cannot continue on as a table. */
+export function renderSagaConflicts(all: readonly SagaConflict[]): string {
+  const rows = all.map(({ saga, message, affected }) => [`\`${saga}\``, message, affected])
+  return [
+    '### Changes that running sagas cannot continue on',
+    '',
+    ...table(['saga', 'change', 'affects'], rows),
+    '',
+    'While an affected saga exists, the new release fails to start with `HF_SAGA_RELEASE_REFUSED`.',
   ].join('\n')
 }
 

@@ -217,14 +217,16 @@ function lintUnreachableEdges({ graph }: SystemMetrics): Finding[] {
   const usable = new Set(
     graph.handlers.flatMap(({ calls }) => calls.map(({ edge }) => edge.source)),
   )
-  const unreachable = graph.calls.filter(({ source }) => !usable.has(source))
+  const unreachable = graph.calls.filter(
+    ({ source, backgroundCallers }) => !usable.has(source) && backgroundCallers.length === 0,
+  )
   return [...Map.groupBy(unreachable, ({ source }) => source)].map(([source, edges]) => ({
     code: 'unreachable-edge',
     severity: 'warning',
     location: at(edges, 0).name,
     path: [],
     message: `${source} has edges to ${plural(edges.length, 'operation')}, but none of its handlers has a prepare phase in which to make calls`,
-    fix: 'Write the handler as `withPrepare(prepare, run)`, or remove the edge from `uses`.',
+    fix: "Write the handler as `withPrepare(prepare, run)`, or remove the operation from the edge's `only` or the edge from `uses`.",
   }))
 }
 

@@ -8,7 +8,13 @@
  */
 import { FIRST_ATTEMPT_RATIO, formatDuration, plural } from 'holdfast/internal'
 import type { Finding } from './finding.ts'
-import { type CallEdge, type EventEdge, type Graph, mergeEdgesByName } from '../graph.ts'
+import {
+  type CallEdge,
+  type EventEdge,
+  type Graph,
+  isCompensation,
+  mergeEdgesByName,
+} from '../graph.ts'
 import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import { wasUsed, type Observation, type ObservedCalls } from '../observed/aggregate.ts'
 import type { SystemMetrics } from '../metrics.ts'
@@ -32,7 +38,11 @@ export function lintDrift({ graph }: SystemMetrics, observed: Observation): read
         : [...lintExceededLimits(each, found), ...lintFirstAttemptTimeout(each, found)]
     }),
     ...lintDeadLetters(observed),
-    ...lintUnusedEdges([...edges, ...graph.events], observed),
+    // A compensation that was not needed is no sign of an obsolete edge.
+    ...lintUnusedEdges(
+      [...edges.filter((each) => !isCompensation(each)), ...graph.events],
+      observed,
+    ),
   ]
 }
 

@@ -21,6 +21,7 @@ export type FindingCode =
   | 'event-without-subscribers'
   | 'event-unordered'
   | 'route-shadowed'
+  | 'unprotected-effect'
   | 'breaker-window-too-short'
   | 'hedge-too-late'
   | 'attempt-too-short'

@@ -5,9 +5,17 @@
  * shown both by its line style and by its label, so the diagram does not depend on color.
  */
 import { HoldfastError, formatDuration, plural, formatPercent } from 'holdfast/internal'
+import { effectName, formatCallers, formatCron, formatProtection } from './background-label.ts'
+import type { LeaderNode } from '../background.ts'
 import { countCompleted, formatBrokerLabel } from './edge-label.ts'
 import { type UndeclaredEdge, findUndeclaredEdges } from '../observed/undeclared-edges.ts'
-import type { ClientNode, ServiceNode } from '../graph.ts'
+import {
+  type ClientNode,
+  type EventEdge,
+  type Graph,
+  isCompensation,
+  type ServiceNode,
+} from '../graph.ts'
 import { wasUsed, type Observation } from '../observed/aggregate.ts'
 import type { SystemMap } from '../system-map.ts'
 import type { CallMetrics } from '../metrics.ts'
@@ -94,7 +102,7 @@ export function assertFitsSizeLimits(diagram: Diagram, fix: string): void {
 /** Returns the entry points of each service. */
 function findEntryPoints({ graph, paths }: SystemMap): ReadonlyMap<string, readonly string[]> {
   const services = new Map(graph.handlers.map((each) => [each.name, each.service]))
-  const requestPaths = paths.filter(({ isEvent }) => !isEvent)
+  const requestPaths = paths.filter(({ isEvent, isBackground }) => !isEvent && !isBackground)
   const byService = Map.groupBy(requestPaths, (each) => services.get(each.name) ?? '')
   return new Map(
     [...byService].map(([each, all]) => [each, all.map(({ entryPoint }) => entryPoint)]),
@@ -114,8 +122,32 @@ function buildServiceNode(
   return {
     name: title,
     kind: 'service',
-    lines: [...truncateLines(entryPoints, declaredLine), declaredLine(databaseText)],
+    lines: [
+      ...truncateLines(entryPoints, declaredLine),
+      declaredLine(databaseText),
+      ...backgroundLines(graph, title),
+    ],
   }
+}
+
+/** Lists the sagas, schedules and leaders of a service. */
+function backgroundLines({ sagas, schedules, leaders }: Graph, service: string): TextLine[] {
+  const isOwn = (each: { readonly service: string }): boolean => each.service === service
+  return [
+    ...sagas.filter(isOwn).map((each) => name(`saga ${each.name}`)),
+    ...schedules
+      .filter(isOwn)
+      .flatMap((each) => [name(`schedule ${each.name}`), declaredLine(`· ${formatCron(each)}`)]),
+    ...leaders.filter(isOwn).flatMap(leaderLines),
+  ]
+}
+
+function leaderLines(leader: LeaderNode): TextLine[] {
+  const effects = leader.effects.map((each): TextLine => ({
+    text: `· ${effectName(each)}: ${formatProtection(each)}`,
+    tone: each.protection === 'unprotected' ? 'status' : 'declared',
+  }))
+  return [name(`leader ${leader.name}`), ...effects]
 }
 
 function buildClientNode({ name: title }: ClientNode): DiagramNode {
@@ -163,9 +195,15 @@ function callLines(all: readonly CallMetrics[], observation: Observation | undef
       observedLine(`p50 ${formatDuration(observed.p50Ms)} p99 ${formatDuration(observed.p99Ms)}`),
     ]
   }
-  return groupWithFirst(all, policyText).flatMap(([first, group]) => [
-    ...truncateLines(group, (each) => name(each.edge.operation)),
+  const callersText = ({ edge, isBackgroundOnly }: CallMetrics): string =>
+    isBackgroundOnly ? `by ${formatCallers(edge.backgroundCallers)}` : ''
+  const groups = groupWithFirst(all, (each) => policyText(each) + callersText(each))
+  return groups.flatMap(([first, group]) => [
+    ...truncateLines(group, ({ edge }) =>
+      name(isCompensation(edge) ? `${edge.operation} (compensation)` : edge.operation),
+    ),
     declaredLine(policyText(first)),
+    ...(first.isBackgroundOnly ? [declaredLine(callersText(first))] : []),
     ...(group.length === 1 ? latencyLines(first) : []),
   ])
 }
@@ -188,16 +226,22 @@ function buildEventEdges({ graph, observation, broker }: SystemMap): DiagramEdge
       const attempts = observed.map(({ count, failed }) => ({ count: count + failed, failed }))
       const brokerLabel = formatBrokerLabel(first, broker)
       const brokerLines = brokerLabel === undefined ? [] : [declaredLine(brokerLabel)]
-      const lines = [
-        ...truncateLines(all, ({ event }) => name(event)),
-        ...brokerLines,
-        ...lag,
-        ...failureRateLines(attempts),
-      ]
+      const lines = [...eventLines(all), ...brokerLines, ...lag, ...failureRateLines(attempts)]
       const { source, target } = first
       return { kind: 'event', source, target, status, lines: withStatusLine(status, lines) }
     },
   )
+}
+
+/** Lists the events that sagas wait for last, followed by the names of those sagas. */
+function eventLines(all: readonly EventEdge[]): TextLine[] {
+  const sorted = all.toSorted((a, b) => a.awaitedBy.length - b.awaitedBy.length)
+  return groupWithFirst(sorted, ({ awaitedBy }) => awaitedBy.join()).flatMap(([first, group]) => [
+    ...truncateLines(group, ({ event, awaitedBy }) =>
+      name(awaitedBy.length > 0 ? `${event} (awaited)` : event),
+    ),
+    ...first.awaitedBy.map((saga) => declaredLine(`by saga ${saga}`)),
+  ])
 }
 
 /** Returns a line with the failure rate, or no lines if nothing failed. */

@@ -12,6 +12,7 @@ import {
   plural,
   formatPercent,
 } from 'holdfast/internal'
+import { formatCallers } from './background-label.ts'
 import type { EventEdge, HandlerNode } from '../graph.ts'
 import type { ObservedCalls, ObservedEvents, Percentiles } from '../observed/aggregate.ts'
 import type { CallMetrics } from '../metrics.ts'
@@ -36,7 +37,19 @@ export function describeCall(numbers: CallMetrics, key: string | undefined): str
     ...(hasFallback ? ['fallback on failure'] : []),
     ...describeOptions(edge.resolved),
     ...(inFlight === undefined ? [] : [`up to ${formatCount(inFlight)} in flight`]),
+    ...describeBackgroundCallers(numbers),
   ].join('; ')
+}
+
+function describeBackgroundCallers({ edge, isBackgroundOnly }: CallMetrics): string[] {
+  const { backgroundCallers: callers } = edge
+  if (callers.length === 0) return []
+  const prefix = isBackgroundOnly ? 'called by' : 'may also be called by'
+  const isDurable = callers.some(({ kind }) => kind === 'saga')
+  return [
+    `${prefix} ${formatCallers(callers)}`,
+    ...(isDurable ? ['the saga repeats a call that fails'] : []),
+  ]
 }
 
 const TRANSPORT_NAMES = { http: 'HTTP', mux: 'a multiplexed connection' } as const
@@ -84,7 +97,8 @@ export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): strin
   const order = orderedBy === undefined ? 'unordered' : `ordered by ${orderedBy}`
   const brokerText = describeBroker(arrow, broker)
   const suffix = brokerText === undefined ? '' : `, ${brokerText}`
-  return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}`
+  const awaited = arrow.awaitedBy.map((name) => `; awaited by saga ${name}`).join('')
+  return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}${awaited}`
 }
 
 /**

@@ -13,15 +13,10 @@ import type { Path } from '../path.ts'
 import type { Probability } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
 import type { CallMetrics } from '../metrics.ts'
+import { backgroundJson } from './background-json.ts'
+import { bounded, type Json } from './json-value.ts'
 
-/** A JSON value. */
-export type Json =
-  | string
-  | number
-  | boolean
-  | null
-  | readonly Json[]
-  | { readonly [key: string]: Json }
+export type { Json } from './json-value.ts'
 
 /** Converts the map to a JSON value. */
 export function toJson(map: SystemMap): Json {
@@ -39,15 +34,17 @@ export function toJson(map: SystemMap): Json {
     stores: graph.stores.map(({ name, owners }) => ({ name, owners })),
     calls: calls.map((each) => callJson(each, observation)),
     broker: { ...broker },
-    events: graph.events.map(({ name, source, target, event, orderedBy, ack }) => ({
+    events: graph.events.map(({ name, source, target, event, orderedBy, ack, awaitedBy }) => ({
       name,
       source,
       target,
       event,
       orderedBy: orderedBy ?? null,
       ack: broker.ack === 'end-to-end' ? 'end-to-end' : ack,
+      awaitedBy,
       observed: observedEventJson(name, observation),
     })),
+    ...backgroundJson(graph),
     undeclaredEdges: findUndeclaredEdges(graph, observation).map(({ name }) => name),
     demands: demands.map(demandJson),
     paths: paths.map(pathJson),
@@ -64,7 +61,7 @@ export function toJson(map: SystemMap): Json {
 }
 
 function callJson(
-  { edge, fit, inFlight, enforcedMs, unenforcedMs }: CallMetrics,
+  { edge, fit, inFlight, enforcedMs, unenforcedMs, isBackgroundOnly }: CallMetrics,
   observation: Observation | undefined,
 ): Json {
   const { name, source, target, operation, kind, isIdempotent, policy } = edge
@@ -85,6 +82,8 @@ function callJson(
     attemptsThatFit: { slow: fit.slow, fast: fit.fast },
     worstMs: { enforced: bounded(enforcedMs), unenforced: bounded(unenforcedMs) },
     inFlight: inFlight === undefined ? null : bounded(inFlight),
+    backgroundCallers: edge.backgroundCallers.map((each) => ({ kind: each.kind, name: each.name })),
+    backgroundOnly: isBackgroundOnly,
     observed: observedCallJson(name, observation),
   }
 }
@@ -110,6 +109,7 @@ function pathJson(path: Path): Json {
     name,
     entryPoint,
     event: isEvent,
+    background: path.isBackground,
     waitsMs: {
       enforced: bounded(waits.enforcedMs),
       unenforced: bounded(waits.unenforcedMs),
@@ -151,8 +151,4 @@ function probabilityJson({ low, high }: Probability): Json {
 
 function findingJson({ code, severity, location, path, message, fix }: Finding): Json {
   return { code, severity, location, path, message, fix }
-}
-
-function bounded(number: number): number | null {
-  return Number.isFinite(number) ? number : null
 }

@@ -5,6 +5,8 @@
  * name contains only letters and digits. Node ids have a prefix so that a service named `end` is
  * not parsed as a keyword.
  */
+import { formatCallers } from './background-label.ts'
+import { backgroundLines } from './background-mermaid.ts'
 import { formatCallPolicy } from './edge-label.ts'
 import type { ClientNode, ServiceNode, Store } from '../graph.ts'
 import type { SystemMap } from '../system-map.ts'
@@ -21,15 +23,21 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
     ...graph.clients.flatMap(clientLines),
     ...stores,
     ...calls.map((each) => {
-      const { source, target, operation } = each.edge
-      return `  s_${source} == "${operation}<br/>${formatCallPolicy(each)}" ==> s_${target}`
+      const { source, target, operation, backgroundCallers } = each.edge
+      const callers = each.isBackgroundOnly ? `<br/>by ${formatCallers(backgroundCallers)}` : ''
+      return `  s_${source} == "${operation}<br/>${formatCallPolicy(each)}${callers}" ==> s_${target}`
     }),
     ...events.flatMap((group) => {
       const [first] = group
       if (first === undefined) return []
-      const names = group.map(({ event }) => event).join('<br/>')
+      const names = group
+        .map(({ event, awaitedBy }) =>
+          awaitedBy.length === 0 ? event : `${event} (awaited by saga ${awaitedBy.join(', ')})`,
+        )
+        .join('<br/>')
       return [`  s_${first.source} -. "${names}" .-> s_${first.target}`]
     }),
+    ...backgroundLines(graph),
     '  classDef external stroke-dasharray: 4 3',
     '',
   ].join('\n')

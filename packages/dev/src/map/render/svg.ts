@@ -12,6 +12,9 @@ import {
 } from 'holdfast/internal'
 import { groupByTeam, listTeams } from './group-by-team.ts'
 import { fitsSizeLimits, type Diagram, buildDiagram, assertFitsSizeLimits } from './diagram.ts'
+import type { SagaNode } from '../background.ts'
+import { renderSagaText } from './background-text.ts'
+import { drawSaga } from './saga-figure.ts'
 import { renderSvgPage } from './svg-page.ts'
 import type { MapAssumptions, SystemMap } from '../system-map.ts'
 import { renderText } from './text.ts'
@@ -37,13 +40,36 @@ export interface SvgOptions {
  */
 export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
   const diagram = selectDiagram(map, team)
-  return renderSvgPage(diagram, {
+  const drawn = new Set(diagram.nodes.map(({ name }) => name))
+  const sagas = map.graph.sagas.filter(({ service }) => drawn.has(service))
+  const omitted = sagas.length - SAGAS_MAX
+  const note = omitted > 0 ? [`${plural(omitted, 'more saga')}: see --saga`] : []
+  const caption = {
     title: `Service map of ${map.graph.system}`,
     name: team === undefined ? map.graph.system : `${map.graph.system}: team ${team}`,
     header: buildHeader(map, diagram),
-    footer: buildFooter(map),
+    footer: [...buildFooter(map), ...note],
     description: renderText(map),
-  })
+  }
+  return renderSvgPage(diagram, caption, sagas.slice(0, SAGAS_MAX).map(drawSaga))
+}
+
+/** The number of sagas that are drawn below the services. */
+const SAGAS_MAX = 6
+
+/** Renders one saga as an SVG document. */
+export function renderSagaSvg(saga: SagaNode): string {
+  const caption = {
+    title: `Saga ${saga.id}`,
+    name: saga.name,
+    header: [
+      'steps run from top to bottom',
+      'after a failure, compensations run from bottom to top',
+    ],
+    footer: ['edge: retries within one call', 'saga: durable retries of the whole step'],
+    description: renderSagaText(saga),
+  }
+  return renderSvgPage({ nodes: [], edges: [] }, caption, [drawSaga(saga)])
 }
 
 function selectDiagram(map: SystemMap, team: string | undefined): Diagram {

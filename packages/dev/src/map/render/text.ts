@@ -13,6 +13,8 @@ import {
   formatObservedEvents,
   formatPercentiles,
 } from './edge-label.ts'
+import { renderLeader, renderSagaText, renderSchedules } from './background-text.ts'
+import { type Paint, plain, type Row, table } from './text-table.ts'
 import type { Demand } from '../analysis/load.ts'
 import type { Finding } from '../lints/finding.ts'
 import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
@@ -22,22 +24,28 @@ import type { Probability } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
 import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 
-/** The role of a piece of text, which determines its color. */
-export type Tone = 'heading' | 'call' | 'event' | 'faint' | Finding['severity']
-
-/** Styles text for a tone without changing its visible width. */
-export type Paint = (tone: Tone, text: string) => string
-
-const plain: Paint = (_tone, text) => text
+export type { Paint, Tone } from './text-table.ts'
 
 /** Renders the map as lines of text. */
 export function renderText(map: SystemMap, paint: Paint = plain): readonly string[] {
+  const { sagas, schedules, leaders } = map.graph
   return [
     headline(map, paint),
     ...section('entry points', table(entryPointRows(map, paint)), paint),
     ...section('clients', table(clientRows(map, paint)), paint),
     ...section('calls', table(callRows(map, paint)), paint),
     ...section('events', table(eventRows(map, paint)), paint),
+    ...section(
+      'sagas',
+      sagas.flatMap((each) => renderSagaText(each, paint)),
+      paint,
+    ),
+    ...section('schedules', renderSchedules(schedules, paint), paint),
+    ...section(
+      'leaders',
+      leaders.flatMap((each) => renderLeader(each, paint)),
+      paint,
+    ),
     ...section('paths', table(map.paths.map((path) => pathRow(path, map, paint))), paint),
     ...section('demand', table(map.demands.map(demandRow)), paint),
     ...section('assumptions', assumptionLines(map), paint),
@@ -56,7 +64,10 @@ function headline({ graph, paths }: SystemMap, paint: Paint): string {
     ...(externalCount > 0 ? [`${externalCount} external`] : []),
     plural(graph.calls.length, 'call'),
     plural(graph.events.length, 'event'),
-    plural(paths.filter(({ isEvent }) => !isEvent).length, 'entry point'),
+    plural(paths.filter((each) => !each.isEvent && !each.isBackground).length, 'entry point'),
+    ...(graph.sagas.length > 0 ? [plural(graph.sagas.length, 'saga')] : []),
+    ...(graph.schedules.length > 0 ? [plural(graph.schedules.length, 'schedule')] : []),
+    ...(graph.leaders.length > 0 ? [plural(graph.leaders.length, 'leader')] : []),
   ]
   return `${paint('heading', graph.system)}  ${paint('faint', counts.join(' · '))}`
 }
@@ -65,33 +76,11 @@ function section(name: string, lines: readonly string[], paint: Paint): readonly
   return lines.length === 0 ? [] : ['', paint('heading', name), ...lines.map((each) => `  ${each}`)]
 }
 
-/** A table row. Every cell except the last is padded to the width of its column. */
-type Row = readonly { readonly text: string; readonly paint?: (text: string) => string }[]
-
-function table(rows: readonly Row[]): readonly string[] {
-  const widths: number[] = []
-  for (const row of rows)
-    for (const [column, { text }] of row.entries())
-      widths[column] = Math.max(widths[column] ?? 0, text.length)
-  return rows.map((row) =>
-    row
-      .map(({ text, paint = identity }, column) => {
-        const gap = column === row.length - 1 ? 0 : (widths[column] ?? 0) - text.length
-        return paint(text) + ' '.repeat(gap)
-      })
-      .join('  '),
-  )
-}
-
-function identity(text: string): string {
-  return text
-}
-
 function entryPointRows({ graph, paths }: SystemMap, paint: Paint): readonly Row[] {
   const handlers = new Map(graph.handlers.map((each) => [each.name, each]))
-  return paths.flatMap(({ name, isEvent, entryPoint }): Row[] => {
+  return paths.flatMap(({ name, isEvent, isBackground, entryPoint }): Row[] => {
     const handler = handlers.get(name)
-    if (isEvent || handler === undefined) return []
+    if (isEvent || isBackground || handler === undefined) return []
     const guarantees = `${entryPoint}; ${describeEntryPoint(handler)}; bounded by the caller's deadline`
     return [edgeRow('caller', `==${operationOf(handler)}==>`, handler.service, guarantees, paint)]
   })
@@ -182,9 +171,14 @@ function pathRow(path: Path, { observation }: SystemMap, paint: Paint): Row {
   const latency = observation?.handlers.get(name)
   const observed =
     latency === undefined ? [] : [`observed: ${formatPercentiles(latency)}, ${latency.count} runs`]
-  const description = [...metrics, availabilityText(availability), ...asyncText, ...observed].join(
-    '; ',
-  )
+  const caller = path.isBackground ? ['called only in the background'] : []
+  const description = [
+    ...caller,
+    ...metrics,
+    availabilityText(availability),
+    ...asyncText,
+    ...observed,
+  ].join('; ')
   return [
     { text: name, paint: (text) => paint(path.isEvent ? 'event' : 'call', text) },
     { text: description },
@@ -248,13 +242,19 @@ function formatEntries(
   return each.length === 0 ? [] : [each.join(', ')]
 }
 
-function assumptionLines({ assumed }: SystemMap): readonly string[] {
+function assumptionLines({ assumed, graph }: SystemMap): readonly string[] {
+  const hasDeclaredCalls = graph.calls.some(({ backgroundCallers }) =>
+    backgroundCallers.some(({ kind }) => kind !== 'schedule'),
+  )
   const { availabilityDefault, availability, causes, workMs, instances, ratePerSecond } = assumed
   const overridden = Object.keys(causes)
   return [
     `each service, database and external service has ${formatPercent(availabilityDefault)} availability and fails independently`,
     ...formatEntries(availability, formatPercent).map((each) => `except ${each}`),
     'a handler that can make calls makes every call that its service declares, once each and sequentially',
+    ...(hasDeclaredCalls
+      ? ['except the calls that a saga or a leader declares, which only they make']
+      : []),
     ...(overridden.length === 0 ? [] : [`except ${overridden.join(', ')}: see \`causes\``]),
     ...formatEntries(workMs, formatDuration).map(
       (each) => `maximum processing time per handler: ${each}`,
@@ -263,6 +263,11 @@ function assumptionLines({ assumed }: SystemMap): readonly string[] {
     ...(ratePerSecond === undefined
       ? []
       : [`each entry point receives ${ratePerSecond} requests/s`]),
+    ...(ratePerSecond !== undefined && graph.calls.some((each) => each.backgroundCallers.length > 0)
+      ? [
+          'so does each operation that is called only in the background; other background load is not counted',
+        ]
+      : []),
   ]
 }
 

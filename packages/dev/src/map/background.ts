@@ -1,0 +1,214 @@
+/**
+ * The background work of a service as the map sees it: its sagas, schedules and leaders.
+ *
+ * Sagas and leaders declare the operations that they call. A schedule does not, so one with a
+ * prepare phase is assumed to call every operation that no saga or leader declares.
+ */
+import {
+  type EdgeOperation,
+  edgeOperations,
+  flattenSteps,
+  type LeaderEffect,
+  leaderOperation,
+  type RetryPolicy,
+  type Saga,
+  type SagaStep,
+  type Schedule,
+  scheduleOperation,
+  type Service,
+} from 'holdfast/internal'
+import { type EdgePolicySummary, summarizePolicy } from './edge-policy.ts'
+
+/** The operation that a step or its compensation calls. */
+export interface StepCall {
+  /** For example, `orders>payments.authorize`. */
+  readonly edge: string
+  /** For example, `payments.authorize`. */
+  readonly callee: string
+  readonly policy: EdgePolicySummary
+}
+
+type StepDetails =
+  | {
+      readonly kind: 'call'
+      readonly call: StepCall
+      readonly compensation: StepCall | undefined
+      readonly retry: RetryPolicy
+    }
+  | { readonly kind: 'local'; readonly isCompensated: boolean; readonly retry: RetryPolicy }
+  /** `durationMs` is `undefined` if a function computes it. */
+  | { readonly kind: 'sleep'; readonly durationMs: number | undefined }
+  | {
+      readonly kind: 'wait'
+      readonly events: readonly string[]
+      readonly timeoutMs: number
+      /** If false, a timeout compensates the saga. */
+      readonly handlesTimeout: boolean
+    }
+  | { readonly kind: 'parallel' | 'group'; readonly branches: Branches }
+  | { readonly kind: 'each' | 'repeat'; readonly max: number; readonly branches: Branches }
+
+/** The steps inside a step. Only `parallel` has more than one branch. */
+type Branches = readonly (readonly StepNode[])[]
+
+/** One step of a saga. */
+export type StepNode = StepDetails & {
+  readonly name: string
+  readonly phase: SagaStep['phase']
+  readonly isConditional: boolean
+}
+
+interface BackgroundNode {
+  /** The name in logs, such as `orders:checkout`, `orders@expire` or `ledger.leader:import`. */
+  readonly id: string
+  readonly service: string
+  readonly name: string
+}
+
+/** A saga and its steps, in order. */
+export interface SagaNode extends BackgroundNode {
+  readonly steps: readonly StepNode[]
+  readonly declared: Saga
+}
+
+/** A schedule. */
+export interface ScheduleNode
+  extends
+    BackgroundNode,
+    Pick<Schedule, 'cron' | 'timeZone' | 'missed' | 'maxCatchUp' | 'timeoutMs'> {
+  /** The names of the call edges that it may use. */
+  readonly calls: readonly string[]
+}
+
+/** A leader, and what protects each of its effects after it has been replaced. */
+export interface LeaderNode extends BackgroundNode {
+  readonly everyMs: number
+  readonly ttlMs: number
+  readonly timeoutMs: number
+  readonly effects: readonly LeaderEffect[]
+}
+
+/** The sagas, schedules and leaders of a system. */
+export interface BackgroundWork {
+  readonly sagas: readonly SagaNode[]
+  readonly schedules: readonly ScheduleNode[]
+  readonly leaders: readonly LeaderNode[]
+}
+
+/** A saga, schedule or leader that uses a call edge. */
+export interface BackgroundCaller {
+  readonly kind: 'saga' | 'schedule' | 'leader'
+  readonly name: string
+  /** True if a saga uses the edge only to compensate a step. */
+  readonly isCompensation: boolean
+}
+
+/** Returns the background work of all services. */
+export function buildBackgroundWork(services: readonly Service[]): BackgroundWork {
+  return {
+    sagas: services.flatMap(({ name: service, sagas }) =>
+      sagas.map((declared) => {
+        const { name } = declared
+        const steps = buildSteps(service, declared.steps)
+        return { id: `${service}:${name}`, service, name, steps, declared }
+      }),
+    ),
+    schedules: services.flatMap((each) => each.schedules.map((one) => buildSchedule(each, one))),
+    leaders: services.flatMap(({ name: service, leaders }) =>
+      leaders.map(({ name, everyMs, ttlMs, timeoutMs, effects }) => {
+        const id = leaderOperation(service, name)
+        return { id, service, name, everyMs, ttlMs, timeoutMs, effects }
+      }),
+    ),
+  }
+}
+
+/** Returns the sagas and leaders that declare an operation, or else the schedules that may call it. */
+export function findBackgroundCallers(
+  service: Service,
+  reference: EdgeOperation,
+): readonly BackgroundCaller[] {
+  const declaring = findDeclaringCallers(service, reference)
+  if (declaring.length > 0) return declaring
+  return service.schedules
+    .filter(({ handler }) => handler.prepare !== undefined)
+    .map(({ name }) => ({ kind: 'schedule', name, isCompensation: false }))
+}
+
+/** Returns the steps and all the steps inside them, in order. */
+export function listSteps(steps: readonly StepNode[]): readonly StepNode[] {
+  return steps.flatMap((step) =>
+    'branches' in step ? [step, ...listSteps(step.branches.flat())] : [step],
+  )
+}
+
+/** Returns the names of the service's sagas that wait for an event, such as `risk.cleared`. */
+export function findWaitingSagas({ sagas }: Service, event: string): readonly string[] {
+  const waits = (step: SagaStep): boolean => step.kind === 'wait' && eventsOf(step).includes(event)
+  return sagas.filter(({ steps }) => flattenSteps(steps).some(waits)).map(({ name }) => name)
+}
+
+function findDeclaringCallers(
+  { sagas, leaders }: Service,
+  reference: EdgeOperation,
+): readonly BackgroundCaller[] {
+  return [
+    ...sagas.flatMap(({ name, steps }): BackgroundCaller[] => {
+      const calls = flattenSteps(steps).filter((step) => step.kind === 'call')
+      const isStep = calls.some(({ operation }) => operation === reference)
+      const isUsed = isStep || calls.some((step) => step.compensation?.operation === reference)
+      return isUsed ? [{ kind: 'saga', name, isCompensation: !isStep }] : []
+    }),
+    ...leaders
+      .filter(({ calls }) => calls.some(({ operation }) => operation === reference))
+      .map(({ name }): BackgroundCaller => ({ kind: 'leader', name, isCompensation: false })),
+  ]
+}
+
+function buildSchedule(owner: Service, declared: Schedule): ScheduleNode {
+  const { name, cron, timeZone, missed, maxCatchUp, timeoutMs, handler } = declared
+  const service = owner.name
+  const references = handler.prepare === undefined ? [] : owner.uses.flatMap(edgeOperations)
+  const edges = references
+    .filter((each) => findDeclaringCallers(owner, each).length === 0)
+    .map((each) => buildCall(service, each).edge)
+  const [id, calls] = [scheduleOperation(service, name), [...new Set(edges)]]
+  return { id, service, name, cron, timeZone, missed, maxCatchUp, timeoutMs, calls }
+}
+
+function buildSteps(service: string, steps: readonly SagaStep[]): readonly StepNode[] {
+  return steps.map((step) => ({
+    name: step.name,
+    phase: step.phase,
+    isConditional: step.if !== undefined,
+    ...buildDetails(service, step),
+  }))
+}
+
+function buildDetails(service: string, step: SagaStep): StepDetails {
+  const { retry } = step
+  if (step.kind === 'call') {
+    const compensation = step.compensation && buildCall(service, step.compensation.operation)
+    return { kind: 'call', call: buildCall(service, step.operation), compensation, retry }
+  }
+  if (step.kind === 'local')
+    return { kind: 'local', isCompensated: step.compensation !== undefined, retry }
+  if (step.kind === 'sleep')
+    return { kind: 'sleep', durationMs: typeof step.until === 'number' ? step.until : undefined }
+  if (step.kind === 'wait') {
+    const handlesTimeout = step.onTimeout !== undefined
+    return { kind: 'wait', events: eventsOf(step), timeoutMs: step.timeoutMs, handlesTimeout }
+  }
+  if ('branches' in step)
+    return { kind: step.kind, branches: step.branches.map((each) => buildSteps(service, each)) }
+  return { kind: step.kind, max: step.max, branches: [buildSteps(service, step.steps)] }
+}
+
+function eventsOf({ signals }: Extract<SagaStep, { kind: 'wait' }>): readonly string[] {
+  return signals.map(({ event }) => `${event.contract}.${event.name}`)
+}
+
+function buildCall(service: string, { target, operation, policy }: EdgeOperation): StepCall {
+  const callee = `${target}.${operation.name}`
+  return { edge: `${service}>${callee}`, callee, policy: summarizePolicy(policy) }
+}

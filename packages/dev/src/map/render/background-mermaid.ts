@@ -1,0 +1,79 @@
+/**
+ * Mermaid renderer for sagas, schedules and leaders.
+ *
+ * Node ids are generated, because these names can contain characters that an id cannot.
+ */
+import type { BackgroundWork, SagaNode, StepNode } from '../background.ts'
+import {
+  describeAction,
+  describeCompensation,
+  describeLimits,
+  effectName,
+  formatCron,
+  formatProtection,
+  formatStepName,
+} from './background-label.ts'
+
+/** Returns the lines that attach the background work to the services of a flowchart. */
+export function backgroundLines({ sagas, schedules, leaders }: BackgroundWork): readonly string[] {
+  return [
+    ...sagas.flatMap((saga, index) => [
+      ...sagaLines(saga, `g_${index}`),
+      `s_${saga.service} --- g_${index}`,
+    ]),
+    ...schedules.map((each, index) => {
+      const text = label([`schedule ${each.name}`, formatCron(each)])
+      return `c_${index}>${text}] --- s_${each.service}`
+    }),
+    ...leaders.map(({ name, service, effects }, index) => {
+      const lines = effects.map((each) => `${effectName(each)}: ${formatProtection(each)}`)
+      return `l_${index}[/${label([`leader ${name}`, ...lines])}/] --- s_${service}`
+    }),
+  ].map(indent)
+}
+
+/** Renders one saga as a Mermaid flowchart. */
+export function renderSagaMermaid(saga: SagaNode): string {
+  return ['flowchart TB', ...sagaLines(saga, 'g').map(indent), ''].join('\n')
+}
+
+function sagaLines(saga: SagaNode, id: string): readonly string[] {
+  return subgraph(id, `saga ${saga.name}`, sequenceLines(saga.steps, id, saga))
+}
+
+function sequenceLines(steps: readonly StepNode[], id: string, saga: SagaNode): readonly string[] {
+  const order = steps.map((_, index) => `${id}_${index}`).join(' --> ')
+  return [
+    ...steps.flatMap((step, index) => stepLines(step, `${id}_${index}`, saga)),
+    ...(steps.length > 1 ? [order] : []),
+  ]
+}
+
+function stepLines(step: StepNode, id: string, saga: SagaNode): readonly string[] {
+  if ('branches' in step) {
+    const body = step.branches.flatMap((each, index) => sequenceLines(each, `${id}_${index}`, saga))
+    return subgraph(id, `${formatStepName(step)}: ${describeAction(step)}`, body)
+  }
+  const text = label([formatStepName(step), describeAction(step), ...describeLimits(step, saga)])
+  const isWaiting = step.kind === 'wait' || step.kind === 'sleep'
+  const node = step.phase === 'pivot' ? `{{${text}}}` : isWaiting ? `([${text}])` : `[${text}]`
+  const compensation = describeCompensation(step)
+  if (compensation === undefined) return [id + node]
+  return [id + node, `${id} -. "compensate" .-> ${id}_c(${label([compensation])})`]
+}
+
+function subgraph(id: string, title: string, body: readonly string[]): readonly string[] {
+  return [`subgraph ${id} [${label([title])}]`, ...['direction TB', ...body].map(indent), 'end']
+}
+
+/** Mermaid reads labels as Markdown, so the characters of a cron expression need entity codes. */
+function label(lines: readonly string[]): string {
+  const escaped = lines.map((line) =>
+    line.replaceAll(/[*_#"]/g, (each) => `#${each.codePointAt(0)};`),
+  )
+  return `"${escaped.join('<br/>')}"`
+}
+
+function indent(line: string): string {
+  return `  ${line}`
+}

@@ -1,0 +1,85 @@
+/**
+ * Text renderer for sagas, schedules and leaders.
+ */
+import type { LeaderNode, SagaNode, ScheduleNode, StepNode } from '../background.ts'
+import {
+  describeAction,
+  describeCompensation,
+  describeCompensationLimits,
+  describeLeader,
+  describeLimits,
+  describeSaga,
+  describeSchedule,
+  effectName,
+  formatCron,
+  formatProtection,
+  formatStepName,
+} from './background-label.ts'
+import { type Paint, plain, type Row, table } from './text-table.ts'
+
+/** Renders a saga as a heading and one line for each step and compensation. */
+export function renderSagaText(saga: SagaNode, paint: Paint = plain): readonly string[] {
+  const rows = stepRows(saga.steps, '', { saga, paint })
+  const heading = `${saga.id}  ${paint('faint', describeSaga(saga).join('; '))}`
+  return [heading, ...table(rows).map((line) => `  ${line}`)]
+}
+
+/** Renders one line for each schedule. */
+export function renderSchedules(all: readonly ScheduleNode[], paint: Paint): readonly string[] {
+  return table(
+    all.map((each) => [
+      { text: each.id },
+      { text: formatCron(each) },
+      ...faintCell(describeSchedule(each), paint),
+    ]),
+  )
+}
+
+/** Renders a leader as a heading and one line for each effect. */
+export function renderLeader(leader: LeaderNode, paint: Paint): readonly string[] {
+  const rows = leader.effects.map((effect): Row => {
+    const tone = effect.protection === 'unprotected' ? 'warning' : 'faint'
+    return [
+      { text: effectName(effect) },
+      { text: formatProtection(effect), paint: (text) => paint(tone, text) },
+    ]
+  })
+  const heading = `${leader.id}  ${paint('faint', describeLeader(leader).join('; '))}`
+  return [heading, ...table(rows).map((line) => `  ${line}`)]
+}
+
+interface Context {
+  readonly saga: SagaNode
+  readonly paint: Paint
+}
+
+/** Numbers nested steps `2.1`, `2.2`, and those of parallel branches `2a.1`, `2b.1`. */
+function stepRows(steps: readonly StepNode[], prefix: string, context: Context): readonly Row[] {
+  return steps.flatMap((step, index) => {
+    const number = `${prefix}${index + 1}`
+    const branches = 'branches' in step ? step.branches : []
+    const nested = branches.flatMap((branch, position) => {
+      const letter = step.kind === 'parallel' ? String.fromCodePoint(97 + position) : ''
+      return stepRows(branch, `  ${number}${letter}.`, context)
+    })
+    return [...ownRows(step, number, context), ...nested]
+  })
+}
+
+function ownRows(step: StepNode, number: string, { saga, paint }: Context): readonly Row[] {
+  const tone = step.kind === 'wait' ? 'event' : 'call'
+  const row: Row = [
+    { text: `${number} ${formatStepName(step)}` },
+    { text: describeAction(step), paint: (text) => paint(tone, text) },
+    ...faintCell(describeLimits(step, saga), paint),
+  ]
+  const compensation = describeCompensation(step)
+  if (compensation === undefined) return [row]
+  const limits = faintCell(describeCompensationLimits(step, saga), paint)
+  return [row, [{ text: '' }, { text: `compensate: ${compensation}` }, ...limits]]
+}
+
+function faintCell(parts: readonly string[], paint: Paint): Row {
+  if (parts.length === 0) return []
+  return [{ text: parts.join('; '), paint: (text) => paint('faint', text) }]
+}

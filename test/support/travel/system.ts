@@ -1,0 +1,140 @@
+/**
+ * A system with every kind of saga step, a schedule and a leader, for tests of the map. It is only
+ * analyzed, and never runs.
+ */
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  event,
+  external,
+  leader,
+  query,
+  type Saga,
+  saga,
+  schedule,
+  service,
+  sql,
+  subscribe,
+  type System,
+  system,
+  withPrepare,
+} from 'holdfast'
+import { z } from 'zod'
+
+const Trip = z.object({ id: z.string() })
+const keyed = command({ input: Trip, idempotencyKey: 'from-caller' })
+const lookup = query({ input: Trip, output: z.boolean() })
+const decision = event({ payload: Trip, orderingKey: ({ id }) => id })
+
+const hotel = contract('hotel', { reserve: keyed, release: compensation('reserve'), price: lookup })
+const risk = contract('risk', { cleared: decision, flagged: decision, scored: decision })
+const bank = contract('bank', {
+  charge: keyed,
+  isSettled: lookup,
+  statements: lookup,
+  payOut: keyed,
+  report: command({ input: z.object({ token: z.string() }) }),
+  notify: command({ input: Trip }),
+  rates: lookup,
+})
+export const trips = contract('trips', {
+  book: command({ input: Trip, idempotencyKey: ({ id }) => id }),
+  quote: lookup,
+})
+
+const databaseOf = (name: string) => sql({ migrations: new URL(`./${name}/`, import.meta.url) })
+export const database = databaseOf('trips')
+export const rooms = edge(hotel, { only: 'all', deadline: '2s' })
+export const pay = edge(bank, { only: ['charge', 'isSettled'], deadline: '3s' })
+const books = edge(bank, {
+  only: ['statements', 'payOut', 'report', 'notify', 'rates'],
+  deadline: '4s',
+})
+
+/** Options that the versions of the saga share. */
+export const defaults = { name: 'booking', state: Trip, id: ({ id }: { id: string }) => id }
+const input = (): { id: string } => ({ id: 'a' })
+const nothing = (): undefined => undefined
+const prepare = async (): Promise<void> => {}
+
+const booking = saga(trips, database, {
+  ...defaults,
+  timeout: '72h',
+  concurrency: { max: 100 },
+  steps: (steps) =>
+    steps
+      .each('nights', { items: () => [1, 2], max: 20 }, (night) =>
+        night.call('reserve', rooms.reserve, {
+          input,
+          compensate: rooms.release,
+          retry: { maxAttempts: 5 },
+        }),
+      )
+      .parallel('checks', [
+        (branch) => branch.local('limit', nothing, { compensate: nothing }),
+        (branch) =>
+          branch.waitForAny(
+            'review',
+            (on) => [
+              on(risk.cleared, { id: ({ id }) => id }),
+              on(risk.flagged, { id: ({ id }) => id }),
+            ],
+            {
+              if: () => true,
+              timeout: '48h',
+            },
+          ),
+      ])
+      .pivot('charge', pay.charge, { input, retry: { maxAttempts: 2 } })
+      .repeat('settle', { until: () => true, max: 10 }, (round) =>
+        round.sleep('pause', '1h').call('poll', pay.isSettled, { input }),
+      )
+      .group('finish', { if: () => true }, (group) => group.local('confirm', nothing)),
+})
+
+/** Builds the system. `trips.quote` has a prepare phase, and `trips.book` does not. */
+export function createTravel({
+  sagas = [booking],
+  cron = '30 2 * * *',
+  notifies = true,
+}: {
+  readonly sagas?: readonly Saga[]
+  readonly cron?: string
+  readonly notifies?: boolean
+} = {}): System {
+  const uses = [books.statements, books.payOut, { operation: books.report, tokenField: 'token' }]
+  return system('travel', {
+    external: [external(bank)],
+    services: [
+      service(trips, database, {
+        uses: [rooms, pay],
+        sagas,
+        handlers: { book: nothing, quote: withPrepare(prepare, () => true) },
+        subscriptions: [subscribe(risk.scored, nothing)],
+      }),
+      service(hotel, databaseOf('hotel'), {
+        handlers: { reserve: nothing, release: nothing, price: () => true },
+        schedules: [schedule('expire', { cron, timeZone: 'Europe/Berlin' }, nothing)],
+      }),
+      service(risk, databaseOf('risk'), { handlers: {} }),
+      service(contract('ledger', {}), databaseOf('ledger'), {
+        uses: [books],
+        handlers: {},
+        schedules: [
+          schedule('rates', { cron: '@hourly', missed: 'all' }, withPrepare(prepare, nothing)),
+        ],
+        leaders: [
+          leader(
+            'statements',
+            { every: '5s', uses: notifies ? [...uses, books.notify] : uses },
+            withPrepare(prepare, nothing),
+          ),
+        ],
+      }),
+    ],
+  })
+}
+
+export const travel = createTravel()
