@@ -30,6 +30,10 @@ import {
   renderText,
   type SystemMap,
 } from '../../packages/dev/src/map/index.ts'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import { observeSimulation } from '../../packages/dev/src/sim/index.ts'
+import { importScenario } from '../support/leaders/scenario.ts'
+import { createBooks } from '../support/leaders/system.ts'
 import {
   createTravel,
   database,
@@ -95,7 +99,7 @@ test('`causes` puts a call of a saga on the path of a handler that also makes it
 })
 
 test("a handler is charged for its own edge to a saga's operation, and for a schedule's calls", () => {
-  const lookup = query({ input: z.object({}) })
+  const lookup = query({ input: z.object({}), output: z.void() })
   const prices = contract('prices', { get: lookup })
   const shop = contract('shop', { view: lookup })
   const [slow, fast] = [
@@ -176,6 +180,19 @@ test('an observation of background calls finds no undeclared edge and no unused 
   assert.deepEqual(
     drift.map(({ code, location }) => [code, location]),
     [['unused-edge', 'ledger>bank.rates']],
+  )
+})
+
+test("a simulated leader's calls are observed on its declared edges", async () => {
+  const books = createBooks()
+  const options = { ...importScenario, seeds: 1, postgres: openPgliteMemory }
+  const { observation } = await observeSimulation(books, options)
+  const codes = buildMap(books, { observation }).findings.map(({ code }) => code)
+
+  assert.ok(observation.calls.has('ledger>bank.pay'))
+  assert.deepEqual(
+    codes.filter((code) => /undeclared|unused|unreachable/.test(code)),
+    [],
   )
 })
 

@@ -29,6 +29,7 @@ import { writeEnvelope } from '../../packages/holdfast/src/messaging/envelope/en
 import { market } from '../../examples/market/system.ts'
 import { chain, buildSystem } from '../support/map-systems.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
+import { travel } from '../support/travel/system.ts'
 
 // Both packages are CommonJS, and their types declare a default export that does not exist at run
 // time.
@@ -144,6 +145,7 @@ test("the map's JSON matches its published schema with declared, observed and un
 
   for (const each of [
     buildMap(market),
+    buildMap(travel),
     buildMap(market, { ...busy, availability: { provider: 0.99 }, observation }),
     buildMap(loop, { ratePerSecond: 1 }),
   ])

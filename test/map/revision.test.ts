@@ -21,13 +21,13 @@ const git = (...args: readonly string[]): string =>
     encoding: 'utf8',
   })
 
-const plan = { deadline: '1s', input: 'id: z.string()', refuses: '' }
+const plan = { deadline: '1s', input: 'id: z.string()', refuses: '', step: 'wait' }
 
 /**
  * Writes a system in which orders calls and subscribes to payments, whose contract is in a
  * workspace package.
  */
-function write({ deadline, input, refuses }: typeof plan): void {
+function write({ deadline, input, refuses, step }: typeof plan): void {
   writeFileSync(
     join(root, 'packages/payments/index.js'),
     `import { command, contract, event } from 'holdfast'
@@ -39,13 +39,17 @@ function write({ deadline, input, refuses }: typeof plan): void {
   )
   writeFileSync(
     join(folder, 'system.ts'),
-    `import { contract, edge, service, sql, system, subscribe } from 'holdfast'
+    `import { contract, edge, saga, service, sql, system, subscribe } from 'holdfast'
      import { payments } from '@shop/payments'
+     import { z } from 'zod'
      const db = (name: string) => sql({ migrations: new URL(name, 'file:///') })
      const pay = edge(payments, { deadline: '${deadline}' })
+     const checkout = saga(contract('orders', {}), db('orders'), {
+       name: 'checkout', state: z.object({}), id: () => 'a', steps: (s) => s.sleep('${step}', '1s'),
+     })
      export const shop = system('shop', { services: [
        service(contract('orders', {}), db('orders'), {
-         uses: [pay], handlers: {}, subscriptions: [subscribe(payments.paid, () => undefined)],
+         uses: [pay], sagas: [checkout], handlers: {}, subscriptions: [subscribe(payments.paid, () => undefined)],
        }),
        service(payments, db('payments'), { handlers: { charge: () => undefined } }),
      ] })`,
@@ -123,6 +127,16 @@ test('a changed edge is shown as a row with its old and new values', () => {
     text,
     /\| ~ \| call \| `orders>payments\.charge` \| command, deadline 1 s, up to 3 attempts .*<br>.* \| command, deadline 5 s, up to 3 attempts .*<br>/,
   )
+  assert.equal(code, 0)
+})
+
+test('a renamed step is flagged as a change that running sagas cannot continue on', () => {
+  write({ ...plan, step: 'pause' })
+
+  const { code, text } = run('map', { diff: 'HEAD' })
+
+  assert.match(text, /\| \+ \| step \| `orders:checkout\/pause` \|/)
+  assert.match(text, /cannot continue on.*`orders:checkout` \| step 'wait' was removed or renamed/s)
   assert.equal(code, 0)
 })
 

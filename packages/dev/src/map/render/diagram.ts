@@ -195,8 +195,6 @@ function callLines(all: readonly CallMetrics[], observation: Observation | undef
       observedLine(`p50 ${formatDuration(observed.p50Ms)} p99 ${formatDuration(observed.p99Ms)}`),
     ]
   }
-  const callersText = ({ edge, isBackgroundOnly }: CallMetrics): string =>
-    isBackgroundOnly ? `by ${formatCallers(edge.backgroundCallers)}` : ''
   const groups = groupWithFirst(all, (each) => policyText(each) + callersText(each))
   return groups.flatMap(([first, group]) => [
     ...truncateLines(group, ({ edge }) =>
@@ -206,6 +204,10 @@ function callLines(all: readonly CallMetrics[], observation: Observation | undef
     ...(first.isBackgroundOnly ? [declaredLine(callersText(first))] : []),
     ...(group.length === 1 ? latencyLines(first) : []),
   ])
+}
+
+function callersText({ edge, isBackgroundOnly }: CallMetrics): string {
+  return isBackgroundOnly ? `by ${formatCallers(edge.backgroundCallers)}` : ''
 }
 
 function policyText(numbers: CallMetrics): string {
