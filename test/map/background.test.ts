@@ -142,6 +142,8 @@ test('an operation that only a saga calls has a path, but is not an entry point'
   const entryPoints = renderText(map).filter((line) => line.startsWith('  caller'))
 
   assert.equal(pathOf(map, 'hotel.reserve').isBackground, true)
+  assert.equal(pathOf(map, 'hotel.reserve').amplification.callerAttempts, 3)
+  assert.equal(pathOf(map, 'trips.quote').amplification.callerAttempts, 1)
   assert.deepEqual(
     entryPoints.map((line) => /==(\w+)==>/.exec(line)?.[1]),
     ['book', 'quote'],

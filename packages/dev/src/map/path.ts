@@ -42,6 +42,8 @@ export interface Path {
     readonly path: readonly string[]
     /** The maximum number of deliveries before an event is dead-lettered. It is 1 for a request. */
     readonly deliveries: number
+    /** The most attempts in one call from a saga, a schedule or a leader. It is 1 without one. */
+    readonly callerAttempts: number
   }
   readonly depth: { readonly calls: number; readonly path: readonly string[] }
   /**
@@ -89,7 +91,7 @@ interface PathContext {
   readonly depths: readonly number[]
   /** For each handler, the handlers that it triggers through calls, events and sagas. */
   readonly triggers: readonly (readonly number[])[]
-  readonly backgroundCallees: ReadonlySet<string>
+  readonly backgroundCallees: ReadonlyMap<string, number>
   readonly availabilityOf: (handler: string) => PathAvailability
 }
 
@@ -106,11 +108,21 @@ function findEntryPoints(
   )
 }
 
-/** Returns the operations that background work calls and declared clients do not. */
-function findBackgroundCallees({ calls, clients }: Graph): ReadonlySet<string> {
+/**
+ * Returns the operations that background work calls and declared clients do not, each with the most
+ * attempts in one such call.
+ */
+function findBackgroundCallees({ calls, clients }: Graph): ReadonlyMap<string, number> {
   const background = calls.filter(({ backgroundCallers }) => backgroundCallers.length > 0)
   const ofClients = new Set(clients.flatMap((each) => each.calls.map(calleeName)))
-  return new Set(background.map(calleeName).filter((each) => !ofClients.has(each)))
+  return new Map(
+    [...Map.groupBy(background, calleeName)]
+      .filter(([callee]) => !ofClients.has(callee))
+      .map(([callee, edges]) => [
+        callee,
+        Math.max(...edges.map(({ policy }) => policy.attemptsMax)),
+      ]),
+  )
 }
 
 function calleeName({ target, operation }: Pick<CallEdge, 'target' | 'operation'>): string {
@@ -141,6 +153,7 @@ function buildPath(context: PathContext, root: number): Path {
     amplification: {
       ...amplificationOf(loads, root, toNames),
       deliveries: isEvent ? DELIVERIES_MAX : 1,
+      callerAttempts: context.backgroundCallees.get(handler.name) ?? 1,
     },
     depth: {
       calls: at(depths, root),
@@ -180,7 +193,7 @@ function amplificationOf(
   loads: ReadonlyMap<number, Load>,
   root: number,
   toNames: (path: readonly number[]) => string[],
-): Omit<Path['amplification'], 'deliveries'> {
+): Omit<Path['amplification'], 'deliveries' | 'callerAttempts'> {
   const [worst] = [...loads].toSorted(([, a], [, b]) => b.product - a.product)
   const [target, load] = worst ?? [root, at([...loads.values()], 0)]
   const { base, product, bounded, down } = load

@@ -46,7 +46,7 @@ function shop(operations: Operations): System {
       service(named, db, { authorize: openToAnyone(named) as never, handlers: handle as never }),
       service(contract('web', {}), db, {
         handlers: {},
-        uses: [edge(named, { deadline: '1s' })],
+        uses: [edge(named, { only: 'all', deadline: '1s' })],
         subscriptions,
       }),
     ],

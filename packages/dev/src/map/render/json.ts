@@ -121,6 +121,7 @@ function pathJson(path: Path): Json {
       bounded: bounded(atMost),
       down: bounded(down),
       deliveries,
+      callerAttempts: amplification.callerAttempts,
       path: heaviest,
     },
     depth: { calls: bounded(depth.calls), path: depth.path },

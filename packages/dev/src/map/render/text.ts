@@ -205,12 +205,15 @@ function tailText({ calls, tailRatio }: Path['fanOut']): string {
  * provider.charge (1.1 sustained)`.
  */
 function amplificationText(amplification: Path['amplification']): string {
-  const { product, bounded, down, path, deliveries } = amplification
+  const { product, bounded, down, path, deliveries, callerAttempts } = amplification
   const variants = [
     ...(bounded < product ? [`${formatCount(bounded)} sustained`] : []),
     ...(down < product ? [`${formatCount(down)} if it fails fast`] : []),
     ...(deliveries > 1
       ? [`${formatCount(product * deliveries)} if ${deliveries} deliveries fail`]
+      : []),
+    ...(callerAttempts > 1
+      ? [`${formatCount(product * callerAttempts)} with the caller's ${callerAttempts} attempts`]
       : []),
   ]
   const others = variants.length === 0 ? '' : ` (${variants.join(', ')})`
