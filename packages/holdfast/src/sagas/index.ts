@@ -14,7 +14,6 @@ export {
   listSagaControls,
   listSagas,
   type Operator,
-  readSagaAudit,
   retrySaga,
   type SagaAuditEntry,
   type SagaControl,
