@@ -95,6 +95,7 @@ test('a saga that keeps retrying ends the run with a report that names it', asyn
     ...ORDERS,
     seeds: 1,
     faults: [],
+    allow: { errors: [{ operation: 'shop:approval/close', error: /locked/ }] },
     maxTimerWaits: 3,
     recoveryTimeout: '30s',
   })

@@ -32,6 +32,9 @@ export type {
   SimulateOptions,
   SimulationResult,
   FaultCoverage,
+  SagaCase,
+  SagaCaseCoverage,
+  SagaStepCoverage,
   Violation,
   ViolationKind,
 } from './sim/index.ts'

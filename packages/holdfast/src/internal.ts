@@ -123,6 +123,10 @@ export {
   findSystem,
   subscribe,
   scheduleOperation,
+  type CallStep,
+  flattenSteps,
+  type LocalStep,
+  type Saga,
 } from './model/index.ts'
 export { declaredRoutes, type Partition, subtractRoutes } from './outbox/index.ts'
 export {
@@ -134,10 +138,16 @@ export {
   header,
   readRetryAfterMs,
   createClient,
+  createReply,
+  REFUSED_STATUS,
+  serializeRefusal,
 } from './rpc/index.ts'
+export { ON_COMPENSATED, WAKE_SQL } from './sagas/index.ts'
+export { validate } from './serialization/index.ts'
 export {
   addFrameworkFolder,
   currentContext,
+  type SagaAttempt,
   type TelemetryEvent,
   isFrameworkFrame,
   type TelemetryListener,

@@ -25,6 +25,8 @@ export { exitIfKeptAlive, onFatalStall, withWatchdog } from './patch/watchdog.ts
 export type { StubContext, Stub } from './process/external-stub.ts'
 export type { Program } from './programs/program.ts'
 export { renderReport } from './report/space-time-diagram.ts'
+export type { SagaCase } from './sagas/cases.ts'
+export type { SagaCaseCoverage, SagaStepCoverage } from './sagas/coverage.ts'
 export { appendCodeHash, parseReproToken, formatReproToken } from './shrink/repro-token.ts'
 export { shrink, type ShrinkResult } from './shrink/shrink.ts'
 export { shrinkSimplest, selectSimplestViolation } from './shrink/simpler-seed.ts'

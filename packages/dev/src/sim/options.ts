@@ -14,6 +14,7 @@ import type { OpenPostgres } from './database/postgres.ts'
 import type { ReplicaOptions } from './database/replica.ts'
 import type { Instances } from './process/instances.ts'
 import type { Cost } from './process/cpu-model.ts'
+import type { SagaStepCoverage } from './sagas/coverage.ts'
 import type { TraceStep } from './trace.ts'
 
 /** A handler failure that is intended. */
@@ -21,6 +22,7 @@ export interface AllowedError {
   /**
    * The operation, as the violation names it: `orders.place` for a command or query,
    * `inventory<orders.placed` for a subscription, `orders@expire` for a schedule,
+   * `orders:checkout/reserve` for the functions of a saga's step,
    * `shop POST /orders/:id` for an unmodified program.
    */
   readonly operation: string
@@ -51,6 +53,13 @@ export interface Allow {
    * @defaultValue false
    */
   readonly emptyWorkload?: boolean
+  /**
+   * Saga steps, such as `orders:checkout/ship`, whose declared business errors cannot occur at that
+   * point and are therefore not forced. A saga that gets stuck on a real one is still reported.
+   *
+   * @defaultValue none
+   */
+  readonly neverRefused?: readonly string[]
 }
 
 /** Describes what to simulate, with which seeds, and which invariants must hold. */
@@ -242,6 +251,7 @@ export interface SimulateOptionsWithEngine extends SimulateOptions {
  *   per idempotency key.
  * - `handler`: a handler failed and no injected fault explains it, or it used the network inside
  *   its transaction.
+ * - `saga`: a saga is stuck, or broke a guarantee about its compensations.
  * - `no-result`: across all seeds, an operation of the workload never returned a success or a
  *   business error, or the workload sent nothing.
  */
@@ -256,6 +266,7 @@ export type ViolationKind =
   | 'start'
   | 'builtin-invariant'
   | 'handler'
+  | 'saga'
   | 'no-result'
 
 /**
@@ -310,6 +321,8 @@ export interface SeedResult {
   readonly outcomes: Outcomes
   /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
   readonly clients: number
+  /** What happened to each saga step. */
+  readonly sagas: readonly SagaStepCoverage[]
 }
 
 /**
@@ -337,6 +350,8 @@ export interface SimulationResult {
   readonly outcomes: Outcomes
   /** The number of faults of each kind injected into each target, including zeros. */
   readonly coverage: readonly FaultCoverage[]
+  /** The cases that were observed at each call and local step of each declared saga. */
+  readonly sagas: readonly SagaStepCoverage[]
   /** The names of the `sometimes` checks that were not true in any seed. */
   readonly unreached: readonly string[]
   /**

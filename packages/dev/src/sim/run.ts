@@ -60,6 +60,8 @@ import {
   findRemovedSubscriptions,
   findUnfinishedWork,
 } from './invariants/liveness.ts'
+import type { SagaTests } from './sagas/cases.ts'
+import { SagaTester } from './sagas/saga-tester.ts'
 import { Trace } from './trace.ts'
 import { OperationLimiter } from './shrink/operation-limiter.ts'
 import { HandlerFailures } from './verdict/handler-failures.ts'
@@ -91,6 +93,7 @@ export class Run {
   readonly #violations: Violation[] = []
   readonly #limiter: OperationLimiter
   readonly #failures: HandlerFailures
+  readonly #sagas: SagaTester
   readonly #recorder: WorkloadRecorder
   readonly #pendingTasks = new PendingTasks()
   readonly #endUs: number
@@ -106,7 +109,7 @@ export class Run {
     seed: number,
     system: System,
     prepared: readonly PreparedDatabase[],
-    options: SimulateOptions,
+    options: SimulateOptions & { readonly sagaTests?: SagaTests },
   ) {
     this.#seed = seed
     this.#system = system
@@ -129,7 +132,7 @@ export class Run {
       nowMs: () => scheduler.nowUs / 1_000,
       onViolation: (violation) => this.#reportMonitorViolation(violation),
     })
-    const network = new SimulatedNetwork({ seed, scheduler, faults, monitor: this.#monitors })
+    const network = new SimulatedNetwork({ seed, scheduler, faults, monitor: this.#monitors, intercept: (routed) => this.#sagas.intercept(routed) })
     this.#rollout = new RollingDeploy(seed, scheduler, previousVersion)
     this.#scheduler = scheduler
     this.#faults = faults
@@ -162,6 +165,22 @@ export class Run {
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
     this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
     this.#recovery = this.#createRecovery()
+    this.#sagas = this.#createSagaTester(options.sagaTests ?? { steps: new Map(), cases: new Map() })
+  }
+
+  #createSagaTester(tests: SagaTests): SagaTester {
+    return new SagaTester({
+      seed: this.#seed,
+      system: this.#system,
+      previousVersion: this.#options.previousVersion,
+      tests,
+      scheduler: this.#scheduler,
+      faults: this.#faults,
+      findDatabase: (service) => this.#cluster.servers.get(service),
+      violate: (check, detail) => {
+        if (this.#violations.length === 0) this.#reportViolation('saga', check, detail)
+      },
+    })
   }
 
   #createRecovery(): Recovery {
@@ -228,6 +247,7 @@ export class Run {
       operations: this.#limiter.count,
       outcomes: this.#recorder.outcomes,
       clients: this.#clients,
+      sagas: this.#sagas.coverage,
     }
   }
 
@@ -239,6 +259,7 @@ export class Run {
 
   #onPromote(database: string): void {
     this.#monitors.onFailover(database)
+    this.#sagas.onFailover()
     this.#invariants.markChanged()
   }
 
@@ -268,6 +289,7 @@ export class Run {
     if (detail !== undefined) {
       this.#reportViolation('always', 'the two versions are compatible', detail)
     } else if (this.#violations.length === 0) this.#failures.observe(event)
+    this.#sagas.onTelemetry(event)
   }
 
   async #boot(): Promise<boolean> {
@@ -412,6 +434,7 @@ export class Run {
     )
     if (this.#isOver) return
     this.#checkLiveness()
+    this.#sagas.finish()
     if (this.#violations.length > 0) return
     const failure = await this.#invariants.runFinal()
     if (failure !== undefined) this.#reportCheckFailure(failure.kind, failure)

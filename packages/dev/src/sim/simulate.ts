@@ -19,6 +19,7 @@ import { planDatabases } from './programs/prepare.ts'
 import { stopwatchMs } from './real-timers.ts'
 import { collectFrameworkStatements } from './database/warmup.ts'
 import { Run } from './run.ts'
+import { prepareSagaTests } from './sagas/cases.ts'
 import { hasReachedViolationLimit, summarize } from './summary.ts'
 import { validateAllow } from './verdict/allow.ts'
 import { withResultCheck } from './verdict/outcomes.ts'
@@ -86,6 +87,7 @@ async function runSeeds(
     planDatabases(system, options),
   )
   const migrations = preparations.map((each) => each.migrations)
+  const sagaTests = await prepareSagaTests(system, options)
   const results: SeedResult[] = []
   const restoreTimeZone = switchToUtc()
   const restoreGlobals = installGlobals()
@@ -107,7 +109,7 @@ async function runSeeds(
         const postgres = databases[index]
         return postgres === undefined ? [] : [{ ...each, postgres }]
       })
-      const run = new Run(seed, system, prepared, options)
+      const run = new Run(seed, system, prepared, { ...options, sagaTests })
       // oxlint-disable-next-line no-await-in-loop -- as above.
       results.push(await withWatchdog(`seed ${seed} to finish`, async () => run.finish()))
       if (hasReachedViolationLimit(results)) break

@@ -28,6 +28,7 @@ function createResult(seed: number): SeedResult {
     steps: undefined,
     injectionPoints: [],
     operations: 1,
+    sagas: [],
     clients: 0,
   }
 }

@@ -8,6 +8,7 @@ import { fnv1aString } from 'holdfast/internal'
 import { computeCoverage, kindOf, type FaultCoverage } from './faults/coverage.ts'
 import type { SeedResult, SimulateOptions, SimulationResult } from './options.ts'
 import { allowedFaultKinds } from './process/rolling-deploy.ts'
+import { sumSagaCoverage } from './sagas/coverage.ts'
 import { sumOutcomes } from './verdict/outcomes.ts'
 
 /** No further seeds run after this many violations. */
@@ -72,6 +73,7 @@ export function summarize(
       operationsFaulted: results.flatMap((result) => result.operationsFaulted),
       allowed: allowedFaultKinds(options),
     }),
+    sagas: sumSagaCoverage(results.flatMap((result) => result.sagas)),
     unreached,
     unreachedReasons: findLatestReasons(
       unreached,
@@ -98,6 +100,7 @@ export function mergeSummaries(
     faultsFired: sumCounts(first.faultsFired, second.faultsFired),
     outcomes: sumOutcomes([first.outcomes, second.outcomes]),
     coverage: sumCoverage([...first.coverage, ...second.coverage]),
+    sagas: sumSagaCoverage([...first.sagas, ...second.sagas]),
     unreached,
     unreachedReasons: findLatestReasons(unreached, first.unreachedReasons, second.unreachedReasons),
   }

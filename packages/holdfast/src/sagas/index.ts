@@ -5,6 +5,8 @@
  * the SQL that claims and saves it, and `worker.ts` finds the sagas that are due.
  */
 export { getSaga, startSaga } from './client.ts'
+export { ON_COMPENSATED } from './progress.ts'
+export { WAKE_SQL } from './store.ts'
 export { SagaRuntime } from './runtime.ts'
 export { createSagaWorker } from './worker.ts'
 export {

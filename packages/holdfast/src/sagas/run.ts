@@ -277,7 +277,9 @@ class SagaRun {
     const { random } = this.#options.serviceContext.world
     this.#report({ change: isCompensation ? 'compensation-started' : 'step-started', step: path })
     const trace = childTrace(random, this.#trace)
-    return runInContext({ trace, deadline: undefined, operation: this.#operation(step.name) }, work)
+    const operation = this.#operation(step.name)
+    const sagaAttempt = { saga: this.#claimed.name, id: this.#claimed.id, path, isCompensation }
+    return runInContext({ trace, deadline: undefined, operation, sagaAttempt }, work)
   }
 
   async #send({ step, path, isCompensation }: Action<CallStep>): Promise<CallOutcome> {

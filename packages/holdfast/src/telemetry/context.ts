@@ -45,6 +45,17 @@ export interface OperationContext {
   readonly client?: PublicClient | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
+  /** Set while a saga performs a step. The simulator uses it to attribute requests to steps. */
+  readonly sagaAttempt?: SagaAttempt
+}
+
+/** One attempt of a saga's step or of its compensation. */
+export interface SagaAttempt {
+  readonly saga: string
+  readonly id: string
+  /** The step's name and loop indexes, such as `reserve[2]`. */
+  readonly path: string
+  readonly isCompensation: boolean
 }
 
 const storage = new AsyncLocalStorage<OperationContext>()

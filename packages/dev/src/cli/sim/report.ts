@@ -4,6 +4,7 @@
 import { plural, paint, print } from 'holdfast/internal'
 import type { SimulationResult, FaultCoverage, Violation } from '../../sim/index.ts'
 import { formatReplayCommand, type FailureReport } from './failure-report.ts'
+import { formatSagaCoverage } from './saga-coverage.ts'
 
 /** The maximum number of seeds listed for one failed check. */
 const LISTED_MAX = 6
@@ -36,6 +37,7 @@ export function printSummary(result: SimulationResult): void {
       `${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`,
     )
   printCoverage(result)
+  for (const line of formatSagaCoverage(result.sagas)) print(line)
   const byCheck = Map.groupBy(violations, ({ check }) => check)
   for (const [check, all] of byCheck) print(formatFailedCheck(check, all))
 }

@@ -57,6 +57,7 @@ function resultWith(steps: readonly TraceStep[]): SeedResult {
     operations: 0,
     outcomes: {},
     clients: 2,
+    sagas: [],
   }
 }
 

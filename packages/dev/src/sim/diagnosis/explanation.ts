@@ -9,6 +9,7 @@ import { diagnose } from './root-cause.ts'
 import { NO_DETAIL } from '../invariants/invariants.ts'
 import { findLoggedError, findRace } from './trace-queries.ts'
 import { kindOf } from '../faults/coverage.ts'
+import { describeSagaFault, diagnoseSaga } from '../sagas/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../options.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
@@ -85,7 +86,7 @@ function describeCause(shrunk: ShrinkResult): string {
     return `Look at ${logged.operation}: it logged ${logged.error.split(' <- ', 1)[0]}.`
   if (isPlainError(shrunk) || SOURCE_LOCATION.test(violation?.detail ?? ''))
     return 'Look at the error described above.'
-  return diagnose(shrunk)
+  return diagnoseSaga(shrunk.faults, shrunk.result.steps ?? []) ?? diagnose(shrunk)
 }
 
 /** Splits the name of an edge or a link into its two endpoints. */
@@ -153,7 +154,7 @@ const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> =
 /** Describes a fault, for example as `a response from payments to orders was lost`. */
 function describeFault(fault: string): string {
   const [, target = ''] = /:(.+?)(?:#\d+)?$/.exec(fault) ?? []
-  return FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ?? fault
+  return FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ?? describeSagaFault(fault) ?? fault
 }
 
 function pluralize(count: number, noun: string): string {

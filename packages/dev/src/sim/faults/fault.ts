@@ -9,7 +9,8 @@
  *   F1. Whether a fault is injected depends only on the seed and the fault's name. Excluding one
  *       fault with `only` does not change any other.
  *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
- *       whole run. `resume` opens another window after skipped time.
+ *       whole run. `resume` opens another window after skipped time. Faults that are directed at a
+ *       saga's step are injected whenever the saga reaches it.
  *   F3. The names of a window's faults do not depend on how much happened before it, so shrinking can
  *       remove earlier faults without moving later ones.
  *
@@ -47,6 +48,11 @@ export const FAULT_KINDS = [
   'broker-loss',
   'broker-duplicate',
   'broker-reorder',
+  'saga-refusal',
+  'saga-response-loss',
+  'saga-crash',
+  'saga-cancel',
+  'saga-late-call',
 ] as const
 
 /**
@@ -61,6 +67,7 @@ export const FAULT_KINDS = [
  * - Databases: `db-connection-lost`, `sql-error`, `slow-statement`, `failover` (requires
  *   `standby`), `replica-lag` (requires `replicas`).
  * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`.
+ * - Saga steps: `saga-refusal`, `saga-response-loss`, `saga-crash`, `saga-cancel`, `saga-late-call`.
  */
 export type FaultKind = (typeof FAULT_KINDS)[number]
 
@@ -95,6 +102,12 @@ const PROBABILITY_MAX: Readonly<Record<FaultKind, number>> = {
   'broker-loss': 0.1,
   'broker-duplicate': 0.1,
   'broker-reorder': 0.1,
+  // These are not drawn at random. They take turns (`sagas/cases.ts`).
+  'saga-refusal': 0,
+  'saga-response-loss': 0,
+  'saga-crash': 0,
+  'saga-cancel': 0,
+  'saga-late-call': 0,
 }
 
 /** The probability that a seed enables a given kind, when several kinds are allowed. */
@@ -235,6 +248,19 @@ export class Faults {
     const probability = this.probability(kind)
     if (probability === 0 || randomFor(this.#seed, name) >= probability || !this.#isPermitted(name))
       return false
+    this.#fired.push(name)
+    this.#onInject(name)
+    return true
+  }
+
+  /**
+   * Decides whether to inject a fault that is directed at a saga's step, in any phase, and records
+   * it if so. A plan takes the place of `isChosen`.
+   */
+  injectDirected(name: string, isChosen: boolean): boolean {
+    const plan = this.#plan
+    const isWanted = plan === undefined ? isChosen : plan.has(name) || plan.has(shortHash(name))
+    if (!isWanted || !this.#isPermitted(name)) return false
     this.#fired.push(name)
     this.#onInject(name)
     return true

@@ -36,6 +36,7 @@ import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
 import { isProgram } from '../programs/process-environment.ts'
+import type { Interception } from './interception.ts'
 import type { Links } from './links.ts'
 import { CLIENT, type Incarnation, type Process } from '../process/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
@@ -53,6 +54,8 @@ export interface ExchangeNetwork {
   readonly faults: Faults
   readonly links: Links
   readonly monitor: Monitor
+  /** Lets a directed fault take control of a request. */
+  readonly intercept?: ((routed: RoutedRequest) => Interception | undefined) | undefined
   findOpenPort(address: string): OpenPort | undefined
   explainMissingListener?(service: string): string | undefined
   onExchangeEnd(exchange: Exchange): void
@@ -133,6 +136,8 @@ export class Exchange implements AbortListener {
   /** The edge and ordinal, such as `orders>payments#4`. */
   readonly #id: string
   readonly #abort: Abort
+  #interception: Interception | undefined
+  #isHeld = false
   #pendingArrivals = 0
   #resetAt: 'request' | 'response' | undefined
   #isRefused = false
@@ -204,8 +209,7 @@ export class Exchange implements AbortListener {
   }
 
   #send(): void {
-    const { edge, ordinal, request } = this.#routed
-    const { faults } = this.#network
+    const { request } = this.#routed
     if (this.#abort.aborted)
       return this.#fail('HF_CALL_NOT_SENT', 'the request was aborted before it was sent')
     this.#abort.addEventListener('abort', this, { once: true })
@@ -213,6 +217,36 @@ export class Exchange implements AbortListener {
     const keySuffix = key === undefined ? '' : ` key ${fnv1aString(key).toString(16)}`
     this.#trace('send', `${request.method} ${request.path} ${digest(this.#body)}${keySuffix}`)
     this.#network.monitor.onSend?.(this.#routed)
+    this.#interception = this.#network.intercept?.(this.#routed)
+    if (this.#interception === undefined) return this.#dispatch()
+    return this.#interception.onSend({
+      send: () => (this.#settledAtUs === undefined ? this.#dispatch() : undefined),
+      answer: (response) => {
+        this.#trace('response', `${response.status} ${digest(response.body)} forced`)
+        this.#sendBack(response)
+      },
+      refuseConnection: () => this.#refuse('the connection was refused'),
+      hold: () => this.#hold(),
+    })
+  }
+
+  #hold(): () => void {
+    this.#isHeld = true
+    this.#pendingArrivals += 1
+    let isReleased = false
+    return () => {
+      if (isReleased) return
+      isReleased = true
+      // The request counts as in flight again, however long ago its caller gave up.
+      this.#settledAtUs &&= this.#network.scheduler.nowUs
+      const [afterUs, label] = [this.#latencyUs('request'), `arrive ${this.#id}`]
+      this.#network.scheduler.at({ afterUs, label, run: () => this.#arrive(false) })
+    }
+  }
+
+  #dispatch(): void {
+    const { edge, ordinal } = this.#routed
+    const { faults } = this.#network
     if (this.#tryInject('duplicate')) {
       this.#transmit(this.#latencyUs('copy') + this.#latencyUs('late copy'), true)
     }
@@ -300,10 +334,11 @@ export class Exchange implements AbortListener {
     }
     this.#handlerRuns.add(handlerRun)
     this.#isServed = true
-    if (this.#isCallerDisconnected) this.#notifyDisconnect(handlerRun)
+    if (this.#isCallerDisconnected && !this.#isHeld) this.#notifyDisconnect(handlerRun)
     if (this.#resetAt === 'response') this.#failWithReset()
     const serve = (): void => {
       this.#network.monitor.onServe?.(this.#routed, owner)
+      this.#interception?.onServe?.()
       handler(handlerRun.request).then(
         (response) => this.#respond(handlerRun, response),
         (error: unknown) => owner.onUncaughtError(error),
@@ -329,18 +364,21 @@ export class Exchange implements AbortListener {
     if (this.#network.faults.maybeInject('one-way-partition', `${edge} at response`, ordinal, 0)) {
       this.#network.links.cutOneWay(this.#routed.target.name, from.process.name, PLANNED_CUT_MS)
     }
-    const isLost =
-      handlerRun.isDuplicate || this.#tryInject('response-loss') || this.#resetAt !== undefined
-    if (!isLost && !this.#isReturnCut()) {
-      const isCorrupted = this.#tryInject('response-corruption')
-      const delivered = isCorrupted
-        ? corruptResponse(response, this.#random('corrupted how'))
-        : response
-      const run = (): void => this.#receive(delivered)
-      const label = `response ${this.#id}`
-      this.#network.scheduler.at({ afterUs: this.#latencyUs('response'), actor: from, label, run })
-    }
+    const isLost = this.#interception?.onResponse?.(response) === 'lose'
+    if (!isLost && !handlerRun.isDuplicate) this.#sendBack(response)
     this.#endIfDone()
+  }
+
+  #sendBack(response: WireResponse): void {
+    const isLost = this.#tryInject('response-loss') || this.#resetAt !== undefined
+    if (isLost || this.#isReturnCut()) return
+    const isCorrupted = this.#tryInject('response-corruption')
+    const delivered = isCorrupted
+      ? corruptResponse(response, this.#random('corrupted how'))
+      : response
+    const run = (): void => this.#receive(delivered)
+    const [actor, label] = [this.#routed.from, `response ${this.#id}`]
+    this.#network.scheduler.at({ afterUs: this.#latencyUs('response'), actor, label, run })
   }
 
   #receive(response: WireResponse): void {

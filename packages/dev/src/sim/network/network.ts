@@ -51,6 +51,7 @@ export class SimulatedNetwork implements ExchangeNetwork {
   readonly scheduler: Scheduler
   readonly faults: Faults
   readonly monitor: Monitor
+  readonly intercept: ExchangeNetwork['intercept']
   /** Processes by lowercase process name and by lowercase service name. */
   readonly #processes = new Map<string, readonly Process[]>()
   readonly links: Links
@@ -74,11 +75,13 @@ export class SimulatedNetwork implements ExchangeNetwork {
     readonly scheduler: Scheduler
     readonly faults: Faults
     readonly monitor: Monitor
+    readonly intercept?: ExchangeNetwork['intercept']
   }) {
     this.seed = options.seed
     this.scheduler = options.scheduler
     this.faults = options.faults
     this.monitor = options.monitor
+    this.intercept = options.intercept
     this.links = new Links(options.scheduler)
   }
 

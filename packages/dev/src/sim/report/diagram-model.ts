@@ -10,6 +10,7 @@
  *       were handled.
  */
 import { RACE_TRACE_DETAIL } from '../database/interleaver.ts'
+import { describeSagaChange } from '../sagas/describe.ts'
 import type { TraceStep } from '../trace.ts'
 
 /** What happened to a message in transit. */
@@ -44,6 +45,7 @@ export interface Mark {
     | 'commit'
     | 'fault'
     | 'skip'
+    | 'saga'
     | 'violation'
   readonly text: string
 }
@@ -87,7 +89,7 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
   const all = exchanges.flatMap((each) =>
     toMessages(
       each,
-      faults.some((fault) => fault.endsWith(`:${each.id}`)) ? 'faulted' : 'unaffected',
+      faults.some((fault) => fault.endsWith(`:${each.id}`)) || isForced(each) ? 'faulted' : 'unaffected',
     ),
   )
   const candidates = all.filter((message) => hasFault(message) || served.has(message.exchange))
@@ -114,6 +116,11 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
     marks,
     omittedCount: all.length - messages.length,
   }
+}
+
+/** True if the simulator answered in place of the callee. */
+function isForced({ responses }: Exchange): boolean {
+  return responses.some(({ detail }) => detail.endsWith(' forced'))
 }
 
 function hasFault({ isFaulted }: Message): boolean {
@@ -160,10 +167,8 @@ function collectExchanges(steps: readonly TraceStep[]): readonly Exchange[] {
   return [...exchanges.values()]
 }
 
-function toMessages(
-  { id, sent, arrivals, served, responses, received }: Exchange,
-  faultState: 'faulted' | 'unaffected',
-): readonly Message[] {
+function toMessages(exchange: Exchange, faultState: 'faulted' | 'unaffected'): readonly Message[] {
+  const { id, sent, arrivals, served, responses, received } = exchange
   const [from = '', to = ''] = id.replace(/#\d+$/, '').split('>')
   const requestText = sent.detail.replace(/ \d+ B \w+(?: key \w+)?$/, '')
   const common = { exchange: id, isFaulted: faultState === 'faulted' }
@@ -173,7 +178,8 @@ function toMessages(
     return { ...lost, arrivedUs: step.atUs, status }
   })
   const isLost = !arrivals.some(({ detail }) => !detail.startsWith('duplicate'))
-  if (isLost) requests.push({ ...lost, arrivedUs: sent.atUs + LOST_US, status: 'lost' })
+  if (isForced(exchange)) requests.push({ ...lost, arrivedUs: sent.atUs, status: 'arrived' })
+  else if (isLost) requests.push({ ...lost, arrivedUs: sent.atUs + LOST_US, status: 'lost' })
   const responseMessages = responses
     .filter(({ detail }) => !detail.endsWith('to the duplicate'))
     .map((step): Message => {
@@ -252,6 +258,7 @@ function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
   if (kind === 'failover') return [{ line, atUs, kind: 'fault', text: `fails over: ${detail}` }]
   if (kind === 'skip') return [{ line: '*', atUs, kind, text: `skipped ${detail}` }]
   if (kind === 'fault') return faultMark(atUs, detail)
+  if (kind === 'telemetry') return sagaMark(line, atUs, detail)
   if (kind === 'sql') return sqlMark(line, atUs, detail)
   if (kind === 'engine') {
     const text =
@@ -281,6 +288,11 @@ function faultMark(atUs: number, fault: string): readonly Mark[] {
   if (name === undefined) return []
   const text = STATEMENT_FAULT_LABELS[prefix ?? ''] ?? `connection lost ${prefix?.split(':')[1]}`
   return [{ line: `db:${name}`, atUs, kind: 'fault', text }]
+}
+
+function sagaMark(line: string, atUs: number, detail: string): readonly Mark[] {
+  const text = describeSagaChange(detail)
+  return text === undefined ? [] : [{ line, atUs, kind: 'saga', text }]
 }
 
 function sqlMark(line: string, atUs: number, detail: string): readonly Mark[] {

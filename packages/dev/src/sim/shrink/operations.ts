@@ -13,6 +13,7 @@ import {
   type OutgoingRequest,
   EVENTS_PATH,
 } from 'holdfast/internal'
+import { listSagaHandlers } from '../sagas/declared-steps.ts'
 
 /**
  * Lists the commands and queries of all services, including external ones, and all subscriptions.
@@ -27,12 +28,15 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: the operations, and schedules such as `orders@expire`. */
+/**
+ * Lists everything that has a handler: the operations, schedules such as `orders@expire`, and saga
+ * steps such as `orders:checkout/reserve`.
+ */
 export function listHandlers(system: System): readonly string[] {
   const scheduled = system.services.flatMap(({ name, schedules }) =>
     schedules.map((each) => scheduleOperation(name, each.name)),
   )
-  return [...listOperations(system), ...scheduled]
+  return [...listOperations(system), ...scheduled, ...listSagaHandlers(system)]
 }
 
 /**

@@ -49,6 +49,8 @@ const LARGE_FAULT_COUNT = 10
  * come first.
  */
 const LIKELY_FAULT_KINDS: readonly string[] = [
+  'saga-refusal',
+  'saga-cancel',
   'response-loss',
   'crash',
   'connection-reset',
@@ -95,6 +97,7 @@ const IMMEDIATE_VIOLATIONS: ReadonlySet<ViolationKind> = new Set([
   'uncaught',
   'unsimulated-io',
   'handler',
+  'saga',
 ])
 const CUTOFF_FACTOR = 1.5
 

@@ -3,9 +3,10 @@
  */
 import { HoldfastError, type System } from 'holdfast/internal'
 import type { Allow, SimulateOptions } from '../options.ts'
+import { listDeclaredSteps } from '../sagas/declared-steps.ts'
 import { listHandlers } from '../shrink/operations.ts'
 
-const KEYS: readonly string[] = ['errors', 'noResult', 'emptyWorkload'] satisfies (keyof Allow)[]
+const KEYS: readonly string[] = ['errors', 'noResult', 'emptyWorkload', 'neverRefused'] satisfies (keyof Allow)[]
 
 /** Returns true if the scenario allows this failure of this operation. */
 export function isAllowed(allow: Allow | undefined, operation: string, detail: string): boolean {
@@ -23,6 +24,10 @@ export function validateAllow(system: System, options: SimulateOptions): void {
   if (key !== undefined) throw invalid(`has no option '${key}'`, `Use ${KEYS.join(', ')}.`)
   if (!errors.every(({ error }) => error instanceof RegExp))
     throw invalid('has an entry in `errors` without a pattern', 'Set `error` to a RegExp.')
+  const calls = listDeclaredSteps(system).filter(({ step }) => step.kind === 'call').map(({ name }) => name)
+  const step = allow.neverRefused?.find((each) => !calls.includes(each))
+  if (step !== undefined)
+    throw invalid(`names the unknown saga call '${step}'`, `The calls are: ${calls.join(', ') || 'none'}.`)
   const operations = [
     ...listHandlers(system),
     ...(previousVersion ? listHandlers(previousVersion) : []),

@@ -23,6 +23,7 @@ import { kindOf } from '../faults/coverage.ts'
 import type { Faults } from '../faults/fault.ts'
 import type { SimulateOptions } from '../options.ts'
 import { firstLine } from '../process/process.ts'
+import { withoutIndexes } from '../sagas/declared-steps.ts'
 import { listHandlers } from '../shrink/operations.ts'
 import { isAllowed } from './allow.ts'
 import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
@@ -126,7 +127,8 @@ export class HandlerFailures {
   }
 
   #checkFailure(event: Extract<TelemetryEvent, { readonly type: 'error' }>): void {
-    const { operation, service, traceId } = event
+    const { service, traceId } = event
+    const operation = withoutIndexes(event.operation)
     // Invalid input is the caller's mistake, even if the schema threw while rejecting it.
     if (!this.#operations.has(operation) || event.code === 'HF_INPUT_INVALID') return
     const hadFailedCall = this.#takeFailedCall(`${service} ${traceId}`)

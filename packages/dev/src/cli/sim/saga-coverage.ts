@@ -1,0 +1,44 @@
+/**
+ * Formats saga coverage as one table per saga, with a row for each step.
+ */
+import type { SagaCase, SagaCaseCoverage, SagaStepCoverage } from '../../sim/index.ts'
+
+const HEADINGS: Readonly<Record<SagaCase, readonly [string, string]>> = {
+  'business-error': ['business', 'error'],
+  'lost-response': ['lost', 'response'],
+  'crash-before': ['crash', 'before'],
+  'crash-after': ['crash', 'after'],
+  compensation: ['', 'undone'],
+  'overtaking-compensation': ['undo', 'overtakes'],
+  'compensation-lost-response': ['undo lost', 'response'],
+  'compensation-crash-before': ['crash', 'before undo'],
+  'compensation-crash-after': ['crash', 'after undo'],
+}
+
+/** Returns the lines of all tables. */
+export function formatSagaCoverage(rows: readonly SagaStepCoverage[]): readonly string[] {
+  return [...Map.groupBy(rows, ({ saga }) => saga)].flatMap(([saga, own]) => formatSaga(saga, own))
+}
+
+function formatSaga(saga: string, rows: readonly SagaStepCoverage[]): readonly string[] {
+  const all = rows.flatMap(({ cases }) => cases)
+  const applicable = all.filter(({ status }) => status !== 'not-applicable')
+  const covered = applicable.filter(({ status }) => status === 'covered')
+  const reasons = [...new Set(all.filter((each) => !applicable.includes(each)).map(({ reason }) => reason))]
+  const formatCell = ({ status, count, reason }: SagaCaseCoverage): string => {
+    if (status === 'not-applicable') return `n/a ${reasons.indexOf(reason) + 1}`
+    return status === 'covered' ? `${count}×` : status.replace('-', ' ')
+  }
+  const headings = (rows[0]?.cases ?? []).map((each) => HEADINGS[each.case])
+  const table = [
+    ['', ...headings.map(([first]) => first)],
+    ['step', ...headings.map(([, second]) => second)],
+    ...rows.map(({ step, cases }) => [step, ...cases.map(formatCell)]),
+  ]
+  const widthOf = (column: number): number => Math.max(...table.map((row) => row[column]?.length ?? 0))
+  return [
+    `saga ${saga}  ${covered.length} of ${applicable.length} cases covered`,
+    ...table.map((row) => `  ${row.map((cell, column) => cell.padEnd(widthOf(column))).join('  ')}`.trimEnd()),
+    ...reasons.map((reason, index) => `  n/a ${index + 1}: ${reason}`),
+  ]
+}

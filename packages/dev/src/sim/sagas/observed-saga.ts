@@ -1,0 +1,101 @@
+/**
+ * One saga of a run: its history, and the faults that the seed directs at it.
+ *
+ * Invariants:
+ *   S1. Each fault is injected at most once per saga, so the saga can always finish.
+ *   S2. A fault changes only what the outside world could change: a message, a process, or the
+ *       request to cancel that an operator can make at any time.
+ */
+import { openDatabase, WAKE_SQL } from 'holdfast/internal'
+import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
+import type { Faults } from '../faults/fault.ts'
+import type { Incarnation } from '../process/process.ts'
+import type { Scheduler } from '../time/scheduler.ts'
+import { nameFault, type SagaCase, type StepFault, type TestedStep } from './cases.ts'
+import type { SagaCoverageCounter } from './coverage.ts'
+import { SagaHistory, type SagaProblem } from './history.ts'
+
+/** How long a crashed process stays down, in milliseconds. */
+const DOWN_MS = 200
+
+const CANCEL_SQL = `
+  update hf.saga as saga set cancel_reason = 'Canceled by the simulator', ${WAKE_SQL}
+  where name = $1 and id = $2 and status = 'running' and cancel_reason is null
+    and progress ->> 'pivot' is distinct from 'passed'`
+
+/** What the sagas of one run share. */
+export interface SagaRunContext {
+  readonly scheduler: Scheduler
+  readonly faults: Faults
+  readonly coverage: SagaCoverageCounter
+  /** False once the final checks have begun. */
+  readonly canInject: () => boolean
+  readonly findDatabase: (service: string) => DatabaseServer | undefined
+  readonly report: (saga: ObservedSaga, problem: SagaProblem | undefined) => void
+}
+
+/** Identifies a saga within a run. */
+export interface SagaIdentity {
+  /** Such as `orders:checkout`. */
+  readonly name: string
+  readonly id: string
+  /** The number of sagas with this name that the run has seen before this one. */
+  readonly ordinal: number
+}
+
+/** One saga of a run. */
+export class ObservedSaga {
+  readonly identity: SagaIdentity
+  readonly context: SagaRunContext
+  readonly history: SagaHistory = new SagaHistory()
+  /** Delivers each request that is held back, by the path of its step. */
+  readonly heldCalls: Map<string, () => void> = new Map()
+  /** The latest cancellation, which settles when its statement has ended. */
+  cancellation: { readonly by: Incarnation; readonly done: Promise<unknown> } | undefined
+  hasSentPivot = false
+  isFinished = false
+  readonly #chosen: readonly string[]
+  readonly #tried = new Set<string>()
+
+  constructor(identity: SagaIdentity, chosen: readonly string[], context: SagaRunContext) {
+    this.identity = identity
+    this.#chosen = chosen
+    this.context = context
+  }
+
+  /** Returns true if the fault must be injected now, and records it. */
+  tryInject(step: TestedStep, fault: StepFault): boolean {
+    const name = nameFault(step, fault)
+    if (this.#tried.has(name) || !this.context.canInject()) return false
+    this.#tried.add(name)
+    const isChosen = this.#chosen.includes(name)
+    return this.context.faults.injectDirected(`${name}#${this.identity.ordinal}`, isChosen)
+  }
+
+  /** Reports the problem, if there is one. */
+  check(problem: SagaProblem | undefined): void {
+    this.context.report(this, problem)
+  }
+
+  /** Crashes the process that runs the saga as soon as its current event ends. */
+  crash(worker: Incarnation, step: TestedStep, covered: SagaCase): void {
+    const { scheduler, coverage } = this.context
+    const run = (): void => {
+      if (worker.isDead) return
+      worker.process.crash(`killed at ${step.name}`)
+      worker.process.start(DOWN_MS)
+      coverage.record(step, covered)
+    }
+    scheduler.at({ afterUs: 0, label: `crash at ${step.name}`, run })
+  }
+
+  /** Cancels the saga over a connection of its own process, as a handler would. */
+  cancel(worker: Incarnation, { saga }: TestedStep): void {
+    const server = this.context.findDatabase(saga.service)
+    if (server === undefined) return
+    const pool = createConnectionPool(server, worker, { isUserManaged: false })
+    const query = openDatabase(pool, worker.world).query(CANCEL_SQL, [saga.name, this.identity.id])
+    // Another fault can make the statement fail. The saga then continues, and the case is not covered.
+    this.cancellation = { by: worker, done: query.catch(() => undefined) }
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Builds the responses with which a callee would return its declared business errors.
+ *
+ * Invariants:
+ *   B1. The data of each response has passed the error's own schema. An error for which no valid
+ *       data can be generated is never forced.
+ */
+import {
+  createReply,
+  REFUSED_STATUS,
+  type Schema,
+  serializeRefusal,
+  validate,
+  type CallStep,
+  type WireResponse,
+} from 'holdfast/internal'
+
+/** Makes Zod describe a `Date` as the string in which it is sent. By default, Zod throws. */
+const libraryOptions = {
+  unrepresentable: () => ({ type: 'string', format: 'date-time' }),
+}
+
+/** Returns a response for each business error of the step's operation, by code. */
+export async function buildRefusals({
+  operation: { target, operation },
+}: CallStep): Promise<ReadonlyMap<string, WireResponse>> {
+  const entries = Object.entries(operation.refuses).map(async ([code, schema]) => {
+    const found = await findValidData(schema)
+    if (found === undefined) return []
+    const [status] = [operation.http?.errorStatus?.[code] ?? []].flat()
+    const reply =
+      status === undefined
+        ? createReply(
+            REFUSED_STATUS,
+            serializeRefusal(`${target}.${operation.name}`, code, found.data),
+            false,
+          )
+        : { ...createReply(200, JSON.stringify(found.data ?? null), false), status }
+    return [[code, reply] as const]
+  })
+  return new Map((await Promise.all(entries)).flat())
+}
+
+async function findValidData(schema: Schema): Promise<{ readonly data: unknown } | undefined> {
+  const candidates = [...(await generateSamples(schema)), {}, null, undefined]
+  for (const data of candidates) {
+    // oxlint-disable-next-line no-await-in-loop -- The first valid candidate wins.
+    if ((await validate(schema, data)).issues === undefined) return { data }
+  }
+  return undefined
+}
+
+/** Generates values from the schema's Standard JSON Schema, if its library provides one. */
+async function generateSamples(schema: Schema): Promise<readonly unknown[]> {
+  const convert: unknown = Reflect.get(Object(Reflect.get(schema['~standard'], 'jsonSchema')), 'input')
+  if (typeof convert !== 'function') return []
+  const { sample } = await import('openapi-sampler')
+  try {
+    const options = schema['~standard'].vendor === 'zod' ? { libraryOptions } : {}
+    const jsonSchema: object = convert({ target: 'draft-07', ...options })
+    return [false, true].map((skipNonRequired) =>
+      sample(jsonSchema, { quiet: true, skipNonRequired }, jsonSchema),
+    )
+  } catch {
+    // A library throws for types that JSON Schema cannot represent.
+    return []
+  }
+}

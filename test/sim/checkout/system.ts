@@ -1,0 +1,116 @@
+/**
+ * A checkout saga with every form of compensation, into which one realistic bug can be built.
+ */
+import { command, compensation, contract, edge, saga, service, sql, system } from 'holdfast'
+import type { Scenario } from 'holdfast-dev/sim'
+import { z } from 'zod'
+
+/** The mistakes that `createCheckout` can make. */
+export type Bug =
+  | 'releases-wrong-amount'
+  | 'no-local-compensation'
+  | 'compensation-throws'
+  | 'refund-keyed-by-customer'
+  | 'refusal-after-pivot'
+
+const Order = z.object({ orderId: z.string(), amount: z.int() })
+const Refund = z.object({ orderId: z.string(), customer: z.string() })
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+const BOOK = 'insert into ledger values ($1, $2)'
+
+const shop = contract('shop', { place: command({ input: Order, idempotencyKey: (o) => o.orderId }) })
+
+function createPartner(bug: Bug | undefined) {
+  const keyed = { input: Order, idempotencyKey: 'from-caller' } as const
+  const partner = contract('partner', {
+    reserve: command({
+      ...keyed,
+      refuses: { soldOut: z.object({ left: z.int().min(3), until: z.date(), mail: z.email() }) },
+    }),
+    release: compensation('reserve'),
+    charge: command({ ...keyed, idempotencyKey: (order) => order.orderId, refuses: { declined: z.object({}) } }),
+    refund: command({
+      input: Refund,
+      idempotencyKey: (each) => (bug === 'refund-keyed-by-customer' ? each.customer : each.orderId),
+    }),
+    ship: command({ ...keyed, refuses: { noAddress: z.object({}) } }),
+    notify: command({ ...keyed, refuses: { unsubscribed: z.object({}) } }),
+  })
+  const partnerService = service(partner, database, {
+    handlers: {
+      reserve: async ({ tx, input }) => void (await tx.query(BOOK, [`stock ${input.orderId}`, input.amount])),
+      release: async ({ tx, input }) => {
+        const amount = bug === 'releases-wrong-amount' ? 1 : input.amount
+        await tx.query(BOOK, [`stock ${input.orderId}`, -amount])
+      },
+      charge: async ({ tx, input }) => void (await tx.query(BOOK, [`card ${input.orderId}`, input.amount])),
+      refund: async ({ tx, input }) => void (await tx.query(BOOK, [`card ${input.orderId}`, -5])),
+      ship: async ({ tx, input }) => void (await tx.query(BOOK, [`parcel ${input.orderId}`, input.amount])),
+      notify: () => {},
+    },
+  })
+  return { partnerService, api: edge(partner, { deadline: '1s' }) }
+}
+
+/** Creates the system, which is correct unless it is given a bug. */
+export function createCheckout(bug?: Bug) {
+  const { partnerService, api } = createPartner(bug)
+  const checkout = saga(shop, database, {
+    name: 'checkout',
+    state: Order,
+    id: ({ orderId }) => orderId,
+    steps: (steps) =>
+      steps
+        .call('reserve', api.reserve, { input: ({ state }) => state, compensate: api.release })
+        .call('charge', api.charge, {
+          input: ({ state }) => state,
+          compensate: { call: api.refund, input: ({ id }) => ({ orderId: id, customer: 'ada' }) },
+        })
+        .local(
+          'points',
+          async ({ tx, id }) => void (await tx.query(BOOK, [id, 5])),
+          bug === 'no-local-compensation'
+            ? {}
+            : {
+                compensate: async ({ tx, id }) => {
+                  if (bug === 'compensation-throws') throw new RangeError('points cannot be negative')
+                  await tx.query(BOOK, [id, -5])
+                },
+              },
+        )
+        .pivot('ship', api.ship, { input: ({ state }) => state })
+        .call('notify', api.notify, {
+          input: ({ state }) => state,
+          ...(bug === 'refusal-after-pivot' ? {} : { onRefused: () => ({}) }),
+        })
+        .local('audit', () => {}, { if: ({ state }) => state.amount > 1_000 }),
+  })
+  const shopService = service(shop, database, {
+    uses: [api],
+    sagas: [checkout],
+    handlers: { place: async ({ input, sagas }) => void (await sagas.start(checkout, input)) },
+  })
+  return system('checkout', { services: [shopService, partnerService] })
+}
+
+const ORDERS = 4
+
+/** Places some orders. Each must end with all of its bookings or with none. */
+export const scenario: Scenario = {
+  workload: async (w) =>
+    w.concurrently(ORDERS, async (n) =>
+      w.retryUntilResolved(async () => w.client(shop).place.outcome({ orderId: `o${n}`, amount: 5 })),
+    ),
+  finally: {
+    'each order is booked completely or not at all': async (check) => {
+      const balances = async (name: string): Promise<Map<unknown, unknown>> => {
+        const rows = await check.sql(name)`select order_id, sum(amount)::int from ledger group by 1`
+        return new Map(rows.map((row) => [row['order_id'], row['sum']]))
+      }
+      const all = new Map([...(await balances('shop')), ...(await balances('partner'))])
+      return Array.from({ length: ORDERS }, (_, n) => `o${n}`).every((id) =>
+        [id, `stock ${id}`, `card ${id}`].every((key) => (all.get(key) ?? 0) === (all.get(`parcel ${id}`) ?? 0)),
+      )
+    },
+  },
+}
