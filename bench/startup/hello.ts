@@ -19,6 +19,7 @@ const greetings = contract('greetings', {
 })
 
 const greeter = service(greetings, sql({ migrations: new URL('file:///unused/') }), {
+  authorize: { hello: 'anyone' },
   handlers: {
     hello: async ({ tx }) => {
       const { rows } = await tx.query<{ hello: string }>('select $1::text as hello', ['world'])
@@ -38,5 +39,5 @@ const host = createServiceHost({
   onTelemetry: () => {},
 })
 await host.start()
-const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
+const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handlePublic)
 process.send?.({ sample: { port: Number(new URL(origin).port) } })

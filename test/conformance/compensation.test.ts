@@ -48,7 +48,7 @@ const wallet = contract('wallet', {
   hold: command({ input: Order, idempotencyKey: 'from-caller' }),
   unhold: compensation('hold'),
 })
-const funds = edge(wallet, { deadline: '30s' })
+const funds = edge(wallet, { only: 'all', deadline: '30s' })
 const migrations = new URL('file:///nowhere/')
 const walletService = service(wallet, sql({ migrations }), {
   handlers: { hold: () => {}, unhold: () => {} },
@@ -63,6 +63,7 @@ const INSERT = 'insert into entry (count) values ($1)'
 function declareInventory(isolation: TransactionIsolation, hooks: Hooks, outputs: unknown[]) {
   return service(inventory, sql({ migrations, isolation }), {
     uses: [funds],
+    authorize: { reserve: 'anyone' },
     handlers: {
       reserve: async ({ tx, input, refuse }) => {
         await tx.query(INSERT, [input.count])

@@ -154,9 +154,12 @@ test('an invalid errorStatus is rejected where it is declared', () => {
     const pay = command({ ...base, http: { route, errorStatus: { declined: status } } })
     assert.throws(() => contract('a', { pay }), /2xx, 4xx or 5xx/)
   }
-  const pay = command({ ...base, http: { route, errorStatus: { declined: 402 } } })
+  const pay = command({ ...base, http: { route, errorStatus: { declined: [402, 403] } } })
   const own = contract('own', { pay })
-  assert.throws(() => service(own, database, { handlers: { pay: () => {} } }), /only for external/)
+  assert.throws(
+    () => service(own, database, { authorize: { pay: 'anyone' }, handlers: { pay: () => {} } }),
+    /a single 4xx/,
+  )
 })
 
 test('over HTTP, a retry, a redirect and gzip work, and no internal header is sent', async (t) => {
@@ -178,7 +181,7 @@ test('over HTTP, a retry, a redirect and gzip work, and no internal header is se
   const resolve = (): string => `http://127.0.0.1:${address.port}`
   const call = createClient({ world: nodeWorld(network), resolve, external: ['api'] })
 
-  assert.deepEqual(await call.outcome(edge(api, { deadline: '60s' }).charge, {}), DONE)
+  assert.deepEqual(await call.outcome(edge(api, { only: 'all', deadline: '60s' }).charge, {}), DONE)
 
   assert.equal(received.length, 3)
   for (const headers of received) {

@@ -59,11 +59,13 @@ export function createTestServer(
   const network = new ManualNetwork()
   const telemetry: TelemetryEvent[] = []
   const serviceContext: ServiceContext = {
+    // Tests send requests under any name. Access control has its own tests.
+    access: 'audit',
     ...options,
     world: realWorld(network),
     database,
     resolve: (target) => `http://${target}:1`,
-    onTelemetry: (event) => telemetry.push(event),
+    onTelemetry: (event) => event.type !== 'access.denied' && telemetry.push(event),
     wake: () => {},
   }
   const { handle, ...server } = createServiceServer(serviceContext)

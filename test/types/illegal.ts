@@ -20,44 +20,47 @@ import {
 import { z } from 'zod'
 import { orders, payments } from './contracts.ts'
 
-const pay = edge(payments, { deadline: '3s' })
+const pay = edge(payments, { only: 'all', deadline: '3s' })
 const database = sql({ migrations: new URL('file:///migrations/') })
 const Shape = z.object({ id: z.string(), cents: z.int() })
 
 /** Valid handlers, so that each case below has only one error. */
 const place = (): { status: 'pending' } => ({ status: 'pending' })
 const get = (): { status: string } => ({ status: 'pending' })
+const authorize = { place: 'anyone' } as const
 
 /** Invalid edge options. */
 export function edges(): void {
   // @ts-expect-error an edge has a deadline: EdgeOptions
-  edge(payments, {})
+  edge(payments, { only: 'all' })
   // @ts-expect-error a preset without a deadline does not replace one: deadline
-  edge(payments, { preset: 'no-retry' })
+  edge(payments, { only: 'all', preset: 'no-retry' })
+  // @ts-expect-error an edge to a contract with several operations lists them: only
+  edge(payments, { deadline: '3s' })
   // @ts-expect-error a preset has a known name: "eager"
-  edge(payments, { preset: 'eager' })
+  edge(payments, { only: 'all', preset: 'eager' })
   // @ts-expect-error a duration has a unit: number
-  edge(payments, { deadline: 3 })
+  edge(payments, { only: 'all', deadline: 3 })
   // @ts-expect-error a duration has a unit: "3"
-  edge(payments, { deadline: '3' })
+  edge(payments, { only: 'all', deadline: '3' })
   // @ts-expect-error a duration has a known unit: "2 weeks"
   const fortnight: Duration = '2 weeks'
   // @ts-expect-error a retried command has an idempotency key: RetryNeedsAKey
-  edge(payments, { deadline: '3s', ops: { refund: { maxAttempts: 3 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { refund: { maxAttempts: 3 } } })
   // @ts-expect-error attempts are bounded: 100
-  edge(payments, { deadline: '3s', ops: { release: { maxAttempts: 100 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { release: { maxAttempts: 100 } } })
   // @ts-expect-error only a query can be hedged: HedgeNeedsAQuery
-  edge(payments, { deadline: '3s', ops: { authorize: { hedge: '80ms' } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { hedge: '80ms' } } })
   // @ts-expect-error only a query can be cached: CacheNeedsAQuery
-  edge(payments, { deadline: '3s', ops: { authorize: { cache: { maxAge: '1s' } } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { cache: { maxAge: '1s' } } } })
   // @ts-expect-error a fallback matches the output type: number
-  edge(payments, { deadline: '3s', ops: { authorize: { fallback: { authId: 7 } } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { fallback: { authId: 7 } } } })
   // @ts-expect-error a fallback has every output field: authId
-  edge(payments, { deadline: '3s', ops: { authorize: { fallback: {} } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { fallback: {} } } })
   // @ts-expect-error a policy refers to an operation of the contract: autorize
-  edge(payments, { deadline: '3s', ops: { autorize: { maxAttempts: 3 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { autorize: { maxAttempts: 3 } } })
   // @ts-expect-error an event cannot be called: authorized
-  edge(payments, { deadline: '3s', ops: { authorized: { maxAttempts: 3 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorized: { maxAttempts: 3 } } })
   void fortnight
 }
 
@@ -93,20 +96,24 @@ export function commandsWithoutOutput(): void {
 /** Services with missing, extra or mistyped members. */
 export function services(): void {
   // @ts-expect-error every operation has a handler: get
-  service(orders, database, { handlers: { place } })
+  service(orders, database, { authorize, handlers: { place } })
   // @ts-expect-error a handler belongs to an operation of the contract: cancel
-  service(orders, database, { handlers: { place, get, cancel: place } })
-  // @ts-expect-error a handler returns the declared output type: "paid"
-  service(orders, database, { handlers: { get, place: async () => ({ status: 'paid' }) } })
+  service(orders, database, { authorize, handlers: { place, get, cancel: place } })
+  service(orders, database, {
+    authorize,
+    // @ts-expect-error a handler returns the declared output type: "paid"
+    handlers: { get, place: async () => ({ status: 'paid' }) },
+  })
   // @ts-expect-error a handler with a declared output returns a value: void
-  service(orders, database, { handlers: { place, get: async () => {} } })
+  service(orders, database, { authorize, handlers: { place, get: async () => {} } })
   // @ts-expect-error a service uses edges, not contracts: ~edge
-  service(orders, database, { handlers: { place, get }, uses: [payments] })
+  service(orders, database, { authorize, handlers: { place, get }, uses: [payments] })
 }
 
 /** Invalid uses of a command's context. */
 export function commands(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       get,
       place: async (context) => {
@@ -128,6 +135,7 @@ export function commands(): void {
 /** Invalid uses of a query's context. */
 export function queries(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       place,
       get: async (context) => {
@@ -144,6 +152,7 @@ export function queries(): void {
 /** Invalid uses of the prepare step, which runs before the transaction. */
 export function prepareSteps(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       get,
       place: withPrepare(
@@ -170,6 +179,7 @@ export function subscriptions(): void {
   // @ts-expect-error only events can be subscribed to: authorize
   subscribe(payments.authorize, async () => {})
   service(orders, database, {
+    authorize,
     handlers: { place, get },
     subscriptions: [
       subscribe(payments.authorized, async (context) => {
@@ -194,7 +204,7 @@ export function values(): void {
     tag: command({ input: Shape, refuses: { no: z.map(z.string(), z.int()) } }),
     tagged: event({ payload: Tagged }),
   })
-  const api = edge(shop, { deadline: '3s' })
+  const api = edge(shop, { only: 'all', deadline: '3s' })
   service(shop, database, {
     handlers: {
       // @ts-expect-error an output is JSON: FieldMustBeJson
@@ -210,5 +220,27 @@ export function values(): void {
         },
       ),
     },
+  })
+}
+
+/** Missing or invalid authorization rules. */
+export function authorization(): void {
+  const handlers = { place, get }
+  // @ts-expect-error a service with a public route has rules: authorize
+  service(orders, database, { handlers })
+  // @ts-expect-error every public route has a rule: place
+  service(orders, database, { handlers, authorize: {} })
+  // @ts-expect-error only a public route has a rule: get
+  service(orders, database, { handlers, authorize: { place: 'anyone', get: 'anyone' } })
+  // @ts-expect-error a rule about users needs a principal: "authenticated"
+  service(orders, database, { handlers, authorize: { place: 'authenticated' } })
+  // @ts-expect-error a principal has a string ID: id
+  contract('shop', {}, { principal: z.object({ name: z.string() }) })
+  const look = query({ input: Shape, output: z.string(), http: { route: 'GET /look' } })
+  service(contract('shop', { look }, { principal: Shape }), database, {
+    // @ts-expect-error a rule receives the declared principal: roles
+    authorize: { look: ({ principal }) => principal.roles === 'admin' },
+    // @ts-expect-error a handler can run without a principal: undefined
+    handlers: { look: ({ principal }) => principal.id },
   })
 }

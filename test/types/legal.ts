@@ -27,6 +27,7 @@ interface Tables {
 const migrations = new URL('file:///migrations/')
 
 const pay = edge(payments, {
+  only: 'all',
   deadline: '3s',
   ops: {
     authorize: { maxAttempts: 3, deadline: '800ms', fallback: { authId: 'none' } },
@@ -39,6 +40,7 @@ const pay = edge(payments, {
 /** A query builder's type is inferred for `tx` in plain handlers, `withPrepare` and `subscribe`. */
 export const ordersService: Service = service(orders, kysely<Tables>({ migrations }), {
   uses: [pay],
+  authorize: { place: 'anyone' },
   handlers: {
     place: async ({ tx, input, emit, refuse, idempotencyKey }) => {
       if (input.cents > 100_000) return refuse.tooMuch({ limitCents: 100_000 })

@@ -23,11 +23,16 @@ interface Tables {
 
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
-const providerEdge = edge(provider, { deadline: '2s', ops: { charge: { maxAttempts: 3 } } })
+const providerEdge = edge(provider, {
+  deadline: '2s',
+  only: ['charge'],
+  ops: { charge: { maxAttempts: 3 } },
+})
 
 export const paymentsService = service(payments, database, {
   uses: [providerEdge],
 
+  authorize: { get: 'anyone' },
   handlers: {
     get: async ({ tx, input, refuse }) => {
       const payment = await tx

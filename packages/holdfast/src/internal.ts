@@ -14,6 +14,8 @@ export {
   serve,
   toListenError,
 } from './adapters/index.ts'
+export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
+export type { AnyPrincipal, Environment, PrincipalOf } from './model/index.ts'
 export {
   formatCount,
   formatDuration,
@@ -95,6 +97,9 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  client,
+  listPermissions,
+  type Permission,
   type EdgePolicy,
   event,
   FIRST_ATTEMPT_RATIO,
@@ -164,6 +169,7 @@ export {
   fnv1aString,
   type IncomingRequest,
   formatTimestamp,
+  toDate,
   type Listener,
   type Network,
   nodeClock,
@@ -180,3 +186,8 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { toFetchResponse } from './adapters/http/mount.ts'
+export { type WebhookScheme, withBasePath } from './model/index.ts'
+export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
+export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
+export { leaderOperation } from './model/index.ts'

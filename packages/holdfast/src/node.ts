@@ -6,6 +6,9 @@
  * otherwise use Holdfast.
  */
 export {
+  campaign,
+  type Campaign,
+  type CampaignOptions,
   connectPglite,
   connectPostgres,
   ensureDatabase,
@@ -15,6 +18,9 @@ export {
   fromPrisma,
   guardClient,
   httpNetwork,
+  type MutualTlsNetwork,
+  mutualTlsNetwork,
+  type MutualTlsOptions,
   nodeListener,
   nodeWorld,
   outbox,
@@ -42,7 +48,8 @@ export {
   type OnceResult,
   type Outbox,
 } from './execution/index.ts'
-export type { PublicOptions } from './context/index.ts'
+export type { AccessMode, PublicOptions } from './context/index.ts'
+export { type EtcdOptions, fence } from './coordination/index.ts'
 export {
   createServiceHost,
   readMigrations,

@@ -49,7 +49,7 @@ function createPartner(bug: Bug | undefined) {
       notify: () => {},
     },
   })
-  return { partnerService, api: edge(partner, { deadline: '1s' }) }
+  return { partnerService, api: edge(partner, { only: ['reserve', 'release', 'charge', 'refund', 'ship', 'notify'], deadline: '1s' }) }
 }
 
 /** Creates the system, which is correct unless it is given a bug. */

@@ -19,7 +19,7 @@ const DEV_SETTINGS = `
 Environment:
   PORT          public port (default: 4000); services use the ports that follow
   DATABASE_URL  PostgreSQL server, instead of embedded databases
-  HOLDFAST_DIR  directory for databases and logs (default: .holdfast)
+  HOLDFAST_DIR  directory for databases, certificates and logs (default: .holdfast)
 
 All settings: docs/reference/configuration.md`
 const HISTORY_FORMAT = `
@@ -44,6 +44,22 @@ export function addCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .addHelpText('after', DEV_SETTINGS)
     .action(async (folder, options) => (await import('./dev/dev.ts')).dev(folder, options))
+  cli
+    .command('certs')
+    .description('issue development certificates for mutual TLS, and print the settings for them')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--client <names...>', 'also issue certificates for programs that are not services')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await import('./certs/certs.ts')).certs(folder, options))
+  cli
+    .command('token')
+    .description('print a token for a user, which `holdfast dev` accepts')
+    .argument('<user>', 'the `sub` claim')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--claims <json>', 'further claims, such as \'{"org":"acme"}\'')
+    .action(async (user, folder, options) =>
+      (await import('./token.ts')).token(user, folder, options),
+    )
   addTestingCommands(cli)
   addAnalysisCommands(cli)
 }
@@ -56,7 +72,11 @@ function addTestingCommands(cli: Command): void {
     .option('--seeds <count>', 'number of seeds to run', '100')
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
-    .option('--mode <name>', 'random, exhaustive-crash or exhaustive-partition', 'random')
+    .option(
+      '--mode <name>',
+      'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause',
+      'random',
+    )
     .option(
       '--previous-version <version>',
       'run a previous version alongside this one, such as git:main',
@@ -158,9 +178,17 @@ function addAnalysisCommands(cli: Command): void {
 function addExportCommands(cli: Command): void {
   cli
     .command('openapi')
-    .description('export operations as OpenAPI 3.1')
+    .description('export public operations as OpenAPI 3.1')
     .argument(...FOLDER_ARGUMENT)
-    .action(async (folder) => (await import('./export.ts')).exportDocument('openapi', folder))
+    .option(
+      '--server <origin>',
+      'an origin of the API (repeatable)',
+      (origin, earlier: readonly string[] | undefined) => [...(earlier ?? []), origin],
+    )
+    .option('--internal', 'also describe internal operations and their callers')
+    .action(async (folder, options) =>
+      (await import('./export.ts')).exportDocument('openapi', folder, options),
+    )
   cli
     .command('asyncapi')
     .description('export events as AsyncAPI 3')
@@ -172,6 +200,19 @@ function addExportCommands(cli: Command): void {
     .argument('<service>', 'service name')
     .argument(...FOLDER_ARGUMENT)
     .action(async (service, folder) => (await import('./export.ts')).exportClient(service, folder))
+  for (const [broker, format] of [
+    ['nats', 'a NATS authorization block'],
+    ['redis', 'Redis ACL commands'],
+  ] as const) {
+    cli
+      .command(`${broker}-permissions`)
+      .description(`export the permissions of each service as ${format}`)
+      .argument(...FOLDER_ARGUMENT)
+      .option('--prefix <prefix>', "the broker's prefix option (default: holdfast-<system>)")
+      .action(async (folder, options) =>
+        (await import('./export.ts')).exportPermissions(broker, folder, options),
+      )
+  }
 }
 
 function addImportCommands(cli: Command): void {

@@ -1,14 +1,47 @@
 /**
- * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client.
+ * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client,
+ * and event edges as broker permissions.
  */
 import { generateAsyncApi, generateClient, generateOpenApi } from '../codegen/index.ts'
-import { HoldfastError, loadSystem, print } from 'holdfast/internal'
+import {
+  generateNatsPermissions,
+  generateRedisPermissions,
+  HoldfastError,
+  loadSystem,
+  print,
+} from 'holdfast/internal'
 
 /** Prints the operations of a system as OpenAPI 3.1, or its events as AsyncAPI 3. */
-export async function exportDocument(kind: 'openapi' | 'asyncapi', folder: string): Promise<void> {
+export async function exportDocument(
+  kind: 'openapi' | 'asyncapi',
+  folder: string,
+  { internal, server }: { readonly internal?: boolean; readonly server?: readonly string[] } = {},
+): Promise<void> {
   const system = await loadSystem(folder)
-  const document = kind === 'openapi' ? generateOpenApi(system) : generateAsyncApi(system)
+  const document =
+    kind === 'openapi'
+      ? generateOpenApi(system, { internal, servers: server })
+      : generateAsyncApi(system)
   print(JSON.stringify(document, undefined, 2))
+}
+
+/**
+ * Prints the broker permissions that let each service use only its own event edges.
+ *
+ * @throws HF_USAGE (effect none) if the prefix could act as a wildcard or a separator.
+ */
+export async function exportPermissions(
+  broker: 'nats' | 'redis',
+  folder: string,
+  { prefix }: { readonly prefix?: string },
+): Promise<void> {
+  if (prefix !== undefined && !/^[\w:-]+$/.test(prefix)) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: "--prefix may contain only letters, digits, '_', '-' and ':'",
+    })
+  }
+  const generate = broker === 'nats' ? generateNatsPermissions : generateRedisPermissions
+  print(generate(await loadSystem(folder), prefix))
 }
 
 /**
@@ -18,7 +51,7 @@ export async function exportDocument(kind: 'openapi' | 'asyncapi', folder: strin
  * @throws HF_USAGE (effect none) if the system has no service with that name.
  */
 export async function exportClient(name: string, folder: string): Promise<void> {
-  const { services } = await loadSystem(folder)
+  const { services, http } = await loadSystem(folder)
   const found = services.find((each) => each.name === name)
   if (found === undefined) {
     throw new HoldfastError('HF_USAGE', {
@@ -26,5 +59,5 @@ export async function exportClient(name: string, folder: string): Promise<void> 
       fix: `Available services: ${services.map((each) => each.name).join(', ')}.`,
     })
   }
-  print(generateClient(found.contract).trimEnd())
+  print(generateClient(found.contract, http.basePath).trimEnd())
 }

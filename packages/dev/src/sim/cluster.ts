@@ -10,7 +10,12 @@ import {
   type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
+import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
+import { createTestIssuer } from '../tokens/index.ts'
 import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
+import { FencingMonitor } from './monitors/fencing.ts'
+import type { MonitorViolation } from './monitors/observed-message.ts'
+import { withStandbyInstances } from './faults/pause-leader.ts'
 import { never } from './current-process.ts'
 import type { SimulatedBroker } from './network/broker.ts'
 import { SimulatedDiscovery } from './network/discovery.ts'
@@ -18,6 +23,7 @@ import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
+import { withWorkloadClient } from './network/identity.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { SimulateOptions } from './options.ts'
 import { createProgramMain } from './programs/program.ts'
@@ -58,6 +64,7 @@ export interface ClusterOptions {
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
   readonly replicas?: SimulateOptions['replicas']
+  readonly access?: SimulateOptions['access']
   readonly onTelemetry: SimulateOptions['onTelemetry']
   /** Decides which version of a service each process runs. */
   readonly rollout: RollingDeploy
@@ -69,6 +76,8 @@ export interface ClusterOptions {
   readonly surroundings: ProcessHost
   /** Called after each commit on any server. */
   readonly onCommit: () => void
+  /** Called when a server has accepted a stale fencing token. */
+  readonly onFencingViolation: (violation: MonitorViolation) => void
 }
 
 /** All processes and servers of one run. */
@@ -98,7 +107,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const primaries = new Map<string, Primary>()
   const replicas: Replica[] = []
   const processes: Process[] = []
-  const instances = drawInstanceCounts(seed, options.instances)
+  const instances = drawInstanceCounts(seed, withStandbyInstances(system, options.instances))
   const instanceOrigins = listInstanceOrigins(instances)
   const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
   const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
@@ -212,6 +221,7 @@ function createDatabaseServer(
     postgres,
     clockError: chooseClockError(`db:${name}`, clusterOptions),
     onCommit,
+    fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
 }
@@ -235,6 +245,9 @@ function chooseClockError(
   }
 }
 
+/** Makes `jwt()` trust the tokens of the workload. */
+const ISSUER_VARIABLES = createTestIssuer().environment
+
 /** The parts of the cluster that a service's process uses. */
 interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
@@ -252,11 +265,11 @@ function createMain(
   tenant: DatabaseUser,
   clusterOptions: Pick<
     ClusterOptions,
-    'rollout' | 'system' | 'broker' | 'modules' | 'environment' | 'overrides'
+    'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
   >,
   environment: ServiceEnvironment,
 ): ProcessMain {
-  const { rollout, system, broker, modules } = clusterOptions
+  const { rollout, system, broker, modules, access } = clusterOptions
   if ('service' in tenant) {
     const current = { service: tenant.service, system }
     const versionOf = async (process: string): Promise<Version> => {
@@ -265,7 +278,7 @@ function createMain(
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
     const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
-    return createServiceMain({ versionOf, broker, ...sources, ...environment })
+    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -278,7 +291,7 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker' | 'environment' | 'overrides'> & {
+    Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
     },
 ): ProcessMain {
@@ -293,21 +306,27 @@ function createServiceMain(
     await topology.start()
     const host = createServiceHost({
       service: withStatementStacks(handlerUs === 0 ? service : withCpuCost(service, occupy)),
-      system,
+      system: withWorkloadClient(system),
       world,
       connections: createConnectionPool(server, incarnation, { isUserManaged: false }),
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
       onTelemetry: createTelemetryListener(name),
+      access: options.access,
       broker: options.broker?.connect(incarnation),
-      environment: { ...options.environment },
+      environment: {
+        ...ISSUER_VARIABLES,
+        ...simulatedWebhookSecrets(service),
+        ...options.environment,
+      },
       // The previous version of a rolling deploy may not have every dependency yet.
       overrides: options.overrides?.filter((each) =>
         service.dependencies.some((listed) => listed.name === each['~override'].name),
       ),
     })
-    const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
+    const handle = withBrowserSupport(system, service, host.handle)
+    const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
     await host.start()
     ready.add(incarnation)
     const stop = async (): Promise<void> => {

@@ -118,9 +118,10 @@ export interface SimulateOptions {
   /** Stubs for the system's external services, by name. */
   readonly stubs?: Readonly<Record<string, Stub>>
   /**
-   * The variables that the services' `dependencies` read, in place of the real environment.
+   * The variables that the services' `dependencies` and authenticators read, in place of the real
+   * environment.
    *
-   * @defaultValue none
+   * @defaultValue only the `HOLDFAST_JWT_*` variables that trust the workload's `token`
    */
   readonly environment?: Environment
   /**
@@ -191,6 +192,12 @@ export interface SimulateOptions {
    * either version, and those on the previous version are replaced while the workload runs.
    */
   readonly previousVersion?: System
+  /**
+   * With `'audit'`, services accept requests that no edge allows, as with `HOLDFAST_ACCESS=audit`.
+   *
+   * @defaultValue 'enforce'
+   */
+  readonly access?: 'enforce' | 'audit'
   /** Sends requests to the system. Fault injection starts when the workload does. */
   readonly workload: (world: WorkloadContext) => Promise<unknown> | void
   /** Invariants that must hold for committed data at all times after the workload starts. */

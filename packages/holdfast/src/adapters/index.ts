@@ -4,6 +4,7 @@
  * Adapters that need an optional dependency are not exported here. They have their own package
  * entry points.
  */
+export { campaign, type Campaign, type CampaignOptions } from './campaign.ts'
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'
@@ -19,5 +20,12 @@ export { getArrayRowParser } from './sql-clients/array-row-parsers.ts'
 export { fromPg, fromPglite, fromPrisma } from './sql-clients/from-client.ts'
 export { guardClient } from './sql-clients/guard-client.ts'
 export { guardPgPools } from './sql-clients/guard-pg-pools.ts'
+export {
+  type MutualTlsNetwork,
+  mutualTlsNetwork,
+  type MutualTlsOptions,
+} from './tls/tls-network.ts'
 export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
 export { wrap } from './wrap/wrap.ts'
+export { generateNatsPermissions } from './nats/permissions.ts'
+export { generateRedisPermissions } from './redis/permissions.ts'

@@ -2,15 +2,25 @@
  * Runs a whole system on Node.js, with the configuration, network and databases that the
  * environment specifies.
  */
+import type { AccessMode } from '../context/index.ts'
 import type { BrokerFactory } from '../messaging/index.ts'
+import type { EtcdOptions } from '../coordination/index.ts'
 import { HoldfastError } from '../errors/index.ts'
-import { type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
+import {
+  assertPortsAreProtected,
+  type Config,
+  readConfig,
+  runSystem,
+  type RunningSystem,
+} from '../host/index.ts'
 import type { Override, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { connectService, nodeWorld } from './node.ts'
+import { openServiceNetworks } from './service-networks.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions {
@@ -37,6 +47,18 @@ export interface ServeOptions {
    */
   readonly broker?: BrokerFactory
   /**
+   * With `'audit'`, services report the internal requests that no edge allows, but accept them.
+   *
+   * @defaultValue `HOLDFAST_ACCESS`, or `'enforce'` if that is not set
+   */
+  readonly access?: AccessMode
+  /**
+   * The etcd cluster that grants the leases of leaders.
+   *
+   * @defaultValue `HOLDFAST_ETCD_URL` if it is set, and otherwise each service's database
+   */
+  readonly etcd?: EtcdOptions
+  /**
    * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
    * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
    * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
@@ -50,7 +72,8 @@ export interface ServeOptions {
 /**
  * Runs all services of a system until `drain` is called. It does not install signal handlers.
  *
- * @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED, HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*,
+ * @throws HF_CONFIG_INVALID, HF_CERTIFICATE_INVALID, HF_DEPENDENCY_FAILED, HF_PORT_IN_USE,
+ *   HF_DB_*, HF_MIGRATION_*,
  *   HF_BROKER_* (effect none).
  * @example
  * const shop = await serve(system('shop', { services: [orders] }))
@@ -58,16 +81,22 @@ export interface ServeOptions {
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, onTelemetry = () => undefined } = options
-  const config = readConfig(environment, system)
+  const access = options.access ?? environment['HOLDFAST_ACCESS']
+  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
+  assertPortsAreProtected(config, environment['NODE_ENV'] ?? process.env['NODE_ENV'])
+  assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
+  const networks = new AsyncDisposableStack()
+  networks.defer(async () => network.close())
   const world = nodeWorld(network)
   const resolvers = createResolvers(config, world)
   try {
     const running = await runSystem({
       system,
       world,
-      config,
+      networks: await openServiceNetworks(config, networks, onTelemetry),
+      config: { ...config, etcd: options.etcd ?? config.etcd },
       environment,
       overrides: options.overrides,
       connect: async (service) => connectService(config, service),
@@ -78,14 +107,14 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
       await resolvers.close()
-      await network.close()
+      await networks.disposeAsync()
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
     return { ...running, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
     await resolvers.close()
-    await network.close()
+    await networks.disposeAsync()
     throw error
   }
 }
@@ -97,15 +126,21 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
 async function loadBroker({
   nats: natsConfig,
   redisUrl,
+  natsServersByService,
+  redisUrlsByService,
 }: Config): Promise<BrokerFactory | undefined> {
   if (redisUrl !== undefined) {
     const { redis } = await import('./redis/redis.ts').catch(notInstalled('@redis/client'))
-    return redis({ url: redisUrl })
+    return (context) =>
+      redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl })(context)
   }
   if (natsConfig === undefined) return undefined
   const packages = '@nats-io/transport-node @nats-io/jetstream'
   const { nats } = await import('./nats/nats.ts').catch(notInstalled(packages))
-  return nats(natsConfig)
+  return (context) => {
+    const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
+    return nats({ ...natsConfig, servers })(context)
+  }
 }
 
 function notInstalled(packages: string): (cause: unknown) => never {

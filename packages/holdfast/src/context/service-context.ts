@@ -4,8 +4,9 @@
  * The host builds one context per service, in production and in the simulator. The RPC and
  * messaging code accesses the process only through it.
  */
-import type { Service, System, Use } from '../model/index.ts'
+import type { Environment, Service, System, Use } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import type { EtcdOptions } from '../coordination/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
 import type { SagaAccess } from './saga-access.ts'
@@ -33,10 +34,16 @@ export interface ServiceContext {
   readonly unreachable?: (target: string) => void
   /** The credentials for external services. @defaultValue none */
   readonly credentials?: Credentials | undefined
+  /** The variables from which authenticators read their settings. @defaultValue none */
+  readonly environment?: Environment | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   /** The service's sagas. @defaultValue none, so that starting a saga fails */
   readonly sagas?: SagaAccess
+  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
+  readonly etcd?: EtcdOptions | undefined
   readonly onTelemetry: TelemetryListener
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The
@@ -44,6 +51,12 @@ export interface ServiceContext {
    */
   readonly wake: (edges?: readonly string[]) => void
 }
+
+/**
+ * What a service does with an internal request that no declared edge allows. Both modes report it
+ * as an `access.denied` telemetry event. `'enforce'` denies it, and `'audit'` lets it proceed.
+ */
+export type AccessMode = 'enforce' | 'audit'
 
 /** Configures how a service handles public requests. See `docs/public-port.md`. */
 export interface PublicOptions {

@@ -110,6 +110,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the body is too large',
     fix: 'Send a smaller body, or store the data elsewhere and send a reference to it.',
   },
+  HF_CALLER_DENIED: {
+    effect: 'none',
+    status: 403,
+    title: 'the caller may not make this request',
+    fix: "Declare the edge, and deploy the receiving service with it first. That service's log names the missing declaration.",
+  },
   HF_OPERATION_UNKNOWN: {
     effect: 'none',
     status: 404,
@@ -121,6 +127,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 405,
     title: 'the method is not allowed',
     fix: 'Use one of the methods in the `Allow` header.',
+  },
+  HF_ORIGIN_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the origin is not allowed',
+    fix: "If you trust the page, add its origin to the system's `http.cors.origins`.",
+  },
+  HF_WEBHOOK_UNVERIFIED: {
+    effect: 'none',
+    status: 401,
+    title: 'the webhook could not be verified',
+    fix: "Check the route's secret and the sender's clock, and that no proxy changes the body.",
   },
   HF_IDEMPOTENCY_KEY_MISSING: {
     effect: 'none',
@@ -176,6 +194,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the caller exceeded its quota',
     fix: "Retry after `Retry-After`, or ask the service's owner for a higher `quota`.",
   },
+  HF_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 401,
+    title: 'the request is not authenticated',
+    fix: 'Send a valid credential. `WWW-Authenticate` lists the accepted kinds.',
+  },
+  HF_FORBIDDEN: {
+    effect: 'none',
+    status: 403,
+    title: 'the user may not do this',
+    fix: 'Use the credential of a user who has this permission.',
+  },
+  HF_AUTHENTICATION_UNAVAILABLE: {
+    effect: 'none',
+    status: 503,
+    title: 'the credential cannot be checked now',
+    fix: 'Retry later. If the error persists, check that the service can reach the JWKS URL.',
+  },
   HF_DB_UNREACHABLE: {
     effect: 'none',
     status: 503,
@@ -199,6 +235,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 409,
     title: 'the transaction was rolled back because of a conflict',
     fix: 'Retry the request. Holdfast has already retried the transaction within the deadline.',
+  },
+  HF_DB_RESTORED: {
+    effect: 'none',
+    status: 503,
+    title: 'the database was restored to an earlier state',
+    fix: 'Leaders continue without intervention. Check whether the work that they did after the backup may be repeated.',
+  },
+  HF_LEASE_LOST: {
+    effect: 'none',
+    status: 409,
+    title: 'the lease is no longer held',
+    fix: 'Stop the work of this term. The current leader continues it. If this happens often, look for long pauses or raise `ttl`.',
+  },
+  HF_LEASE_STORE_UNAVAILABLE: {
+    effect: 'unknown',
+    status: 503,
+    title: 'etcd is unavailable',
+    fix: 'Check the endpoints, the credentials and that a majority of the members is running. Holdfast keeps trying.',
   },
   HF_DB_READ_ONLY: {
     effect: 'none',
@@ -379,6 +433,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 500,
     title: 'the port is already in use',
     fix: 'Stop the process that is using the port, or set PORT to a different one.',
+  },
+  HF_CERTIFICATE_INVALID: {
+    effect: 'none',
+    status: 500,
+    title: 'a TLS file cannot be used',
+    fix: 'Correct or renew the file. A running service keeps its previous certificate and CAs until then.',
+  },
+  HF_PEER_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 403,
+    title: 'the peer has no identity of this system',
+    fix: 'Check that the peer has a current certificate from a trusted CA, and that its identity matches HOLDFAST_IDENTITY.',
   },
   HF_SYSTEM_NOT_FOUND: {
     effect: 'none',

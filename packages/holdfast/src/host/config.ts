@@ -7,11 +7,13 @@
  * Invariants:
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
-import type { PublicOptions } from '../context/index.ts'
+import type { AccessMode, PublicOptions } from '../context/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from '../coordination/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
+import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 
 /** A validated configuration. */
 export interface Config {
@@ -19,6 +21,10 @@ export interface Config {
   readonly host: string
   /** The bind address of the services' internal ports. */
   readonly internalHost: string
+  /** How the internal ports are protected. */
+  readonly security: SecurityConfig
+  /** A port on `internalHost` that serves only health checks, if any. */
+  readonly healthPort: number | undefined
   readonly public: Required<PublicOptions>
   /** The public port. With 0, the operating system chooses all ports. */
   readonly port: number
@@ -42,6 +48,13 @@ export interface Config {
   readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
   /** The Redis URL, if Redis is the broker. */
   readonly redisUrl: string | undefined
+  /** The NATS servers of individual services, with their credentials, by service name. */
+  readonly natsServersByService: ReadonlyMap<string, readonly string[]>
+  /** The Redis URLs of individual services, with their credentials, by service name. */
+  readonly redisUrlsByService: ReadonlyMap<string, string>
+  readonly access: AccessMode
+  /** The etcd cluster, if it grants the leases of leaders. */
+  readonly etcd: EtcdOptions | undefined
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -54,9 +67,11 @@ type Environment = Readonly<Record<string, string | undefined>>
 export function readConfig(environment: Environment, system: System): Config {
   const problems: string[] = []
   const names = [...system.services, ...system.external].map((each) => each.name)
+  const services = readServices(environment, system, problems)
   const config: Config = {
     host: environment['HOST'] || '127.0.0.1',
     internalHost: readInternalHost(environment, problems),
+    ...readInternalPorts(environment, system, services, problems),
     public: {
       trustedProxies: readTrustedProxies(environment, problems),
       timeoutMs: readInteger(
@@ -90,11 +105,14 @@ export function readConfig(environment: Environment, system: System): Config {
       system.external.map((each) => each.name),
       (name) => readCredentials(environment, `HOLDFAST_CREDENTIALS_${toEnvName(name)}`, problems),
     ),
-    services: readServices(environment, system, problems),
+    services,
     registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
     advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),
     redisUrl: readRedisUrl(environment, problems),
+    ...readServiceBrokerUrls(environment, system, problems),
+    access: readAccessMode(environment, problems),
+    etcd: readEtcd(environment, problems),
   }
   if (problems.length === 0) return config
   throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
@@ -129,6 +147,25 @@ function readInternalHost(environment: Environment, problems: string[]): string 
     )
   }
   return '127.0.0.1'
+}
+
+function readInternalPorts(
+  environment: Environment,
+  system: System,
+  services: readonly string[],
+  problems: string[],
+): Pick<Config, 'security' | 'healthPort'> {
+  const identities = Object.fromEntries(
+    readByName(
+      [...system.services, ...system.clients].map(({ name }) => name),
+      (name) => environment[`HOLDFAST_IDENTITY_${toEnvName(name)}`] || undefined,
+    ),
+  )
+  const limits = { fallback: 0, min: 1, max: 65_535 }
+  return {
+    security: readSecurityConfig(environment, { services, identities }, problems),
+    healthPort: readInteger(environment, 'HOLDFAST_HEALTH_PORT', limits, problems) || undefined,
+  }
 }
 
 function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {
@@ -206,13 +243,73 @@ function readNats(environment: Environment, problems: string[]): Config['nats'] 
 function readRedisUrl(environment: Environment, problems: string[]): string | undefined {
   const text = environment['HOLDFAST_REDIS_URL']
   if (text === undefined || text === '') return undefined
-  if (!URL.canParse(text) || !/^rediss?:$/.test(new URL(text).protocol))
+  if (!isRedisUrl(text))
     problems.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
   if (environment['HOLDFAST_NATS_URL'])
     problems.push(
       'HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
     )
   return text
+}
+
+function readServiceBrokerUrls(
+  environment: Environment,
+  { services }: System,
+  problems: string[],
+): Pick<Config, 'natsServersByService' | 'redisUrlsByService'> {
+  const names = services.map(({ name }) => name)
+  const read = (
+    shared: string,
+    name: string,
+    isValid: (text: string) => boolean,
+  ): string | undefined => {
+    const text = environment[name]
+    if (text === undefined || text === '') return undefined
+    if (!environment[shared]) problems.push(`${name} is set, but ${shared} is not`)
+    else if (!isValid(text))
+      problems.push(`${name} must have the same form as ${shared} (its value is not shown)`)
+    return text
+  }
+  return {
+    natsServersByService: readByName(names, (name) => {
+      const text = read('HOLDFAST_NATS_URL', `HOLDFAST_NATS_URL_${toEnvName(name)}`, (urls) =>
+        splitList(urls).every(isNatsUrl),
+      )
+      return text === undefined ? undefined : splitList(text)
+    }),
+    redisUrlsByService: readByName(names, (name) =>
+      read('HOLDFAST_REDIS_URL', `HOLDFAST_REDIS_URL_${toEnvName(name)}`, isRedisUrl),
+    ),
+  }
+}
+
+function splitList(text: string): readonly string[] {
+  return text.split(',').map((each) => each.trim())
+}
+
+function readAccessMode(environment: Environment, problems: string[]): AccessMode {
+  const text = environment['HOLDFAST_ACCESS'] || 'enforce'
+  if (text === 'enforce' || text === 'audit') return text
+  problems.push(`HOLDFAST_ACCESS must be 'enforce' or 'audit', not '${text.slice(0, 20)}'`)
+  return 'enforce'
+}
+
+function isRedisUrl(text: string): boolean {
+  return URL.canParse(text) && /^rediss?:$/.test(new URL(text).protocol)
+}
+
+function readEtcd(environment: Environment, problems: string[]): EtcdOptions | undefined {
+  const text = environment['HOLDFAST_ETCD_URL']
+  const prefix = environment['HOLDFAST_ETCD_PREFIX'] || undefined
+  if (text === undefined || text === '') {
+    if (prefix !== undefined)
+      problems.push('HOLDFAST_ETCD_PREFIX is set, but HOLDFAST_ETCD_URL is not')
+    return undefined
+  }
+  const etcd = { endpoints: splitList(text), prefix }
+  const problem = describeEtcdProblem(etcd)
+  if (problem !== undefined) problems.push(`HOLDFAST_ETCD_URL: ${problem}`)
+  return etcd
 }
 
 function isNatsUrl(text: string): boolean {

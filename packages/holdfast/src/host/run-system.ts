@@ -18,7 +18,7 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
-import type { Listener, WireHandler, World } from '../world/index.ts'
+import type { Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
 import type { DependencySources } from './dependencies.ts'
 import { createGateway } from './gateway.ts'
@@ -30,6 +30,8 @@ import type { EndpointConfig } from './endpoint-config.ts'
 export interface SystemOptions extends DependencySources {
   readonly system: System
   readonly world: World
+  /** The network of each service that has an identity. @defaultValue `world.network` for all */
+  readonly networks?: ReadonlyMap<string, Network>
   readonly config: Config
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
@@ -71,11 +73,15 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
   const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
-  const listen = async (offset: number, handler: WireHandler): Promise<string> => {
+  const listen = async (
+    offset: number,
+    handler: WireHandler,
+    network = world.network,
+  ): Promise<string> => {
     const isPublic = offset === 0
     const host = isPublic ? config.host : config.internalHost
     const address = { host, port: port(offset), isPublic }
-    const listener = await world.network.listen(address, handler)
+    const listener = await network.listen(address, handler)
     listeners.push(listener)
     return listener.origin
   }
@@ -85,14 +91,19 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     await drainAll(hosts, listeners)
   }
   try {
-    const origin = await listen(
-      0,
-      createGateway({ name: system.name, services: localServices }, hosts),
-    )
+    const gateway = createGateway({ ...system, services: localServices }, hosts)
+    const origin = await listen(0, gateway)
+    if (config.healthPort !== undefined) {
+      const address = { host: config.internalHost, port: config.healthPort, isPublic: true }
+      listeners.push(await world.network.listen(address, onlyHealthChecks(gateway)))
+    }
     for (const [index, { name }] of system.services.entries()) {
       if (!config.services.includes(name)) continue
       // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
-      origins.set(name, await listen(index + 1, forwardToHost(hosts, name)))
+      origins.set(
+        name,
+        await listen(index + 1, forwardToHost(hosts, name), options.networks?.get(name)),
+      )
     }
     await topology.start()
     await startAll(options, {
@@ -173,23 +184,36 @@ interface StartupState {
 }
 
 async function startAll(
-  { system, world, config, connect, onTelemetry, broker, environment, overrides }: SystemOptions,
+  {
+    system,
+    world,
+    networks,
+    config,
+    connect,
+    onTelemetry,
+    broker,
+    environment,
+    overrides,
+  }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
   const starts = localServices.map(async (service) => {
     const migrations = await readMigrations(service)
     const connections = await connect(service)
+    const network = networks?.get(service.name)
     const host = createServiceHost({
       service,
       system,
-      world,
+      world: network === undefined ? world : { ...world, network },
       connections,
       migrations,
       resolve,
       onUnreachable,
       credentials: config.credentials,
       public: config.public,
+      access: config.access,
+      etcd: config.etcd,
       onTelemetry,
       broker,
       environment,
@@ -200,6 +224,14 @@ async function startAll(
   })
   const failed = (await Promise.allSettled(starts)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
+}
+
+/** The health port has no authentication, so it must not reach any operation. */
+function onlyHealthChecks(gateway: WireHandler): WireHandler {
+  return async (request) =>
+    request.method === 'GET' && (request.path === '/livez' || request.path === '/readyz')
+      ? gateway(request)
+      : { status: 404, headers: {}, body: new Uint8Array() }
 }
 
 function forwardToHost(hosts: ReadonlyMap<string, ServiceHost>, name: string): WireHandler {

@@ -2,6 +2,7 @@
  * Lists the background workers of a service.
  */
 import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
+import { createLeaderWorker } from '../leadership/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import { createSagaWorker } from '../sagas/index.ts'
 import { createScheduler } from '../schedules/index.ts'
@@ -12,7 +13,7 @@ type WorkerFactory = (
   calls: CallFactory,
 ) => BackgroundWorker | undefined
 
-const FACTORIES: readonly WorkerFactory[] = [createSagaWorker, createScheduler]
+const FACTORIES: readonly WorkerFactory[] = [createSagaWorker, createScheduler, createLeaderWorker]
 
 /** Creates the workers that the service's declaration needs. */
 export function createWorkers(

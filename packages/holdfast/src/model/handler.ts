@@ -21,7 +21,9 @@ import type {
 } from './contract.ts'
 import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
+import type { HttpResponse } from './http-response.ts'
 import type { Outcome } from './outcome.ts'
+import type { AnyPrincipal, PrincipalContext } from './principal.ts'
 import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
@@ -117,6 +119,13 @@ export interface CallOptions {
    * rejected first change every hour. The value itself is not sent.
    */
   readonly user?: string
+  /**
+   * The principal that the call acts for. It is sent only if the callee's contract declares one,
+   * and never to an external service.
+   *
+   * @defaultValue the principal of the current handler
+   */
+  readonly principal?: AnyPrincipal
 }
 
 /** The context that every prepare phase receives. It has no transaction. */
@@ -149,7 +158,7 @@ export interface PrepareContext<Input, Tx = unknown> extends BasePrepareContext<
 }
 
 /** The context that every handler with a read-write transaction receives. */
-export interface TransactionContext<C extends Contract, Tx> {
+export interface TransactionContext<C extends Contract, Tx> extends PrincipalContext<C> {
   /** The transaction. It commits when the handler returns, unless it returns a business error. */
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
@@ -164,6 +173,8 @@ export interface TransactionContext<C extends Contract, Tx> {
 export interface CommandContext<C extends Contract, Op, Tx> extends TransactionContext<C, Tx> {
   /** The input, as parsed by the command's schema. */
   readonly input: HandlerInput<Op>
+  /** Sets headers and cookies for a client of the public route. */
+  readonly response: HttpResponse
   /** Creates a declared business error for the handler to return. */
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
   /** The idempotency key, or `undefined` if the command has none. */
@@ -194,6 +205,8 @@ export interface CompensationContext<C extends Contract, Original, Tx> extends O
 /** The context of a query's transaction phase. The transaction is read-only. */
 export interface QueryContext<Op, Tx> {
   readonly tx: Tx
+  /** Sets headers and cookies for a client of the public route. */
+  readonly response: HttpResponse
   /** Reads this service's sagas. */
   readonly sagas: SagaReader
   /** Returns one of the service's `dependencies`. */
@@ -223,17 +236,21 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
   readonly compensates: infer Name extends keyof C
 }
   ? HandlerDefinition<
-      CompensationPrepareContext<C[Name], Tx>,
+      CompensationPrepareContext<C[Name], Tx> & PrincipalContext<C>,
       CompensationContext<C, C[Name], Tx>,
       void
     >
   : Op extends { readonly kind: 'command' }
     ? HandlerDefinition<
-        PrepareContext<HandlerInput<Op>, Tx>,
+        PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
         CommandContext<C, Op, Tx>,
         ResultOf<Op>
       >
-    : HandlerDefinition<PrepareContext<HandlerInput<Op>, Tx>, QueryContext<Op, Tx>, ResultOf<Op>>
+    : HandlerDefinition<
+        PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
+        QueryContext<Op, Tx> & PrincipalContext<C>,
+        ResultOf<Op>
+      >
 
 /** One handler for each command and query of the contract. */
 export type HandlersOf<C extends Contract, Tx> = {

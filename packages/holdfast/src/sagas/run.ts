@@ -277,9 +277,10 @@ class SagaRun {
     const { random } = this.#options.serviceContext.world
     this.#report({ change: isCompensation ? 'compensation-started' : 'step-started', step: path })
     const trace = childTrace(random, this.#trace)
+    const { principal } = this.#claimed.context
     const operation = this.#operation(step.name)
     const sagaAttempt = { saga: this.#claimed.name, id: this.#claimed.id, path, isCompensation }
-    return runInContext({ trace, deadline: undefined, operation, sagaAttempt }, work)
+    return runInContext({ trace, deadline: undefined, principal, operation, sagaAttempt }, work)
   }
 
   async #send({ step, path, isCompensation }: Action<CallStep>): Promise<CallOutcome> {
@@ -302,8 +303,9 @@ class SagaRun {
   async #runLocal(action: Action<LocalStep>): Promise<readonly Action[]> {
     const { step, item, isCompensation } = action
     const handler = (isCompensation && step.compensation) || step.run
+    let prepared: Prepared
     try {
-      const prepared = await executeTransaction(
+      prepared = await executeTransaction(
         this.#options.serviceContext,
         step.timeoutMs,
         async (tx, context) => {
@@ -320,10 +322,10 @@ class SagaRun {
           return next
         },
       )
-      return this.#accept(prepared)
     } catch (error) {
       return this.#handleRollback(action, findDatabaseError(error) ?? error)
     }
+    return this.#accept(prepared)
   }
 
   async #handleRollback(action: Action<LocalStep>, error: unknown): Promise<readonly Action[]> {

@@ -53,6 +53,8 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `@ ${event.schedule.padEnd(30)} ${paint('yellow', 'skipped')}  missed slots from ${event.from}, resumes at ${event.resumesAt}`
     case 'error':
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
+    case 'access.denied':
+      return `✗ ${event.operation.padEnd(30)} ${event.enforced ? paint('red', 'denied') : paint('yellow', 'would be denied')}  ${event.detail}`
     case 'saga':
       return describeSaga(event)
     case 'lifecycle':

@@ -21,6 +21,7 @@
  */
 import type { Contract, Operation, Schema, System } from 'holdfast/internal'
 import { toJsonSchema, type SchemaSide } from '../json-schema.ts'
+import { describeRouteOptionChanges } from './route-compatibility.ts'
 import { type Mismatch, findSchemaMismatches } from './schema-compatibility.ts'
 
 /** The type of a breaking change. `unclear` means that compatibility could not be determined. */
@@ -96,10 +97,10 @@ function operationsOf(contract: Contract | undefined): Readonly<Record<string, O
 }
 
 /**
- * Returns the services with an edge or a subscription to an operation, plus external clients if it
- * has a public route.
+ * Returns the services and clients with an edge or a subscription to an operation, plus external
+ * clients if it has a public route.
  */
-function findConsumers({ services }: System, operation: Operation): readonly string[] {
+function findConsumers({ services, clients }: System, operation: Operation): readonly string[] {
   const { contract, name } = operation
   if (operation.kind === 'event') {
     return services
@@ -108,8 +109,8 @@ function findConsumers({ services }: System, operation: Operation): readonly str
       )
       .map((each) => each.name)
   }
-  const callers = services.filter(({ uses }) =>
-    uses.some((edge) => edge['~edge'].target === contract),
+  const callers = [...services, ...clients].filter(({ uses }) =>
+    uses.some((edge) => edge['~edge'].target === contract && Object.hasOwn(edge, name)),
   )
   return [
     ...callers.map((each) => each.name),
@@ -145,6 +146,11 @@ function compareOperations(previous: Operation, current: Operation | undefined):
         ]
       : []),
     ...routeChanges(previous, current),
+    ...describeRouteOptionChanges(previous, current).map((message): Change => ({
+      kind: 'route-changed',
+      message,
+      isPublicOnly: true,
+    })),
   ]
 }
 

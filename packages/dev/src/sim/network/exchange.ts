@@ -30,8 +30,10 @@ import {
   type WireResponse,
 } from 'holdfast/internal'
 import { randomFor } from '../prng.ts'
+import { verifiedCaller } from './identity.ts'
 import { SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
 import { corruptResponse } from './corruption.ts'
+import { maybePauseLeaderCall } from '../faults/pause-leader.ts'
 import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
@@ -264,7 +266,9 @@ export class Exchange implements AbortListener {
     const rangeUs = DELAY_US.max - DELAY_US.min
     const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
     const injectedDelayUs = isDelayed ? faults.scaleDuration(`delay:${this.#id}`, delayUs) : 0
-    const pausedUs = maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
+    const pausedUs =
+      maybePauseLeaderCall(from, faults, ordinal) ||
+      maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
     this.#transmit(this.#latencyUs('request') + injectedDelayUs + pausedUs, false)
   }
 
@@ -327,9 +331,14 @@ export class Exchange implements AbortListener {
   }
 
   #serve({ owner, handler }: OpenPort, isDuplicate: boolean): void {
+    const { from, request } = this.#routed
     const handlerRun = {
       owner,
-      request: new SimulatedRequest(this.#routed.request, this.#body),
+      request: new SimulatedRequest(
+        request,
+        this.#body,
+        verifiedCaller(from.process.service, request),
+      ),
       isDuplicate,
     }
     this.#handlerRuns.add(handlerRun)
@@ -356,6 +365,7 @@ export class Exchange implements AbortListener {
     const response: WireResponse = {
       status: handlerResponse.status,
       headers: lowercaseHeaders(handlerResponse.headers),
+      ...(handlerResponse.cookies === undefined ? {} : { cookies: [...handlerResponse.cookies] }),
       body: new Uint8Array(handlerResponse.body),
     }
     this.#network.monitor.onResponse?.(this.#routed, response)

@@ -12,6 +12,8 @@ import {
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
+  leaderOperation,
+  withBasePath,
 } from 'holdfast/internal'
 import { listSagaHandlers } from '../sagas/declared-steps.ts'
 
@@ -28,15 +30,15 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/**
- * Lists everything that has a handler: the operations, schedules such as `orders@expire`, and saga
- * steps such as `orders:checkout/reserve`.
- */
+/** Lists everything that has a handler: operations, schedules, leaders and saga steps. */
 export function listHandlers(system: System): readonly string[] {
   const scheduled = system.services.flatMap(({ name, schedules }) =>
     schedules.map((each) => scheduleOperation(name, each.name)),
   )
-  return [...listOperations(system), ...scheduled, ...listSagaHandlers(system)]
+  const led = system.services.flatMap(({ name, leaders }) =>
+    leaders.map((each) => leaderOperation(name, each.name)),
+  )
+  return [...listOperations(system), ...scheduled, ...led, ...listSagaHandlers(system)]
 }
 
 /**
@@ -66,10 +68,12 @@ export function findOperationByRoute(
   { method, path }: Pick<OutgoingRequest, 'method' | 'path'>,
 ): Operation | undefined {
   const [pathname = ''] = path.split('?', 1)
+  const isExternal = system.external.some(({ name }) => name === target)
+  const basePath = isExternal ? '' : system.http.basePath
   return operationsByService(system)
     .get(target)
     ?.find((operation) =>
-      routesOf(operation).some((each) => matchesRequest(each, method, pathname)),
+      routesOf(operation, basePath).some((each) => matchesRequest(each, method, pathname)),
     )
 }
 
@@ -85,9 +89,10 @@ function operationsByService({
   )
 }
 
-function routesOf(operation: Operation): readonly string[] {
+function routesOf(operation: Operation, basePath: string): readonly string[] {
   if (operation.kind === 'event') return []
-  const declared = operation.http === undefined ? [] : [operation.http.route]
+  const declared =
+    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
   return [...declared, `POST /${operation.contract}/${operation.name}`]
 }
 

@@ -8,6 +8,7 @@
 import {
   type Rows,
   type RowMode,
+  leaderOperation,
   scheduleOperation,
   type Service,
   type SqlExecutor,
@@ -79,7 +80,8 @@ export function findSourceLine(
 
 function indexHandlers({ services }: System): ReadonlyMap<string, object> {
   return new Map<string, object>(
-    services.flatMap(({ name, handlers, subscriptions, schedules }) => [
+    services.flatMap(({ name, handlers, subscriptions, schedules, leaders }) => [
+      ...leaders.map((each) => [leaderOperation(name, each.name), each.handler.run] as const),
       ...schedules.map((each) => [scheduleOperation(name, each.name), each.handler.run] as const),
       ...Object.entries(handlers).map(([key, { run }]) => [`${name}.${key}`, run] as const),
       ...subscriptions.map(

@@ -80,7 +80,10 @@ export class WorkloadRecorder {
     // Holdfast also uses 409 and 422 for errors that are not business errors. The error code in the
     // body tells them apart.
     const [, code] = /"type":"urn:holdfast:error:(\w+)"/.exec(text) ?? []
-    this.record(operation, code === undefined ? String(status) : `${status} ${code}`)
+    // `errorStatus` can give a business error any 4xx status.
+    const isRefused = status !== 422 && text.startsWith('{"type":"urn:holdfast:refusal:')
+    const outcome = code === undefined ? String(status) : `${status} ${code}`
+    this.record(operation, isRefused ? 'refused' : outcome)
     const { services, external } = this.#system
     if ([...services, ...external].some(({ name }) => name === service)) return
     this.#failures.checkResponse(operation, status, () => {

@@ -18,11 +18,12 @@ import {
   type WireHandler,
   type WireResponse,
 } from '../../world/index.ts'
+import { verifiedPeers } from './verified-peer.ts'
 
 /**
  * Adapts a service to `node:http` and the frameworks built on it. A service's `handle` exposes
  * every operation and is meant for other services. Pass `handlePublic` if untrusted clients can
- * connect.
+ * connect. The caller is authenticated only on a server from `MutualTlsNetwork.createServer`.
  *
  * @example
  * createServer(nodeListener(orders.handlePublic)).listen(8080)
@@ -88,6 +89,7 @@ class NodeRequest implements IncomingRequest {
   readonly method: string
   readonly path: string
   readonly headers: IncomingRequest['headers']
+  readonly caller: string | undefined
   readonly #request: IncomingMessage
   readonly #response: ServerResponse
   readonly #chunks: Buffer[] = []
@@ -103,6 +105,7 @@ class NodeRequest implements IncomingRequest {
     this.method = request.method ?? ''
     this.path = request.url ?? '/'
     this.headers = flattenHeaders(request.headers)
+    this.caller = verifiedPeers.get(request.socket)?.name
     this.#request = request
     this.#response = response
   }
@@ -234,12 +237,15 @@ function write(
   // If the body was read before Node.js marked the request as complete, the stream needs one more
   // `read` to emit 'end'.
   else if (!request.readableEnded) request.read()
+  // Append, so that the cookies and `Vary` of earlier middleware are kept.
+  for (const cookie of result.cookies ?? []) response.appendHeader('set-cookie', cookie)
+  const headers = withEarlierVary(response, result.headers)
   if (!mayHaveBody(result.status)) {
-    response.writeHead(result.status, result.headers).end()
+    response.writeHead(result.status, headers).end()
     return
   }
   // Without a content length, chunked encoding would add a write and framing overhead.
-  response.writeHead(result.status, { ...result.headers, 'content-length': result.body.byteLength })
+  response.writeHead(result.status, { ...headers, 'content-length': result.body.byteLength })
   if (!request.complete) linger(request, response, result.body)
   else if (result.body.byteLength <= TEXT_BYTES_MAX) response.end(toLatin1(result.body), 'latin1')
   // End the response only after it has been flushed, because `server.close` treats an ended
@@ -247,6 +253,16 @@ function write(
   // middleware such as `compression` may never call the write callback.
   else if (isOwnServer) response.write(result.body, () => response.end())
   else response.end(result.body)
+}
+
+function withEarlierVary(
+  response: ServerResponse,
+  headers: WireResponse['headers'],
+): WireResponse['headers'] {
+  const earlier = headers['vary'] === undefined ? undefined : response.getHeader('vary')
+  return earlier === undefined
+    ? headers
+    : { ...headers, vary: [earlier, headers['vary']].flat().join(', ') }
 }
 
 /** Above this size, copying the body costs more than writing it as a separate buffer. */
@@ -287,7 +303,8 @@ function mayHaveBody(status: number): boolean {
  * untrusted clients can connect.
  *
  * A `Request` does not carry the client's IP address, so pass it as `remoteAddress`. Without it,
- * all public clients share one rate limit.
+ * all public clients share one rate limit. Pass `caller` only if the connection proves it, as the
+ * result of `MutualTlsNetwork.callerOf` does.
  *
  * @example
  * const handler = fetchHandler(orders.handlePublic)
@@ -295,24 +312,37 @@ function mayHaveBody(status: number): boolean {
  */
 export function fetchHandler(
   handle: WireHandler,
-): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress'>) => Promise<Response> {
+): (
+  request: Request,
+  connection?: Pick<IncomingRequest, 'remoteAddress' | 'caller'>,
+) => Promise<Response> {
   return async (request, connection) => {
-    const { pathname, search } = new URL(request.url)
+    const { host, pathname, search } = new URL(request.url)
     const responded = new AbortController()
     try {
-      const { status, headers, body } = await handle({
+      const response = await handle({
         method: request.method,
         path: `${pathname}${search}`,
-        headers: Object.fromEntries(request.headers),
+        headers: { host, ...Object.fromEntries(request.headers) },
         readBody: async (bytesMax) => fetchBody(request, bytesMax, responded.signal),
         signal: request.signal,
         remoteAddress: connection?.remoteAddress,
+        caller: connection?.caller,
       })
-      return new Response(mayHaveBody(status) ? Uint8Array.from(body) : null, { status, headers })
+      return toFetchResponse(request.method, response)
     } finally {
       responded.abort()
     }
   }
+}
+
+/** Converts the response to a request with this method into a `Response`. */
+export function toFetchResponse(method: string, response: WireResponse): Response {
+  const { status, cookies = [], body } = response
+  const headers = new Headers(response.headers)
+  for (const cookie of cookies) headers.append('set-cookie', cookie)
+  const hasBody = mayHaveBody(status) && method !== 'HEAD'
+  return new Response(hasBody ? Uint8Array.from(body) : null, { status, headers })
 }
 
 async function fetchBody(

@@ -15,10 +15,12 @@
  *       returned to `prepare` is never passed on as this service's own.
  *   C6. The consumer responds at the sender's deadline even if work is still pending. Otherwise,
  *       hung deliveries would eventually occupy all of the service's concurrency slots.
+ *   C7. No event of a delivery is processed unless the caller may deliver all of them.
  */
 import { Deadline, getHybridClock, formatHlc } from '../../time/index.ts'
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import { describeIssues, type Subscription } from '../../model/index.ts'
+import { receivePrincipal } from '../../auth/index.ts'
+import { describeIssues, type Principal, type Subscription } from '../../model/index.ts'
 import {
   childTrace,
   runInContext,
@@ -36,6 +38,7 @@ import {
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { type IncomingRequest, type WireResponse, withDeadline } from '../../world/index.ts'
 import {
+  AccessControl,
   type CallFactory,
   createServiceCallFactory,
   problemReply,
@@ -89,6 +92,7 @@ export async function receive(
   serviceContext: ServiceContext,
   request: IncomingRequest,
   dependencies: CallFactory = createServiceCallFactory(serviceContext),
+  accessControl: AccessControl = new AccessControl(serviceContext),
 ): Promise<WireResponse> {
   const { clock, random } = serviceContext.world
   const trace = childTrace(random, parseTraceparent(request.headers[header.traceparent]))
@@ -96,7 +100,9 @@ export async function receive(
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
     const delivery = { serviceContext, deadline, signal: request.signal, dependencies }
-    const envelopes = deduplicate(await readRequest(delivery, request))
+    const sent = await readRequest(delivery, request)
+    accessControl.assertMayDeliver(request, sent)
+    const envelopes = deduplicate(sent)
     if (envelopes[0] !== undefined) operation = operationNameOf(serviceContext, envelopes[0])
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
@@ -127,12 +133,27 @@ async function parseReceivedEvent(
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
+  const principal = await validatePrincipal(serviceContext, envelope)
   return {
     envelope,
     subscription,
     event,
-    context: { trace, deadline, client, operation },
+    context: { trace, deadline, client, principal, operation },
   }
+}
+
+/** Returns the event's principal, if it has one and this service's contract declares one. */
+async function validatePrincipal(
+  { service }: ServiceContext,
+  { event, principal }: Envelope,
+): Promise<Principal | undefined> {
+  const schema = service.contract['~contract'].principal
+  if (schema === undefined || principal === undefined) return undefined
+  const parsed = await receivePrincipal(schema, principal)
+  if ('principal' in parsed) return parsed.principal
+  throw new HoldfastError('HF_EVENT_INVALID', {
+    detail: `${event}: its principal is invalid: ${parsed.problem}`,
+  })
 }
 
 /**
@@ -244,14 +265,17 @@ async function runHandler(
   const [first] = receivedEvents
   assert(first !== undefined, 'a handler must receive at least one event')
   const { handler, maxBatchSize } = first.subscription
-  const events = receivedEvents.map(({ event, envelope: { id, hlc } }) => ({
+  const events = receivedEvents.map(({ event, envelope: { id, hlc }, context }) => ({
+    principal: context.principal,
     event: copyForAttempt(event),
     id,
     hlc: hlc ?? formatHlc(getHybridClock(serviceContext.world.clock).tick()),
   }))
   const received =
     maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
-  return runInContext(first.context, async () => {
+  // The events of a batch belong to different users, so the batch as a whole acts for none.
+  const principal = maxBatchSize === undefined ? first.context.principal : undefined
+  return runInContext({ ...first.context, principal }, async () => {
     const scope = openHandlerScope(serviceContext, tx)
     // The cast is safe because the handler was declared for this payload, contract and database.
     await handler.run({ ...scope.context, ...received } as never)
@@ -355,6 +379,8 @@ async function runPrepare(
  */
 function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
   if (!isHoldfastError(cause)) return false
+  // A denial ends when the dependency is deployed with the edge.
+  if (cause.code === 'HF_CALLER_DENIED') return true
   const { status } = catalog[cause.code]
   return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }

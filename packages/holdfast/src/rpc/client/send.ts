@@ -5,6 +5,7 @@
  *   X1. An attempt leaves no timer behind.
  *   X2. A timeout has the outcome `failed` only if the network reports that nothing was sent.
  */
+import { encodePrincipal } from '../../auth/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { childTraceparent, formatTraceparent, type TraceBaggage } from '../../telemetry/index.ts'
 import {
@@ -59,6 +60,7 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
   // HTTP.
   const isInternal = !isExternal(target)
   const edgeTransport = isInternal ? policy.edge.transport : 'http'
+  const callee = isInternal ? target : undefined
   const authHeaders = isInternal ? undefined : credentials?.get(target)
   return {
     onRequest: (call) => {
@@ -80,9 +82,11 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       addTraceHeaders(fields, call, world.random)
       if (call.client !== undefined && isInternal)
         fields['holdfast-client'] = writePublicClient(call.client)
+      if (call.principal !== undefined)
+        fields['holdfast-principal'] = encodePrincipal(call.principal)
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
-      const request = { method, path, headers: fields, body, transport: edgeTransport }
+      const request = { method, path, headers: fields, body, transport: edgeTransport, callee }
       call.request = new OutboundRequest(
         call,
         isInternal ? request : { ...request, ...externalHeaders(fields, authHeaders) },
@@ -176,6 +180,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
   readonly body: Uint8Array | undefined
   readonly responseBytesMax: number = RESPONSE_BYTES_MAX
   readonly transport: Transport
+  readonly callee: string | undefined
   readonly #call: CallContext
   readonly #abort: TimedSignal
 
@@ -189,6 +194,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
     this.withheldHeaders = init.withheldHeaders
     this.body = init.body
     this.transport = init.transport ?? 'http'
+    this.callee = init.callee
     this.#call = call
     this.#abort = new TimedSignal(this, call.abort)
   }

@@ -8,7 +8,9 @@ import { describeIssues } from '../../model/index.ts'
 import { formatTraceparent, runInContext } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
 import { TimedSignal, timerAt } from '../../world/index.ts'
+import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
+import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
 import {
   accountOf,
   operationOf,
@@ -20,14 +22,13 @@ import {
 } from './types.ts'
 import { INPUT_FAULT, shouldMarkAsInputFault } from '../protocol/input-fault.ts'
 import { publicClientId, readPublicClient } from '../protocol/public-client.ts'
-import { deriveKey, readKey } from '../protocol/idempotency-key.ts'
+import { deriveKey, readEventId, readKey } from '../protocol/idempotency-key.ts'
 import { UPLOADS_MAX } from './load-shedding.ts'
 import { isOperatorOnly, problemReply, type Reply } from '../protocol/problem-details.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { PublicPolicy } from './public-request.ts'
-import { NO_PARAMS } from './router.ts'
 import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
-import { header, readCaller, readDeadlineMs } from '../protocol/headers.ts'
+import { header, readDeadlineMs } from '../protocol/headers.ts'
 
 /**
  * A placeholder for the socket limits that the listener enforces before a request exists. It lets
@@ -44,10 +45,7 @@ export function sockets(): undefined {
 export function identity(): Interceptor {
   return {
     onRequest: (incoming) => {
-      const { caller, headers } = incoming.request
-      // The header is not authenticated. It only separates the idempotency keys of well-behaved
-      // callers.
-      incoming.caller = caller ?? readCaller(headers[header.caller])
+      incoming.caller = identifyCaller(incoming.request)
       return undefined
     },
   }
@@ -136,6 +134,14 @@ function unexpectedError(cause: unknown): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', { detail: 'an unexpected error was thrown', cause })
 }
 
+/** Rejects internal requests that no declared edge allows. Public routes have no edges. */
+export function access({ accessControl }: ServerContext): Interceptor {
+  return {
+    onRequest: ({ request, caller, route: found, publicAddress }) =>
+      publicAddress === undefined ? accessControl.checkRequest(request, caller, found) : undefined,
+  }
+}
+
 /** Rejects requests with an unknown path or method. */
 export function route({ serviceContext }: ServerContext): Interceptor {
   return {
@@ -174,6 +180,7 @@ export function events({
   serviceContext,
   drainState,
   dependencies,
+  accessControl,
   receive,
 }: ServerContext): Interceptor {
   const deliver = async ({
@@ -181,7 +188,7 @@ export function events({
     deadline: requestDeadline,
   }: RequestContext): Promise<Reply> => {
     drainState.recordDeadline(requestDeadline)
-    const response = await receive(serviceContext, request, dependencies)
+    const response = await receive(serviceContext, request, dependencies, accessControl)
     return { ...response, headers: { ...response.headers }, code: undefined, isReplayed: false }
   }
   return {
@@ -322,8 +329,10 @@ export function body({ serviceContext }: ServerContext): Interceptor {
   }
   return {
     onRequest: (incoming) => {
-      const params = incoming.route.kind === 'operation' ? incoming.route.params : NO_PARAMS
-      const upload = readInput(incoming.request, params)
+      const isDeclared = incoming.route.kind === 'operation' && incoming.route.isPublic
+      const upload = isDeclared
+        ? readRouteInput(serviceContext, incoming)
+        : readInput(incoming.request)
       return upload instanceof Promise ? wait(incoming, upload) : storeRawInput(incoming, upload)
     },
   }
@@ -352,9 +361,10 @@ function applyValidation(incoming: RequestContext, result: ValidationResult<unkn
     incoming.input = result.value
     return undefined
   }
+  const issues = describeRouteIssues(incoming, result.issues)
   throw new HoldfastError('HF_INPUT_INVALID', {
-    detail: describeIssues(result.issues),
-    data: publicIssues(result.issues),
+    detail: describeIssues(issues),
+    data: publicIssues(issues),
     cause: result.cause,
   })
 }
@@ -373,6 +383,8 @@ function resolveKey(incoming: RequestContext): string | undefined {
   const operation = operationOf(incoming)
   const rule = operation.kind === 'query' ? undefined : operation.idempotencyKey
   if (rule === undefined) return undefined
+  if (rule === 'from-caller' && incoming.webhook !== undefined)
+    return readEventId(incoming.webhook.eventId)
   // If the contract derives the key, a header cannot override it, because the contract defines what
   // counts as a duplicate.
   return rule === 'from-caller'
