@@ -144,6 +144,7 @@ export {
   readRetryAfterMs,
   createClient,
   createReply,
+  readProblem,
   REFUSED_STATUS,
   serializeRefusal,
 } from './rpc/index.ts'
@@ -152,7 +153,6 @@ export { validate } from './serialization/index.ts'
 export {
   addFrameworkFolder,
   currentContext,
-  type SagaAttempt,
   type TelemetryEvent,
   isFrameworkFrame,
   type TelemetryListener,
@@ -177,6 +177,7 @@ export {
   nodeTimers,
   type OutgoingRequest,
   type Random,
+  type SagaAttempt,
   randomInteger,
   sleep,
   TimedSignal,

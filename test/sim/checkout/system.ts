@@ -18,17 +18,25 @@ const Refund = z.object({ orderId: z.string(), customer: z.string() })
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const BOOK = 'insert into ledger values ($1, $2)'
 
-const shop = contract('shop', { place: command({ input: Order, idempotencyKey: (o) => o.orderId }) })
+/** The service that runs the saga. */
+export const shop = contract('shop', {
+  place: command({ input: Order, idempotencyKey: (o) => o.orderId }),
+})
 
-function createPartner(bug: Bug | undefined) {
+/** Creates the contract of the service that the saga calls. */
+export function createPartnerContract(bug?: Bug) {
   const keyed = { input: Order, idempotencyKey: 'from-caller' } as const
-  const partner = contract('partner', {
+  return contract('partner', {
     reserve: command({
       ...keyed,
       refuses: { soldOut: z.object({ left: z.int().min(3), until: z.date(), mail: z.email() }) },
     }),
     release: compensation('reserve'),
-    charge: command({ ...keyed, idempotencyKey: (order) => order.orderId, refuses: { declined: z.object({}) } }),
+    charge: command({
+      ...keyed,
+      idempotencyKey: (order) => order.orderId,
+      refuses: { declined: z.object({}) },
+    }),
     refund: command({
       input: Refund,
       idempotencyKey: (each) => (bug === 'refund-keyed-by-customer' ? each.customer : each.orderId),
@@ -36,20 +44,33 @@ function createPartner(bug: Bug | undefined) {
     ship: command({ ...keyed, refuses: { noAddress: z.object({}) } }),
     notify: command({ ...keyed, refuses: { unsubscribed: z.object({}) } }),
   })
+}
+
+function createPartner(bug: Bug | undefined) {
+  const partner = createPartnerContract(bug)
   const partnerService = service(partner, database, {
     handlers: {
-      reserve: async ({ tx, input }) => void (await tx.query(BOOK, [`stock ${input.orderId}`, input.amount])),
+      reserve: async ({ tx, input }) =>
+        void (await tx.query(BOOK, [`stock ${input.orderId}`, input.amount])),
       release: async ({ tx, input }) => {
         const amount = bug === 'releases-wrong-amount' ? 1 : input.amount
         await tx.query(BOOK, [`stock ${input.orderId}`, -amount])
       },
-      charge: async ({ tx, input }) => void (await tx.query(BOOK, [`card ${input.orderId}`, input.amount])),
+      charge: async ({ tx, input }) =>
+        void (await tx.query(BOOK, [`card ${input.orderId}`, input.amount])),
       refund: async ({ tx, input }) => void (await tx.query(BOOK, [`card ${input.orderId}`, -5])),
-      ship: async ({ tx, input }) => void (await tx.query(BOOK, [`parcel ${input.orderId}`, input.amount])),
+      ship: async ({ tx, input }) =>
+        void (await tx.query(BOOK, [`parcel ${input.orderId}`, input.amount])),
       notify: () => {},
     },
   })
-  return { partnerService, api: edge(partner, { only: ['reserve', 'release', 'charge', 'refund', 'ship', 'notify'], deadline: '1s' }) }
+  return {
+    partnerService,
+    api: edge(partner, {
+      only: ['reserve', 'release', 'charge', 'refund', 'ship', 'notify'],
+      deadline: '1s',
+    }),
+  }
 }
 
 /** Creates the system, which is correct unless it is given a bug. */
@@ -73,7 +94,8 @@ export function createCheckout(bug?: Bug) {
             ? {}
             : {
                 compensate: async ({ tx, id }) => {
-                  if (bug === 'compensation-throws') throw new RangeError('points cannot be negative')
+                  if (bug === 'compensation-throws')
+                    throw new RangeError('points cannot be negative')
                   await tx.query(BOOK, [id, -5])
                 },
               },
@@ -99,7 +121,9 @@ const ORDERS = 4
 export const scenario: Scenario = {
   workload: async (w) =>
     w.concurrently(ORDERS, async (n) =>
-      w.retryUntilResolved(async () => w.client(shop).place.outcome({ orderId: `o${n}`, amount: 5 })),
+      w.retryUntilResolved(async () =>
+        w.client(shop).place.outcome({ orderId: `o${n}`, amount: 5 }),
+      ),
     ),
   finally: {
     'each order is booked completely or not at all': async (check) => {
@@ -109,7 +133,9 @@ export const scenario: Scenario = {
       }
       const all = new Map([...(await balances('shop')), ...(await balances('partner'))])
       return Array.from({ length: ORDERS }, (_, n) => `o${n}`).every((id) =>
-        [id, `stock ${id}`, `card ${id}`].every((key) => (all.get(key) ?? 0) === (all.get(`parcel ${id}`) ?? 0)),
+        [id, `stock ${id}`, `card ${id}`].every(
+          (key) => (all.get(key) ?? 0) === (all.get(`parcel ${id}`) ?? 0),
+        ),
       )
     },
   },

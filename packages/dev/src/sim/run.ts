@@ -132,7 +132,13 @@ export class Run {
       nowMs: () => scheduler.nowUs / 1_000,
       onViolation: (violation) => this.#reportMonitorViolation(violation),
     })
-    const network = new SimulatedNetwork({ seed, scheduler, faults, monitor: this.#monitors, intercept: (routed) => this.#sagas.intercept(routed) })
+    const network = new SimulatedNetwork({
+      seed,
+      scheduler,
+      faults,
+      monitor: this.#monitors,
+      intercept: (routed) => this.#sagas.intercept(routed),
+    })
     this.#rollout = new RollingDeploy(seed, scheduler, previousVersion)
     this.#scheduler = scheduler
     this.#faults = faults
@@ -166,7 +172,9 @@ export class Run {
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
     this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
     this.#recovery = this.#createRecovery()
-    this.#sagas = this.#createSagaTester(options.sagaTests ?? { steps: new Map(), cases: new Map() })
+    this.#sagas = this.#createSagaTester(
+      options.sagaTests ?? { steps: new Map(), cases: new Map() },
+    )
   }
 
   #createSagaTester(tests: SagaTests): SagaTester {

@@ -27,7 +27,13 @@ export {
   readDeadlineMs,
   readRetryAfterMs,
 } from './protocol/headers.ts'
-export { createReply, problemReply, readProblem, REFUSED_STATUS, serializeRefusal } from './protocol/problem-details.ts'
+export {
+  createReply,
+  problemReply,
+  readProblem,
+  REFUSED_STATUS,
+  serializeRefusal,
+} from './protocol/problem-details.ts'
 export { publicClientId } from './protocol/public-client.ts'
 export { classifyResponse } from './protocol/retry-hints.ts'
 export { type ErrorClassification, type ErrorClass, classifyStatus } from './protocol/status.ts'

@@ -9,6 +9,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { assert } from '../errors/index.ts'
 import type { Deadline } from '../time/index.ts'
 import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
+import type { SagaAttempt } from '../world/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */
@@ -50,17 +51,8 @@ export interface OperationContext {
   readonly principal?: Principal | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
-  /** Set while a saga performs a step. The simulator uses it to attribute requests to steps. */
+  /** Set while a saga performs a step. Outgoing requests carry it. */
   readonly sagaAttempt?: SagaAttempt
-}
-
-/** One attempt of a saga's step or of its compensation. */
-export interface SagaAttempt {
-  readonly saga: string
-  readonly id: string
-  /** The step's name and loop indexes, such as `reserve[2]`. */
-  readonly path: string
-  readonly isCompensation: boolean
 }
 
 const storage = new AsyncLocalStorage<OperationContext>()

@@ -8,7 +8,6 @@ export {
   runWithPrincipal,
   type PublicClient,
   type OperationContext,
-  type SagaAttempt,
 } from './context.ts'
 export type { SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
 export { addFrameworkFolder, isFrameworkFrame, findUserLocation } from './source-location.ts'

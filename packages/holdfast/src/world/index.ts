@@ -12,6 +12,7 @@ export type {
   IncomingRequest,
   Listener,
   OutgoingRequest,
+  SagaAttempt,
   Transport,
   WireHandler,
   WireResponse,

@@ -28,6 +28,8 @@ export interface OutgoingRequest {
    * them. The simulator reads them to check deadlines and retry budgets.
    */
   readonly withheldHeaders?: Readonly<Record<string, string>> | undefined
+  /** The saga step that sends the request. It is not transmitted. The simulator reads it. */
+  readonly sagaAttempt?: SagaAttempt | undefined
   readonly body: Uint8Array | undefined
   /** Aborts the request. The network then rejects immediately and releases the connection. */
   readonly signal: AbortSignal
@@ -126,4 +128,13 @@ export interface Listener {
    * ended. The wait for clients that neither finish nor disconnect is bounded.
    */
   close(): Promise<void>
+}
+
+/** One attempt of a saga's step or of its compensation. */
+export interface SagaAttempt {
+  readonly saga: string
+  readonly id: string
+  /** The step's name and loop indexes, such as `reserve[2]`. */
+  readonly path: string
+  readonly isCompensation: boolean
 }

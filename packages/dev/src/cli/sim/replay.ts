@@ -4,6 +4,7 @@
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { onFatalStall, parseReproToken, simulate } from '../../sim/index.ts'
 import { hashSources } from './source-hash.ts'
+import { foldSagaPolling } from './fold-polling.ts'
 import { loadTarget } from './load-target.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
 import { withVersion } from '../project/revision.ts'
@@ -40,7 +41,7 @@ async function runReplay(
   const result = await simulate(system, { ...runOptions, postgres: openPgliteMemory })
   if (result.violations.length > 0) process.exitCode = 1
   if (options.json) return printJson(result)
-  for (const line of result.trace ?? []) print(line)
+  for (const line of foldSagaPolling(result.trace ?? [])) print(line)
   for (const each of result.violations) print(`${paint('red', '✗')} ${each.check}  ${each.detail}`)
   print(
     result.violations.length === 0

@@ -24,7 +24,9 @@ function formatSaga(saga: string, rows: readonly SagaStepCoverage[]): readonly s
   const all = rows.flatMap(({ cases }) => cases)
   const applicable = all.filter(({ status }) => status !== 'not-applicable')
   const covered = applicable.filter(({ status }) => status === 'covered')
-  const reasons = [...new Set(all.filter((each) => !applicable.includes(each)).map(({ reason }) => reason))]
+  const reasons = [
+    ...new Set(all.filter((each) => !applicable.includes(each)).map(({ reason }) => reason)),
+  ]
   const formatCell = ({ status, count, reason }: SagaCaseCoverage): string => {
     if (status === 'not-applicable') return `n/a ${reasons.indexOf(reason) + 1}`
     return status === 'covered' ? `${count}×` : status.replace('-', ' ')
@@ -35,10 +37,13 @@ function formatSaga(saga: string, rows: readonly SagaStepCoverage[]): readonly s
     ['step', ...headings.map(([, second]) => second)],
     ...rows.map(({ step, cases }) => [step, ...cases.map(formatCell)]),
   ]
-  const widthOf = (column: number): number => Math.max(...table.map((row) => row[column]?.length ?? 0))
+  const widthOf = (column: number): number =>
+    Math.max(...table.map((row) => row[column]?.length ?? 0))
   return [
     `saga ${saga}  ${covered.length} of ${applicable.length} cases covered`,
-    ...table.map((row) => `  ${row.map((cell, column) => cell.padEnd(widthOf(column))).join('  ')}`.trimEnd()),
+    ...table.map((row) =>
+      `  ${row.map((cell, column) => cell.padEnd(widthOf(column))).join('  ')}`.trimEnd(),
+    ),
     ...reasons.map((reason, index) => `  n/a ${index + 1}: ${reason}`),
   ]
 }

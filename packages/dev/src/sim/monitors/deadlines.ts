@@ -14,7 +14,7 @@
  *   D4. A saga's calls are not checked. They continue the trace of the request that started the saga,
  *       but outlive that request by design.
  */
-import { currentContext, header, type System, EVENTS_PATH } from 'holdfast/internal'
+import { header, type System, EVENTS_PATH } from 'holdfast/internal'
 import { findOperationByRoute } from '../shrink/operations.ts'
 import { findDeclaredEdges } from './declared-edges.ts'
 import {
@@ -68,7 +68,7 @@ export class DeadlineMonitor implements Monitor {
     if (remainingMs === undefined || traceId === undefined || request.path === EVENTS_PATH)
       return undefined
     const deadlineMs = this.#deadlinesMs.get(from)?.get(traceId)
-    if (deadlineMs === undefined || currentContext()?.sagaAttempt !== undefined) return undefined
+    if (deadlineMs === undefined || request.sagaAttempt !== undefined) return undefined
     const callerRemainingMs = deadlineMs - nowMsOf(from)
     if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isCached(message)) return undefined
     return {

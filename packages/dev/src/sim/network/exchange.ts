@@ -400,6 +400,7 @@ export class Exchange implements AbortListener {
     }
     this.#settle(`received ${response.status}`, () => {
       this.#network.monitor.onCallEnd?.(this.#routed, response)
+      this.#interception?.onReceive?.(response)
       this.#result.resolve(response)
     })
   }

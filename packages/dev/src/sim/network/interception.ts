@@ -24,4 +24,6 @@ export interface Interception {
   onServe?(): void
   /** Called when the callee sends a response. */
   onResponse?(response: WireResponse): 'deliver' | 'lose'
+  /** Called when the caller receives a response. */
+  onReceive?(response: WireResponse): void
 }

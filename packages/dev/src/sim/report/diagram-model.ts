@@ -89,7 +89,9 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
   const all = exchanges.flatMap((each) =>
     toMessages(
       each,
-      faults.some((fault) => fault.endsWith(`:${each.id}`)) || isForced(each) ? 'faulted' : 'unaffected',
+      faults.some((fault) => fault.endsWith(`:${each.id}`)) || isForced(each)
+        ? 'faulted'
+        : 'unaffected',
     ),
   )
   const candidates = all.filter((message) => hasFault(message) || served.has(message.exchange))

@@ -4,7 +4,7 @@
  * The edge may send several requests in one attempt. A fault applies to all of them, so that it
  * reaches the saga instead of being absorbed by the edge's retries.
  */
-import type { CallStep, SagaAttempt, TelemetryEvent, WireResponse } from 'holdfast/internal'
+import { type CallStep, readProblem, type SagaAttempt, type WireResponse } from 'holdfast/internal'
 import type { Interception, RequestControls } from '../network/interception.ts'
 import type { Incarnation } from '../process/process.ts'
 import { FAULTS, refuseWith, type TestedStep } from './cases.ts'
@@ -34,14 +34,13 @@ type Mode = 'deliver' | 'unreachable' | 'crash-before' | 'crash-after' | 'lose-r
 export class CallAttempt {
   readonly #options: CallAttemptOptions
   #mode: Mode | undefined
-  #hasSucceeded = false
 
   constructor(options: CallAttemptOptions) {
     this.#options = options
   }
 
   /** Returns the interception for one request of this attempt. */
-  intercept(key: KeyState): Interception {
+  intercept(key: KeyState, { isMisrouted }: { readonly isMisrouted: boolean }): Interception {
     const { saga, attempt } = this.#options
     let isHeld = false
     let isLate = false
@@ -55,20 +54,20 @@ export class CallAttempt {
         isLate = !attempt.isCompensation && saga.history.isCompensated(attempt.path)
       },
       onResponse: (response) => {
-        if (isHeld && isLate) saga.context.coverage.record(this.#options.tested, 'overtaking-compensation')
-        if (this.#isSuccess(response)) this.#onSuccess(isLate)
+        if (isHeld && isLate)
+          saga.context.coverage.record(this.#options.tested, 'overtaking-compensation')
+        if (!isMisrouted && this.#isSuccess(response)) this.#onSuccess(isLate)
         return this.#mode === 'lose-response' ? 'lose' : 'deliver'
       },
+      onReceive: (response) => this.#onReceive(response),
     }
   }
 
-  /** Records the outcome that the saga receives. */
-  onCompleted({ outcome }: Extract<TelemetryEvent, { type: 'call.completed' }>): void {
-    const { saga, tested, attempt } = this.#options
-    const { coverage } = saga.context
-    if (outcome === 'refused' && !attempt.isCompensation) coverage.record(tested, 'business-error')
-    if (outcome === 'unknown' && this.#hasSucceeded)
-      coverage.record(tested, attempt.isCompensation ? 'compensation-lost-response' : 'lost-response')
+  #onReceive(response: WireResponse): void {
+    const { saga, tested, step, attempt } = this.#options
+    if (this.#isSuccess(response)) saga.lostResponses.delete(attempt.path)
+    else if (!attempt.isCompensation && isRefusal(step, response))
+      saga.context.coverage.record(tested, 'business-error')
   }
 
   #chooseMode(key: KeyState): Mode {
@@ -85,7 +84,9 @@ export class CallAttempt {
       if (saga.cancellation !== undefined) return 'unreachable'
     }
     if (!key.isSent && key.refusal === undefined)
-      key.refusal = [...tested.refusals].find(([code]) => saga.tryInject(tested, refuseWith(code)))?.[1]
+      key.refusal = [...tested.refusals].find(([code]) =>
+        saga.tryInject(tested, refuseWith(code)),
+      )?.[1]
     if (saga.tryInject(tested, FAULTS.cancel)) saga.cancel(worker, tested)
     if (saga.tryInject(tested, FAULTS.holdCall)) return 'hold'
     if (saga.tryInject(tested, FAULTS.crashBefore)) return 'crash-before'
@@ -122,15 +123,18 @@ export class CallAttempt {
   #isSuccess({ status }: WireResponse): boolean {
     const { step, attempt } = this.#options
     const { operation } = (attempt.isCompensation && step.compensation?.operation) || step.operation
-    const isAmbiguous = Object.values(operation.http?.errorStatus ?? {}).flat().includes(status)
+    const isAmbiguous = Object.values(operation.http?.errorStatus ?? {})
+      .flat()
+      .includes(status)
     // A compensation that may have succeeded must not be reported as missing.
     return status >= 200 && status < 300 && (!isAmbiguous || attempt.isCompensation)
   }
 
   #onSuccess(isLate: boolean): void {
-    const { saga, step, attempt, isExternal } = this.#options
+    const { saga, tested, step, attempt, worker, isExternal } = this.#options
     const { path } = attempt
-    this.#hasSucceeded = true
+    const covered = attempt.isCompensation ? 'compensation-lost-response' : 'lost-response'
+    saga.lostResponses.set(path, { step: tested, covered, by: worker })
     if (this.#mode === 'crash-after') this.#crash('crash-after')
     if (attempt.isCompensation) {
       saga.check(saga.history.onCompensated(path))
@@ -147,4 +151,9 @@ export class CallAttempt {
       })
     }
   }
+}
+
+function isRefusal({ operation: { operation } }: CallStep, response: WireResponse): boolean {
+  const statuses = Object.values(operation.http?.errorStatus ?? {}).flat()
+  return statuses.includes(response.status) || readProblem(response)?.refusal !== undefined
 }

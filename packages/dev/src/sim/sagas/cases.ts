@@ -48,7 +48,10 @@ export const FAULTS = {
 } as const satisfies Record<string, StepFault>
 
 /** Returns the fault that forces a business error. */
-export const refuseWith = (code: string): StepFault => ({ kind: 'saga-refusal', detail: ` ${code}` })
+export const refuseWith = (code: string): StepFault => ({
+  kind: 'saga-refusal',
+  detail: ` ${code}`,
+})
 
 const FAULTS_BY_CASE: Readonly<Record<SagaCase, readonly StepFault[]>> = {
   'business-error': [refuseWith('')],
@@ -99,7 +102,7 @@ export async function prepareSagaTests(
   const bySaga = Map.groupBy(steps, ({ sagaName }) => sagaName)
   return {
     steps: new Map(steps.map((step) => [step.name, step])),
-    cases: new Map([...bySaga].map(([name, own]) => [name, own.flatMap(listCases)])),
+    cases: new Map([...bySaga].map(([name, own]) => [name, listCases(own)])),
   }
 }
 
@@ -109,9 +112,14 @@ export function chooseFaults(
   seed: number,
   nth: number,
 ): readonly string[] {
-  // A prime stride spreads the sagas of one run over the steps.
-  const turn = (seed + nth * 7_919) % (3 * Math.ceil(cases.length / 2))
+  const turns = 3 * Math.ceil(cases.length / 2)
+  const turn = (seed + turns - 1 + Math.floor(spread(nth) * turns)) % turns
   return turn % 3 === 2 ? [] : (cases[turn - Math.floor(turn / 3)] ?? [])
+}
+
+/** The van der Corput sequence 0, 1/2, 1/4, 3/4, …, which spaces any number of sagas evenly. */
+function spread(nth: number): number {
+  return nth === 0 ? 0 : ((nth % 2) + spread(Math.floor(nth / 2))) / 2
 }
 
 /** Returns the name of a fault without its ordinal, such as `saga-crash:orders:checkout/pay after`. */
@@ -119,14 +127,17 @@ export function nameFault({ name }: DeclaredStep, { kind, detail }: StepFault): 
   return `${kind}:${name}${detail}`
 }
 
-function listCases(step: TestedStep): readonly (readonly string[])[] {
-  return SAGA_CASES.filter((name) => !step.exclusions.has(name))
-    .flatMap((name) =>
-      name === 'business-error'
-        ? [...step.refusals.keys()].map((code) => [refuseWith(code)])
-        : [FAULTS_BY_CASE[name]],
-    )
-    .map((faults) => faults.map((fault) => nameFault(step, fault)))
+/** Business errors come first, because they find the most bugs. */
+function listCases(steps: readonly TestedStep[]): readonly (readonly string[])[] {
+  return SAGA_CASES.flatMap((name) =>
+    steps
+      .filter(({ exclusions }) => !exclusions.has(name))
+      .flatMap((step) =>
+        name === 'business-error'
+          ? [...step.refusals.keys()].map((code) => [nameFault(step, refuseWith(code))])
+          : [FAULTS_BY_CASE[name].map((fault) => nameFault(step, fault))],
+      ),
+  )
 }
 
 function needsRequest(name: SagaCase): boolean {

@@ -36,7 +36,10 @@ export function describeSagaChange(traced: string): string | undefined {
 }
 
 /** Says where to look if the failure needs a saga fault: at the steps that the saga ran and undid. */
-export function diagnoseSaga(faults: readonly string[], steps: readonly TraceStep[]): string | undefined {
+export function diagnoseSaga(
+  faults: readonly string[],
+  steps: readonly TraceStep[],
+): string | undefined {
   const fault = faults.findLast((each) => SAGA_FAULT.test(each))
   if (fault === undefined) return undefined
   const [, , name = ''] = SAGA_FAULT.exec(fault) ?? []

@@ -27,7 +27,8 @@ interface StepHistory {
 }
 
 /** The errors that the same call will receive on every attempt, and that no fault can cause. */
-const HOPELESS = /needs an operator: |\bHF_(?:IDEMPOTENCY_KEY_(?:MISMATCH|INVALID)|CALL_UNDECLARED)\b/
+const HOPELESS =
+  /needs an operator: |\bHF_(?:IDEMPOTENCY_KEY_(?:MISMATCH|INVALID)|CALL_UNDECLARED)\b/
 
 /** Returns a problem if a saga that is stuck for this reason cannot continue by itself. */
 export function checkStuckReason(reason: string): SagaProblem | undefined {

@@ -50,6 +50,11 @@ export class ObservedSaga {
   readonly history: SagaHistory = new SagaHistory()
   /** Delivers each request that is held back, by the path of its step. */
   readonly heldCalls: Map<string, () => void> = new Map()
+  /** The calls that have succeeded without the saga receiving the response, by path. */
+  readonly lostResponses: Map<
+    string,
+    { readonly step: TestedStep; readonly covered: SagaCase; readonly by: Incarnation }
+  > = new Map()
   /** The latest cancellation, which settles when its statement has ended. */
   cancellation: { readonly by: Incarnation; readonly done: Promise<unknown> } | undefined
   hasSentPivot = false
@@ -75,6 +80,13 @@ export class ObservedSaga {
   /** Reports the problem, if there is one. */
   check(problem: SagaProblem | undefined): void {
     this.context.report(this, problem)
+  }
+
+  /** The saga has recorded a failed attempt. If the call succeeded, its outcome was unknown. */
+  onAttemptFailed(path: string): void {
+    const lost = this.lostResponses.get(path)
+    this.lostResponses.delete(path)
+    if (lost !== undefined && !lost.by.isDead) this.context.coverage.record(lost.step, lost.covered)
   }
 
   /** Crashes the process that runs the saga as soon as its current event ends. */

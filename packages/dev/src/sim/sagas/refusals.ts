@@ -52,7 +52,10 @@ async function findValidData(schema: Schema): Promise<{ readonly data: unknown }
 
 /** Generates values from the schema's Standard JSON Schema, if its library provides one. */
 async function generateSamples(schema: Schema): Promise<readonly unknown[]> {
-  const convert: unknown = Reflect.get(Object(Reflect.get(schema['~standard'], 'jsonSchema')), 'input')
+  const convert: unknown = Reflect.get(
+    Object(Reflect.get(schema['~standard'], 'jsonSchema')),
+    'input',
+  )
   if (typeof convert !== 'function') return []
   const { sample } = await import('openapi-sampler')
   try {

@@ -9,7 +9,7 @@
  *       the fault phase. Each ends by itself, and only the first SAGAS_MAX sagas of a name get any.
  *   T3. A run without sagas is not changed.
  */
-import { currentContext, header, type SagaAttempt, type System, type TelemetryEvent } from 'holdfast/internal'
+import { header, type SagaAttempt, type System, type TelemetryEvent } from 'holdfast/internal'
 import { currentExecutionContext } from '../current-process.ts'
 import type { RoutedRequest } from '../network/exchange.ts'
 import type { Interception } from '../network/interception.ts'
@@ -27,8 +27,10 @@ const SAGAS_MAX = 16
 type SagaEvent = Extract<TelemetryEvent, { readonly type: 'saga' }>
 
 /** The parts of a run that the tester uses. */
-export interface SagaTesterOptions
-  extends Pick<SagaRunContext, 'scheduler' | 'faults' | 'findDatabase'> {
+export interface SagaTesterOptions extends Pick<
+  SagaRunContext,
+  'scheduler' | 'faults' | 'findDatabase'
+> {
   readonly seed: number
   readonly system: System
   readonly previousVersion: System | undefined
@@ -80,13 +82,13 @@ export class SagaTester {
     failed?.check(failed.history.checkFinished())
   }
 
-  /** Decides what happens to a request. Call it in the context of the code that sends it. */
+  /** Decides what happens to a request. */
   intercept(routed: RoutedRequest): Interception | undefined {
     if (this.#options.tests.steps.size === 0) return undefined
     const { intended, request, from } = routed
     const operation = findOperationByRoute(this.#options.system, intended.service, request)
     if (operation === undefined) return undefined
-    const attempt = currentContext()?.sagaAttempt
+    const attempt = request.sagaAttempt
     const sentKey = request.headers[header.key]
     const name = `${intended.service}.${operation.name}`
     const id = sentKey ?? (attempt && `${attempt.saga} ${attempt.id} ${attempt.path}`)
@@ -94,7 +96,8 @@ export class SagaTester {
     const key = this.#keys.get(`${name} ${id}`) ?? { isSent: false, refusal: undefined }
     this.#keys.set(`${name} ${id}`, key)
     const call = attempt && this.#findCallAttempt(attempt, from, name)
-    if (call !== undefined) return call.intercept(key)
+    if (call !== undefined)
+      return call.intercept(key, { isMisrouted: routed.target.service !== intended.service })
     const { refusal } = key
     if (refusal !== undefined) return { onSend: ({ answer }) => answer(refusal) }
     key.isSent = true
@@ -104,12 +107,13 @@ export class SagaTester {
   /** Observes a telemetry event. Call it in the context of the code that reports it. */
   onTelemetry(event: TelemetryEvent): void {
     if (event.type === 'saga' && event.change !== 'signal-unmatched') this.#onChange(event)
-    if (event.type !== 'call.completed') return
-    const attempt = currentContext()?.sagaAttempt
-    if (attempt !== undefined) this.#attempts.get(attempt)?.onCompleted(event)
   }
 
-  #findCallAttempt(attempt: SagaAttempt, worker: Incarnation, operation: string): CallAttempt | undefined {
+  #findCallAttempt(
+    attempt: SagaAttempt,
+    worker: Incarnation,
+    operation: string,
+  ): CallAttempt | undefined {
     const name = `${worker.process.service}:${attempt.saga}`
     const tested = this.#options.tests.steps.get(`${name}/${withoutIndexes(attempt.path)}`)
     if (tested?.step.kind !== 'call') return undefined
@@ -120,7 +124,8 @@ export class SagaTester {
     const saga = this.#observe(name, attempt.id)
     const isExternal = this.#options.system.external.some((each) => each.name === expected?.target)
     const call =
-      this.#attempts.get(attempt) ?? new CallAttempt({ saga, tested, step, attempt, worker, isExternal })
+      this.#attempts.get(attempt) ??
+      new CallAttempt({ saga, tested, step, attempt, worker, isExternal })
     this.#attempts.set(attempt, call)
     return call
   }
@@ -145,6 +150,10 @@ export class SagaTester {
       this.#sagas.delete(`${name} ${id}`)
     const saga = this.#observe(name, id)
     if (change === 'stuck') this.#report(saga, checkStuckReason(detail))
+    if (change === 'step-failed') saga.onAttemptFailed(path)
+    // A step that has no attempts left is not reported as failed.
+    if (change === 'compensating')
+      for (const each of saga.lostResponses.keys()) saga.onAttemptFailed(each)
     if (change === 'completed' || change === 'compensated') saga.isFinished = true
     if (change === 'compensating' || change === 'compensation-started' || change === 'compensated')
       saga.check(saga.history.onCompensating())
@@ -167,7 +176,11 @@ export class SagaTester {
 }
 
 /** A local step is reported before its transaction begins and after it has committed. */
-function onLocalStep(saga: ObservedSaga, tested: TestedStep, { change, step = '' }: SagaEvent): void {
+function onLocalStep(
+  saga: ObservedSaga,
+  tested: TestedStep,
+  { change, step = '' }: SagaEvent,
+): void {
   const worker = currentExecutionContext()
   if (!(worker instanceof Incarnation)) return
   if (change === 'step-started' && saga.tryInject(tested, FAULTS.crashBefore))

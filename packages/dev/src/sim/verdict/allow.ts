@@ -6,7 +6,12 @@ import type { Allow, SimulateOptions } from '../options.ts'
 import { listDeclaredSteps } from '../sagas/declared-steps.ts'
 import { listHandlers } from '../shrink/operations.ts'
 
-const KEYS: readonly string[] = ['errors', 'noResult', 'emptyWorkload', 'neverRefused'] satisfies (keyof Allow)[]
+const KEYS: readonly string[] = [
+  'errors',
+  'noResult',
+  'emptyWorkload',
+  'neverRefused',
+] satisfies (keyof Allow)[]
 
 /** Returns true if the scenario allows this failure of this operation. */
 export function isAllowed(allow: Allow | undefined, operation: string, detail: string): boolean {
@@ -24,10 +29,15 @@ export function validateAllow(system: System, options: SimulateOptions): void {
   if (key !== undefined) throw invalid(`has no option '${key}'`, `Use ${KEYS.join(', ')}.`)
   if (!errors.every(({ error }) => error instanceof RegExp))
     throw invalid('has an entry in `errors` without a pattern', 'Set `error` to a RegExp.')
-  const calls = listDeclaredSteps(system).filter(({ step }) => step.kind === 'call').map(({ name }) => name)
+  const calls = listDeclaredSteps(system)
+    .filter(({ step }) => step.kind === 'call')
+    .map(({ name }) => name)
   const step = allow.neverRefused?.find((each) => !calls.includes(each))
   if (step !== undefined)
-    throw invalid(`names the unknown saga call '${step}'`, `The calls are: ${calls.join(', ') || 'none'}.`)
+    throw invalid(
+      `names the unknown saga call '${step}'`,
+      `The calls are: ${calls.join(', ') || 'none'}.`,
+    )
   const operations = [
     ...listHandlers(system),
     ...(previousVersion ? listHandlers(previousVersion) : []),

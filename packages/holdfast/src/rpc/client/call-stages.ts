@@ -64,6 +64,7 @@ export function startCall(
         : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
     principal: passesPrincipal ? (options.principal ?? parent?.principal) : undefined,
+    sagaAttempt: parent?.sagaAttempt,
   })
 }
 

@@ -177,6 +177,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly withheldHeaders: OutgoingRequest['withheldHeaders']
+  readonly sagaAttempt: OutgoingRequest['sagaAttempt']
   readonly body: Uint8Array | undefined
   readonly responseBytesMax: number = RESPONSE_BYTES_MAX
   readonly transport: Transport
@@ -192,6 +193,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
     this.path = init.path
     this.headers = init.headers
     this.withheldHeaders = init.withheldHeaders
+    this.sagaAttempt = call.sagaAttempt
     this.body = init.body
     this.transport = init.transport ?? 'http'
     this.callee = init.callee

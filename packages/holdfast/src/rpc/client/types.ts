@@ -13,7 +13,14 @@ import type {
   OutcomeClass,
   LatencyEwma,
 } from '../../policy/index.ts'
-import type { Abort, OutgoingRequest, TimedSignal, WireResponse, World } from '../../world/index.ts'
+import type {
+  Abort,
+  OutgoingRequest,
+  SagaAttempt,
+  TimedSignal,
+  WireResponse,
+  World,
+} from '../../world/index.ts'
 import type { BreakerRegistry } from './breaker-registry.ts'
 import type { Upstream } from './upstream.ts'
 import { classifyFailure } from './classify-outcome.ts'
@@ -101,6 +108,7 @@ export interface CallInit {
   readonly client: PublicClient | undefined
   /** The principal to pass on. It is unset if the callee must not receive one. */
   readonly principal?: Principal | undefined
+  readonly sagaAttempt?: SagaAttempt | undefined
 }
 
 /** A request with the signal that aborts it when its attempt times out. */
@@ -140,6 +148,7 @@ export class CallContext implements CallInit {
   readonly userPriority: number | undefined
   readonly client: PublicClient | undefined
   readonly principal: Principal | undefined
+  readonly sagaAttempt: SagaAttempt | undefined
   /**
    * The most recent clock reading for this call. Stages reuse it, and read the clock again after a
    * wait.
@@ -191,6 +200,7 @@ export class CallContext implements CallInit {
     this.userPriority = init.userPriority
     this.client = init.client
     this.principal = init.principal
+    this.sagaAttempt = init.sagaAttempt
     this.nowMs = init.beganMs
     this.attemptBeganMs = init.beganMs
     this.attemptUntilMs = init.untilMs
@@ -208,7 +218,8 @@ export class CallContext implements CallInit {
   #toInit(): CallInit {
     const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
       this
-    const inherited = { criticality, userPriority, client, principal: this.principal }
+    const { principal, sagaAttempt } = this
+    const inherited = { criticality, userPriority, client, principal, sagaAttempt }
     return { input, options, abort, trace, beganMs, untilMs, ...inherited }
   }
 

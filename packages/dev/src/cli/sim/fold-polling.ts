@@ -1,0 +1,25 @@
+/**
+ * Hides the saga worker's polling in a printed trace, where it would bury the steps.
+ */
+
+/** Matches the statements that look for due sagas, unless they failed. */
+const POLLING =
+  /^\s*\S+\s+db:\S+\s+sql\s+(?:with due as \( select name, id from hf\.saga|with recursive keys\(key, position\)|delete from hf\.saga using).* -> \d/
+const STATEMENT_EVENT = /\sevent\s+(?:statement|commit|reply) (\S+#\d+)$/
+const CONNECTED_EVENT = /\sevent\s+connected \S+$/
+
+/** Removes the polling statements with their events, and appends a line that counts them. */
+export function foldSagaPolling(lines: readonly string[]): readonly string[] {
+  const idAt = (index: number): string | undefined => STATEMENT_EVENT.exec(lines[index] ?? '')?.[1]
+  const polls = new Set(lines.flatMap((line, index) => (POLLING.test(line) ? [index] : [])))
+  if (polls.size === 0) return lines
+  const ids = new Set([...polls].flatMap((index) => idAt(index - 1) ?? []))
+  const belongsToPoll = (index: number): boolean => ids.has(idAt(index) ?? '')
+  const kept = lines.filter(
+    (line, index) =>
+      !polls.has(index) &&
+      !belongsToPoll(index) &&
+      !(CONNECTED_EVENT.test(line) && belongsToPoll(index + 1)),
+  )
+  return [...kept, `${polls.size} polling statements of saga workers are hidden; --json has all`]
+}
