@@ -75,7 +75,7 @@ export class CallAttempt {
     if (attempt.isCompensation) {
       if (saga.tryInject(tested, FAULTS.crashBeforeCompensation)) return 'crash-before'
       if (saga.tryInject(tested, FAULTS.crashAfterCompensation)) return 'crash-after'
-      return saga.tryInject(tested, FAULTS.loseCompensationResponse) ? 'lose-response' : 'deliver'
+      return saga.tryLoseResponses(tested, FAULTS.loseCompensationResponse, worker) ? 'lose-response' : 'deliver'
     }
     if (step.phase === 'pivot' && !saga.hasSentPivot) {
       saga.hasSentPivot = true
@@ -91,20 +91,17 @@ export class CallAttempt {
     if (saga.tryInject(tested, FAULTS.holdCall)) return 'hold'
     if (saga.tryInject(tested, FAULTS.crashBefore)) return 'crash-before'
     if (saga.tryInject(tested, FAULTS.crashAfter)) return 'crash-after'
-    return saga.tryInject(tested, FAULTS.loseResponse) ? 'lose-response' : 'deliver'
+    return saga.tryLoseResponses(tested, FAULTS.loseResponse, worker) ? 'lose-response' : 'deliver'
   }
 
   #send(controls: RequestControls, key: KeyState, isHeld: boolean): void {
-    const { saga, attempt, worker } = this.#options
+    const { saga, attempt } = this.#options
     if (key.refusal !== undefined) return controls.answer(key.refusal)
     if (this.#mode === 'crash-before') return this.#crash('crash-before')
     if (this.#mode === 'unreachable') return this.#afterCancellation(controls.refuseConnection)
     key.isSent = true
     if (isHeld) saga.heldCalls.set(attempt.path, controls.hold())
-    else if (this.#mode === 'hold') return undefined
-    else if (saga.cancellation?.by === worker) this.#afterCancellation(controls.send)
-    else controls.send()
-    return undefined
+    else if (this.#mode !== 'hold') this.#afterCancellation(controls.send)
   }
 
   /** Delays a request until the cancellation has committed, so that the saga cannot outrun it. */

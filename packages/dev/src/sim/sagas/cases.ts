@@ -96,7 +96,8 @@ export async function prepareSagaTests(
           explainDisabled(name, { ...declared, refusals }, options)
         return reason === undefined ? [] : [[name, reason] as const]
       })
-      return { ...declared, refusals, exclusions: new Map(exclusions) }
+      const isRefusable = exclusions.every(([name]) => name !== 'business-error')
+      return { ...declared, refusals: isRefusable ? refusals : new Map(), exclusions: new Map(exclusions) }
     }),
   )
   const bySaga = Map.groupBy(steps, ({ sagaName }) => sagaName)

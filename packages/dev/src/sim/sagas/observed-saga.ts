@@ -61,6 +61,8 @@ export class ObservedSaga {
   isFinished = false
   readonly #chosen: readonly string[]
   readonly #tried = new Set<string>()
+  /** The process whose responses each injected fault loses. */
+  readonly #losingAt = new Map<string, Incarnation>()
 
   constructor(identity: SagaIdentity, chosen: readonly string[], context: SagaRunContext) {
     this.identity = identity
@@ -75,6 +77,17 @@ export class ObservedSaga {
     this.#tried.add(name)
     const isChosen = this.#chosen.includes(name)
     return this.context.faults.injectDirected(`${name}#${this.identity.ordinal}`, isChosen)
+  }
+
+  /**
+   * Like `tryInject`, for a fault that loses responses. If the process crashes, for example because
+   * of another saga's fault, the loss continues in the attempt that replaces the interrupted one.
+   */
+  tryLoseResponses(step: TestedStep, fault: StepFault, worker: Incarnation): boolean {
+    const name = nameFault(step, fault)
+    const isLost = this.#losingAt.get(name)?.isDead === true || this.tryInject(step, fault)
+    if (isLost) this.#losingAt.set(name, worker)
+    return isLost
   }
 
   /** Reports the problem, if there is one. */
@@ -93,10 +106,11 @@ export class ObservedSaga {
   crash(worker: Incarnation, step: TestedStep, covered: SagaCase): void {
     const { scheduler, coverage } = this.context
     const run = (): void => {
+      coverage.record(step, covered)
+      // Another fault may already have crashed the process at this point of the step.
       if (worker.isDead) return
       worker.process.crash(`killed at ${step.name}`)
       worker.process.start(DOWN_MS)
-      coverage.record(step, covered)
     }
     scheduler.at({ afterUs: 0, label: `crash at ${step.name}`, run })
   }
