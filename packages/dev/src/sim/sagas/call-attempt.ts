@@ -75,7 +75,9 @@ export class CallAttempt {
     if (attempt.isCompensation) {
       if (saga.tryInject(tested, FAULTS.crashBeforeCompensation)) return 'crash-before'
       if (saga.tryInject(tested, FAULTS.crashAfterCompensation)) return 'crash-after'
-      return saga.tryLoseResponses(tested, FAULTS.loseCompensationResponse, worker) ? 'lose-response' : 'deliver'
+      return saga.tryLoseResponses(tested, FAULTS.loseCompensationResponse, worker)
+        ? 'lose-response'
+        : 'deliver'
     }
     if (step.phase === 'pivot' && !saga.hasSentPivot) {
       saga.hasSentPivot = true

@@ -97,7 +97,11 @@ export async function prepareSagaTests(
         return reason === undefined ? [] : [[name, reason] as const]
       })
       const isRefusable = exclusions.every(([name]) => name !== 'business-error')
-      return { ...declared, refusals: isRefusable ? refusals : new Map(), exclusions: new Map(exclusions) }
+      return {
+        ...declared,
+        refusals: isRefusable ? refusals : new Map(),
+        exclusions: new Map(exclusions),
+      }
     }),
   )
   const bySaga = Map.groupBy(steps, ({ sagaName }) => sagaName)
