@@ -123,10 +123,8 @@ test('a step in allow.neverRefused is not refused, and the coverage says why', a
 })
 
 test('a refused key stays refused when it is retried, and a key that was sent is never refused', async () => {
-  const run = async (options: SimulateOptions) =>
-    simulate(createCheckout(), { ...options, seeds: 1, keepTrace: true })
   const refusal = 'saga-refusal:shop:checkout/charge declined#0'
-  const again = await run({
+  const again = await runOnce({
     ...scenario,
     plan: [refusal, 'response-loss:shop>partner#1'],
     workload: placeOne,
@@ -139,7 +137,7 @@ test('a refused key stays refused when it is retried, and a key that was sent is
   assert.doesNotMatch(folded, /with due as|with recursive keys/)
   assert.match(folded, /change=step-compensated step=reserve/)
 
-  const sent = await run({
+  const sent = await runOnce({
     plan: [refusal],
     workload: async (w) => {
       await w.client(createPartnerContract()).charge({ orderId: 'o0', amount: 5 })
@@ -148,6 +146,10 @@ test('a refused key stays refused when it is retried, and a key that was sent is
   })
   assert.deepEqual([sent.violations, sent.faultsFired], [[], {}])
 })
+
+async function runOnce(options: SimulateOptions) {
+  return simulate(createCheckout(), { ...options, seeds: 1, keepTrace: true })
+}
 
 async function placeOne(w: WorkloadContext): Promise<void> {
   await w.client(shop).place({ orderId: 'o0', amount: 5 })

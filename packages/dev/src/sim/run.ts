@@ -132,13 +132,7 @@ export class Run {
       nowMs: () => scheduler.nowUs / 1_000,
       onViolation: (violation) => this.#reportMonitorViolation(violation),
     })
-    const network = new SimulatedNetwork({
-      seed,
-      scheduler,
-      faults,
-      monitor: this.#monitors,
-      intercept: (routed) => this.#sagas.intercept(routed),
-    })
+    const network = this.#createNetwork(scheduler, faults)
     this.#rollout = new RollingDeploy(seed, scheduler, previousVersion)
     this.#scheduler = scheduler
     this.#faults = faults
@@ -172,12 +166,20 @@ export class Run {
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
     this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
     this.#recovery = this.#createRecovery()
-    this.#sagas = this.#createSagaTester(
-      options.sagaTests ?? { steps: new Map(), cases: new Map() },
-    )
+    this.#sagas = this.#createSagaTester(options.sagaTests)
   }
 
-  #createSagaTester(tests: SagaTests): SagaTester {
+  #createNetwork(scheduler: Scheduler, faults: Faults): SimulatedNetwork {
+    return new SimulatedNetwork({
+      seed: this.#seed,
+      scheduler,
+      faults,
+      monitor: this.#monitors,
+      intercept: (routed) => this.#sagas.intercept(routed),
+    })
+  }
+
+  #createSagaTester(tests: SagaTests = { steps: new Map(), cases: new Map() }): SagaTester {
     return new SagaTester({
       seed: this.#seed,
       system: this.#system,

@@ -10,24 +10,9 @@ import type { System, WireResponse } from 'holdfast/internal'
 import type { FaultKind } from '../faults/fault.ts'
 import type { SimulateOptions } from '../options.ts'
 import { allowedFaultKinds } from '../process/rolling-deploy.ts'
+import { SAGA_CASES, type SagaCase } from './coverage.ts'
 import { type DeclaredStep, listDeclaredSteps } from './declared-steps.ts'
 import { buildRefusals } from './refusals.ts'
-
-/** The cases, in the order in which they are reported. */
-export const SAGA_CASES = [
-  'business-error',
-  'lost-response',
-  'crash-before',
-  'crash-after',
-  'compensation',
-  'overtaking-compensation',
-  'compensation-lost-response',
-  'compensation-crash-before',
-  'compensation-crash-after',
-] as const
-
-/** Something that can happen to a saga step, and that the simulator forces. */
-export type SagaCase = (typeof SAGA_CASES)[number]
 
 /** A fault at a step. `detail` follows the step in the fault's name. */
 export interface StepFault {
@@ -107,7 +92,7 @@ export async function prepareSagaTests(
   const bySaga = Map.groupBy(steps, ({ sagaName }) => sagaName)
   return {
     steps: new Map(steps.map((step) => [step.name, step])),
-    cases: new Map([...bySaga].map(([name, own]) => [name, listCases(own)])),
+    cases: new Map([...bySaga].map(([name, own]) => [name, [...listCases(own), ...listCancellations(own, options)]])),
   }
 }
 
@@ -143,6 +128,18 @@ function listCases(steps: readonly TestedStep[]): readonly (readonly string[])[]
           : [FAULTS_BY_CASE[name].map((fault) => nameFault(step, fault))],
       ),
   )
+}
+
+/** A local step without a compensation is canceled too, because the omission may be a mistake. */
+function listCancellations(
+  steps: readonly TestedStep[],
+  options: SimulateOptions,
+): readonly (readonly string[])[] {
+  if (!allowedFaultKinds(options).includes(FAULTS.cancel.kind)) return []
+  return steps
+    .filter(({ step }) => step.kind === 'local' && step.phase === 'before-pivot')
+    .filter(({ step }) => step.compensation === undefined)
+    .map((step) => [nameFault(step, FAULTS.cancel)])
 }
 
 function needsRequest(name: SagaCase): boolean {

@@ -5,7 +5,23 @@
  *   V1. A case counts when it happens, not when its fault is injected.
  *   V2. Every call and local step of every declared saga is listed, even if no run reached it.
  */
-import { SAGA_CASES, type SagaCase, type TestedStep } from './cases.ts'
+import type { DeclaredStep } from './declared-steps.ts'
+
+/** The cases, in the order in which they are reported. */
+export const SAGA_CASES = [
+  'business-error',
+  'lost-response',
+  'crash-before',
+  'crash-after',
+  'compensation',
+  'overtaking-compensation',
+  'compensation-lost-response',
+  'compensation-crash-before',
+  'compensation-crash-after',
+] as const
+
+/** Something that can happen to a saga step, and that the simulator forces. */
+export type SagaCase = (typeof SAGA_CASES)[number]
 
 /** How one case of one step was tested. */
 export interface SagaCaseCoverage {
@@ -35,12 +51,12 @@ export interface SagaStepCoverage {
 export class SagaCoverageCounter {
   readonly #counts = new Map<string, number>()
 
-  record({ name }: TestedStep, what: SagaCase | 'attempt'): void {
+  record({ name }: DeclaredStep, what: SagaCase | 'attempt'): void {
     const key = `${name} ${what}`
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
   }
 
-  report(steps: Iterable<TestedStep>): readonly SagaStepCoverage[] {
+  report(steps: Iterable<DeclaredStep & { readonly exclusions: ReadonlyMap<SagaCase, string> }>): readonly SagaStepCoverage[] {
     return [...steps].map(({ name, sagaName, step, exclusions }) => {
       const countOf = (what: string): number => this.#counts.get(`${name} ${what}`) ?? 0
       const attempts = countOf('attempt')

@@ -8,7 +8,7 @@ const SAGA_EVENT = /type=saga saga=(\S+) id=(.*?) change=(\S+) step=(\S+) detail
 
 /** Describes a fault that was directed at a saga, or returns `undefined` for any other fault. */
 export function describeSagaFault(fault: string): string | undefined {
-  const [, kind, saga, name, detail = ''] = SAGA_FAULT.exec(fault) ?? []
+  const [, kind = '', saga, name, detail = ''] = SAGA_FAULT.exec(fault) ?? []
   const step = `step '${name}' of saga ${saga}`
   const subject = detail.endsWith('compensation') ? `the compensation of ${step}` : step
   switch (kind) {

@@ -11,8 +11,8 @@ import { createConnectionPool, type DatabaseServer } from '../database/server.ts
 import type { Faults } from '../faults/fault.ts'
 import type { Incarnation } from '../process/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
-import { nameFault, type SagaCase, type StepFault, type TestedStep } from './cases.ts'
-import type { SagaCoverageCounter } from './coverage.ts'
+import { nameFault, type StepFault, type TestedStep } from './cases.ts'
+import type { SagaCase, SagaCoverageCounter } from './coverage.ts'
 import { SagaHistory, type SagaProblem } from './history.ts'
 
 /** How long a crashed process stays down, in milliseconds. */
