@@ -15,7 +15,6 @@ export {
   listSagaControls,
   listSagas,
   type Operator,
-  readSagaAudit,
   retrySaga,
   type SagaAuditEntry,
   type SagaControl,
