@@ -92,7 +92,12 @@ export async function prepareSagaTests(
   const bySaga = Map.groupBy(steps, ({ sagaName }) => sagaName)
   return {
     steps: new Map(steps.map((step) => [step.name, step])),
-    cases: new Map([...bySaga].map(([name, own]) => [name, [...listCases(own), ...listCancellations(own, options)]])),
+    cases: new Map(
+      [...bySaga].map(([name, own]) => [
+        name,
+        [...listCases(own), ...listCancellations(own, options)],
+      ]),
+    ),
   }
 }
 

@@ -56,7 +56,9 @@ export class SagaCoverageCounter {
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
   }
 
-  report(steps: Iterable<DeclaredStep & { readonly exclusions: ReadonlyMap<SagaCase, string> }>): readonly SagaStepCoverage[] {
+  report(
+    steps: Iterable<DeclaredStep & { readonly exclusions: ReadonlyMap<SagaCase, string> }>,
+  ): readonly SagaStepCoverage[] {
     return [...steps].map(({ name, sagaName, step, exclusions }) => {
       const countOf = (what: string): number => this.#counts.get(`${name} ${what}`) ?? 0
       const attempts = countOf('attempt')
