@@ -135,9 +135,7 @@ export {
   subscribe,
   scheduleOperation,
   type CallStep,
-  flattenSteps,
   type LocalStep,
-  type Saga,
 } from './model/index.ts'
 export { declaredRoutes, type Partition, subtractRoutes } from './outbox/index.ts'
 export {
