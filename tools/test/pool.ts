@@ -30,7 +30,8 @@ export interface Result {
 export type FileReport = Pick<Result, 'passed' | 'failures'>
 
 const FILE_TIMEOUT_MS = 20 * 60_000
-const EXIT_TIMEOUT_MS = 60_000
+/** Covers the removal of several hundred test databases, which takes minutes on a loaded machine. */
+const EXIT_TIMEOUT_MS = 5 * 60_000
 
 /** Runs all jobs, at most `concurrency` at once, and calls `report` as each one ends. */
 export async function runJobs(
