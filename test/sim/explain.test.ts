@@ -42,6 +42,8 @@ const retryingScenario: SimulateOptions = {
 test('a bug that needs one fault is shrunk to one fault and one client, and the summary names the edge', async () => {
   const options = {
     ...retryingScenario,
+    // Enough seeds that one of the violations has several faults to shrink.
+    seeds: 10,
     faults: ['request-loss', 'delay', 'duplicate', 'crash'] as const,
   }
   const { violations } = await simulate(smallSystem, options)
