@@ -90,8 +90,8 @@ export const frameworkBugs: readonly Bug[] = [
   }),
   frameworkBug('command-without-inbox', 'The server does not record idempotency keys.', {
     file: 'packages/holdfast/src/rpc/server/execute.ts',
-    original: 'if (key === undefined) return undefined',
-    replacement: 'if (key !== undefined || caller === input) return undefined',
+    original: 'if (key === undefined || operation.kind',
+    replacement: 'if (key === undefined || key !== undefined || operation.kind',
   }),
   frameworkBug(
     'claim-commits-first',
