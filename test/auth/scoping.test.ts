@@ -185,6 +185,16 @@ for (const engine of engines) {
     }
   })
 
+  test(`${engine.name}: a public client cannot mark its key as generated`, async (t) => {
+    const { send } = await start(t, engine)
+    const headers = { 'idempotency-key': 'k', 'holdfast-key-generated': 'true' }
+
+    await send('POST /chosen', { ...headers, ...bearer('a/ada') })
+    const { text } = await send('POST /chosen', { ...headers, ...bearer('a/ben') })
+
+    assert.equal(text, '"ben 2"')
+  })
+
   test(`${engine.name}: U4: a denied request takes no key and gets no stored response`, async (t) => {
     const running = await start(t, engine)
     assert.deepEqual(await sendAs(running, 'POST /chosen', ['a/ada']), ['ada 1'])

@@ -204,7 +204,7 @@ for (const engine of engines) {
       await send('book')
 
       assert.equal((await send('release', 3)).status, 200)
-      assert.equal((await send('unbook', 3)).status, 200)
+      assert.equal((await send('unbook', 3)).status, 422)
 
       assert.equal((await send('reserve')).status, 201)
       assert.equal(downstream.length, 1)

@@ -64,6 +64,7 @@ testOnEachEngine(
       'hf.accepted_token',
       'hf.active_subscription',
       'hf.cancelable_event',
+      'hf.idempotency_scope',
       'hf.inbox',
       'hf.leader',
       'hf.lease',

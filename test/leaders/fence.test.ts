@@ -207,3 +207,19 @@ test('acceptToken rejects lower tokens, and a higher one waits for open transact
   await assert.rejects(accept('9223372036854775808'), { code: 'HF_INPUT_INVALID' })
   await assert.rejects(accept('1e3'), { code: 'HF_INPUT_INVALID' })
 })
+
+test('acceptToken works under a role without access to the hf schema, and keeps that role', async () => {
+  const url = await freshPostgresUrl()
+  await grant(url, 'a')
+  await using client = await connect(url)
+  const name = "ü's $$ job"
+  await client.query('begin')
+  await client.query('set local role pg_monitor')
+
+  await acceptToken(fromPg(client), { name, token: '9' })
+
+  assert.deepEqual((await client.query('select current_user::text as role')).rows, [
+    { role: 'pg_monitor' },
+  ])
+  await assert.rejects(acceptToken(fromPg(client), { name, token: '8' }), LOST)
+})

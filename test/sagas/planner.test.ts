@@ -80,16 +80,49 @@ test('P3: a call with an unknown outcome is compensated', async () => {
   assert.deepEqual([run.progress.failure?.reason, run.progress.failure?.step], ['failed', 'b'])
 })
 
-test('a call that was refused or had no effect is not compensated', async () => {
-  for (const outcomes of [
-    ['unknown', 'refused'],
-    ['failed', 'failed'],
+test('P6: a refused call is compensated, but not one that had no effect', async () => {
+  for (const [outcomes, expected] of [
+    [
+      ['failed', 'refused'],
+      ['undo b', 'undo a'],
+    ],
+    [
+      ['unknown', 'refused'],
+      ['undo b', 'undo a'],
+    ],
+    [['failed', 'failed'], ['undo a']],
   ] as const) {
     const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
     for (const outcome of ['ok', ...outcomes] as const) await run.answer(outcome)
 
-    assert.deepEqual(await run.succeed(), ['undo a'])
+    assert.deepEqual(await run.succeed(), expected)
   }
+})
+
+test('P6: after onRefused, the compensation is retried before the next step', async () => {
+  let refusals = 0
+  const run = await begin((steps) =>
+    steps
+      .call('a', rooms.reserve, { ...reserve, onRefused: () => ({ n: (refusals += 1) }) })
+      .pivot('pivot', rooms.charge, { input }),
+  )
+
+  assert.deepEqual(await run.answer('refused'), ['undo a'])
+  assert.deepEqual(await run.claim(), ['undo a'])
+  assert.deepEqual(await run.answer('unknown'), ['undo a'])
+  assert.deepEqual(await run.answer('ok'), ['pivot'])
+  assert.deepEqual(await run.answer('refused'), [])
+  assert.deepEqual([run.plan.isFinished, refusals], [true, 1])
+})
+
+test('P6: a saga that is canceled after onRefused still sends the compensation', async () => {
+  const run = await begin((steps) =>
+    steps.call('a', rooms.reserve, { ...reserve, onRefused: () => undefined }),
+  )
+  run.cancelReason = 'canceled'
+  await run.answer('refused')
+
+  assert.deepEqual(await run.succeed(), ['undo a'])
 })
 
 test('a separate compensation waits until the outcome of its call is known', async () => {
@@ -294,7 +327,7 @@ test('parallel calls are sent together, and one refusal compensates the others',
   )
   await run.answer('ok', 'refused', 'unknown')
 
-  assert.deepEqual(await run.succeed(), ['undo c', 'undo a'])
+  assert.deepEqual(await run.succeed(), ['undo c', 'undo b', 'undo a'])
 })
 
 test('conditions skip steps and groups, and onRefused continues', async () => {
@@ -311,7 +344,7 @@ test('conditions skip steps and groups, and onRefused continues', async () => {
   )
   await run.answer('refused')
 
-  assert.deepEqual(await run.succeed(), ['y'])
+  assert.deepEqual(await run.succeed(), ['undo a', 'y'])
 })
 
 test('the compensation of a step in nested loops receives its item', async () => {

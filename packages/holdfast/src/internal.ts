@@ -135,9 +135,7 @@ export {
   subscribe,
   scheduleOperation,
   type CallStep,
-  flattenSteps,
   type LocalStep,
-  type Saga,
 } from './model/index.ts'
 export { declaredRoutes, type Partition, subtractRoutes } from './outbox/index.ts'
 export {
@@ -199,3 +197,4 @@ export { type WebhookScheme, withBasePath } from './model/index.ts'
 export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
 export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
 export { leaderOperation } from './model/index.ts'
+export { keyScopeOf } from './model/index.ts'

@@ -63,7 +63,8 @@ export async function fence(tx: SqlExecutor, lease: LeaderLease): Promise<void> 
  * Checks a fencing token that a leader of another service has sent, in the receiver's transaction.
  * The database remembers the highest token for each `name` and rejects lower ones.
  *
- * With a query builder as `tx`, run `select hf.accept_token(name, token)` instead.
+ * It also works under `tenancy` or `SET LOCAL ROLE`. With a query builder as `tx`, run
+ * `select hf.accept_token(name, token)` instead, which needs privileges (docs/leaders.md).
  *
  * @throws HF_LEASE_LOST (effect none) if a higher token was accepted. The database has then aborted
  *   the transaction.
@@ -82,9 +83,24 @@ export async function acceptToken(
     })
   }
   await rejectStale(
-    tx.query('select hf.accept_token($1::text, $2::text::bigint)::text', [name, String(token)]),
+    tx.query(acceptTokenSql(name, BigInt(token))),
     `token ${token} of '${name}' is lower than one that was already accepted`,
   )
+}
+
+/**
+ * The handler's role may have no access to the `hf` schema, so the check runs as the connection's.
+ * It must be one statement, because `tenancy` sets the role again for each. A `do` block takes no
+ * parameters, so the name is hex-encoded.
+ */
+function acceptTokenSql(name: string, token: bigint): string {
+  return `do $$
+    declare handler_role text := current_setting('role');
+    begin
+      perform set_config('role', null, true);
+      perform hf.accept_token(convert_from(decode('${Buffer.from(name).toString('hex')}', 'hex'), 'UTF8'), ${token});
+      perform set_config('role', handler_role, true);
+    end $$`
 }
 
 // A transaction-local setting is still set in the next statement only inside a transaction.

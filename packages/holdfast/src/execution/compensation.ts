@@ -10,7 +10,8 @@
  * | done      | any    | set      | The call committed                                    |
  * | cancelled | any    | set      | The call committed, and its compensation has begun    |
  * | cancelled | null   | null     | The call never committed, and its compensation has begun |
- * | cancelled | 410    | null     | The compensation has finished                         |
+ * | cancelled | 410    | null     | The compensation has finished, and undid the call     |
+ * | cancelled | 404    | null     | The compensation has finished, and no call had succeeded |
  *
  * Invariants:
  *   U1. `lockCompensated` is the first statement of a compensation's transaction. It waits for an
@@ -36,10 +37,11 @@ export type CompensatedCall =
   /** A call with a different input holds the key (U4). */
   | { readonly kind: 'other' }
   /** A compensation has finished. `isSameInput` is false if it had a different input. */
-  | { readonly kind: 'compensated'; readonly isSameInput: boolean }
+  | { readonly kind: 'compensated'; readonly isSameInput: boolean; readonly wasUndone: boolean }
 
-/** 410 Gone. Only a row without a response uses it as a marker. */
-const COMPENSATED_STATUS = 410
+/** Only a row without a response uses these statuses as markers. */
+const UNDONE_STATUS = 410
+const NOTHING_UNDONE_STATUS = 404
 
 interface Row {
   readonly fingerprint: Uint8Array | null
@@ -64,7 +66,8 @@ export async function lockCompensated(tx: Transaction, claim: Claim): Promise<Co
   const { fingerprint, status, response } = row
   if (status === null) return { kind: 'absent' }
   const isSame = isSameInput(fingerprint ?? undefined, claim.fingerprint)
-  if (response === null) return { kind: 'compensated', isSameInput: isSame }
+  if (response === null)
+    return { kind: 'compensated', isSameInput: isSame, wasUndone: status === UNDONE_STATUS }
   return isSame ? { kind: 'committed', status, body: response } : { kind: 'other' }
 }
 
@@ -78,11 +81,14 @@ export function beginCompensationStatement({ scope, id }: Claim): Statement {
 }
 
 /** Builds the statement that cancels a locked key and records that nothing is left to undo. */
-export function finishCompensationStatement({ scope, id, fingerprint }: Claim): Statement {
+export function finishCompensationStatement(
+  { scope, id, fingerprint }: Claim,
+  wasUndone: boolean,
+): Statement {
   return {
     text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp(),
-             status = ${COMPENSATED_STATUS}, response = null, fingerprint = $3
+             status = $4, response = null, fingerprint = $3
            where scope = $1 and id = $2`,
-    params: [scope, id, fingerprint ?? null],
+    params: [scope, id, fingerprint ?? null, wasUndone ? UNDONE_STATUS : NOTHING_UNDONE_STATUS],
   }
 }

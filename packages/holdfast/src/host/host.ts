@@ -14,7 +14,7 @@
 import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
+import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
@@ -159,7 +159,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
-      for (const worker of workers) await worker.verify?.()
+      await verifyRelease(serviceContext, workers)
       await activateSubscriptions(serviceContext)
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
@@ -171,6 +171,16 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     },
     drain: () => (drainPromise ??= drain()),
   }
+}
+
+/** Refuses a release that cannot continue the work of earlier ones. */
+async function verifyRelease(
+  { service, database }: ServiceContext,
+  workers: ReturnType<typeof createWorkers>,
+): Promise<void> {
+  // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
+  for (const worker of workers) await worker.verify?.()
+  await verifyKeyScopes(service, database)
 }
 
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>

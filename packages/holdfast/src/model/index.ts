@@ -240,3 +240,4 @@ export {
   type LeaderPrepareContext,
   type LeaderRound,
 } from './leader.ts'
+export { keyScopeOf } from './key-scope.ts'

@@ -85,3 +85,10 @@ test('the compiler checks the cursor and the phases of a round', () => {
 
   assert.equal(leaders.length, 3)
 })
+
+test('a call cannot be both fenced and keyed, because a new leader would change its input', () => {
+  assert.throws(
+    () => declare({ uses: [{ operation: bank.pay, tokenField: 'token' }] }),
+    /'bank\.pay' cannot have both an idempotency key and a tokenField/,
+  )
+})

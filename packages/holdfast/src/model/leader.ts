@@ -33,7 +33,10 @@ export interface LeaderLease {
   readonly ttlMs: number
 }
 
-/** A call that carries the fencing token, for the receiver to check with `acceptToken`. */
+/**
+ * A call that carries the fencing token, for the receiver to check with `acceptToken`. The operation
+ * cannot have an idempotency key, because a new leader would repeat it with a different input.
+ */
 export interface FencedCall {
   readonly operation: EdgeOperation
   /** The field of the input that holds the token. A call without the current token is not sent. */
@@ -228,7 +231,12 @@ function resolveCall(where: string, used: EdgeOperation | FencedCall): Leader['c
   const { operation, tokenField }: Partial<FencedCall> = used ?? {}
   if (isEdgeOperation(operation) && typeof tokenField === 'string' && tokenField !== '') {
     assertKnownOptions(`${where}: uses`, used, ['operation', 'tokenField'])
-    return { operation, tokenField }
+    const { target, operation: called } = operation
+    if (called.kind !== 'command' || !called.keyed) return { operation, tokenField }
+    throw invalidDeclaration(
+      where,
+      `'${target}.${called.name}' cannot have both an idempotency key and a tokenField. A new leader repeats the call with another token, so the receiver would not recognize it. Remove the token from the input if the call must take effect once, or remove the key if only the latest leader's call counts`,
+    )
   }
   throw invalidDeclaration(
     where,

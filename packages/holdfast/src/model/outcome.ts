@@ -14,7 +14,13 @@ import type { CallerOutput, RefusalOf } from './contract.ts'
  * - `unknown`: the call may or may not have taken effect.
  */
 export type Outcome<Op> =
-  | { readonly kind: 'ok'; readonly value: CallerOutput<Op>; readonly degraded: boolean }
+  | {
+      readonly kind: 'ok'
+      readonly value: CallerOutput<Op>
+      readonly degraded: boolean
+      /** Only for a compensation: true if this attempt or an earlier one undid a successful call. */
+      readonly undone?: boolean
+    }
   | { readonly kind: 'refused'; readonly refusal: RefusalOf<Op> }
   | { readonly kind: 'failed'; readonly error: HoldfastError }
   | { readonly kind: 'unknown'; readonly error: HoldfastError }

@@ -11,6 +11,7 @@ export {
   type Permits,
   createClient,
 } from './client/client.ts'
+export { withInternalOptions } from './client/internal-options.ts'
 export {
   type AttemptContext,
   type FunctionsOf,
@@ -43,3 +44,4 @@ export { AccessControl } from './server/access-control.ts'
 export { createPrepareContext } from './server/prepare-context.ts'
 export { createRouter, type Router } from './server/router.ts'
 export { createRpcServer, type Server } from './server/server.ts'
+export { verifyKeyScopes } from './server/verify-key-scopes.ts'

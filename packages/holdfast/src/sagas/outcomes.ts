@@ -4,13 +4,13 @@
 import { assert, type Code, type HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { type CallStep, type LocalStep, type SagaFailure, unchecked } from '../model/index.ts'
 import { type Draft, isAbort } from './draft.ts'
-import { type Action, stepOf } from './planner.ts'
+import { type Action, hasDeclaredCompensation, stepOf } from './planner.ts'
 import type { StepRecord } from './progress.ts'
 import { describeError, toStoredJson } from './values.ts'
 
 /** The outcome of a call, without the types of its operation. */
 export type CallOutcome =
-  | { readonly kind: 'ok'; readonly value: unknown }
+  | { readonly kind: 'ok'; readonly value: unknown; readonly undone?: boolean }
   | {
       readonly kind: 'refused'
       readonly refusal: { readonly code: string; readonly data: unknown }
@@ -80,6 +80,7 @@ export async function recordCall(
   const { step, isCompensation } = action
   const record = settle(draft, action)
   if (outcome.kind === 'ok' || outcome.kind === 'unknown') markPossibleEffect(step, record)
+  if (outcome.kind === 'ok' && !isCompensation) record.hasSucceeded = true
   if (outcome.kind === 'refused' && !isCompensation) {
     delete record.mayHaveEffect
     record.wasRefused = true
@@ -90,7 +91,7 @@ export async function recordCall(
   const { state } = draft
   try {
     if (outcome.kind === 'ok') {
-      if (isCompensation) markCompensated(draft, record)
+      if (isCompensation) recordCompensation(draft, step, record, outcome.undone)
       else await recordSuccess(draft, action, record, outcome.value)
     } else if (outcome.kind === 'refused') {
       await recordRefusal(draft, action, record, outcome.refusal)
@@ -113,6 +114,20 @@ export async function recordCall(
 
 function markPossibleEffect(step: CallStep, record: StepRecord): void {
   if (step.operation.operation.kind === 'command') record.mayHaveEffect = true
+}
+
+function recordCompensation(
+  draft: Draft,
+  step: CallStep,
+  record: StepRecord,
+  undone: boolean | undefined,
+): void {
+  if (record.status === 'running') draft.end(record, 'done')
+  const isMissed = undone === false && record.hasSucceeded === true && hasDeclaredCompensation(step)
+  if (!isMissed) return markCompensated(draft, record)
+  const { target, operation } = step.operation
+  const error = `${target}.${operation.name} succeeded, but its compensation found nothing to undo. The callee has lost the idempotency key, or derives or scopes it differently now. Undo the call by hand`
+  return draft.halt(record, error, false)
 }
 
 function markCompensated(draft: Draft, record: StepRecord): void {
@@ -153,7 +168,13 @@ async function recordRefusal(
   if (isCompensation) return draft.halt(record, message, step.compensation?.input !== undefined)
   if (step.onRefused !== undefined && draft.progress.failure === undefined) {
     await draft.applyUpdate(record, draft.evaluate(step.onRefused, item, { refusal }))
-    return draft.end(record, 'done', message)
+    if (!hasDeclaredCompensation(step) || draft.progress.failure !== undefined)
+      return draft.end(record, 'done', message)
+    // The callee's prepare phase may have had effects, and the saga may never compensate.
+    record.isRefusalHandled = true
+    record.note = message
+    delete record.failures
+    return undefined
   }
   const schema = operation.refuses[code] ?? ANY_JSON
   // The data is informative. If it cannot be stored, the saga must still be compensated.

@@ -8,6 +8,8 @@
  *   P4. Nothing is compensated while the pivot may have taken effect.
  *   P5. A plan that does not finish the saga has an action, a wake time or a step that waits for an
  *       operator.
+ *   P6. A declared compensation also follows a business error, because the callee's prepare phase
+ *       may have had effects. If `onRefused` continues the saga, it precedes the next step.
  */
 import { types } from 'node:util'
 import { assert } from '../errors/index.ts'
@@ -85,6 +87,11 @@ export function stepOf(saga: Saga, { name }: StepRecord): SagaStep | undefined {
     compensation: undefined,
     timeoutMs: LOCAL_TIMEOUT_MS_DEFAULT,
   }
+}
+
+/** True if the callee declares the step's compensation, which is then safe after any outcome. */
+export function hasDeclaredCompensation({ compensation }: CallStep): boolean {
+  return compensation !== undefined && compensation.input === undefined
 }
 
 class Planner {
@@ -223,6 +230,10 @@ class Planner {
   }
 
   async #call(step: CallStep, record: StepRecord, { item }: Scope): Promise<void> {
+    if (record.isRefusalHandled === true) {
+      this.#repeatCall({ step, path: record.path, item, isCompensation: true }, record)
+      return
+    }
     // Until the callee may have stored the key, corrected code can still change the input.
     if (record.mayHaveEffect !== true && record.wasRefused !== true) {
       const input = this.#draft.evaluate(step.input, item)
@@ -341,8 +352,10 @@ class Planner {
   }
 
   #needsCompensation(record: StepRecord): boolean {
-    if (record.mayHaveEffect !== true || record.status === 'compensated') return false
+    if (record.status === 'compensated') return false
     const step = stepOf(this.#draft.saga, record)
+    if (record.mayHaveEffect !== true)
+      return record.wasRefused === true && step?.kind === 'call' && hasDeclaredCompensation(step)
     return step !== undefined && 'compensation' in step && step.compensation !== undefined
   }
 

@@ -25,6 +25,10 @@ export interface StepRecord {
   mayHaveEffect?: true
   /** True if the callee has stored a business error for the call's key and input. */
   wasRefused?: true
+  /** True if the callee reported that the call succeeded, so its compensation must undo it. */
+  hasSucceeded?: true
+  /** True once `onRefused` has run. The step then ends with its declared compensation. */
+  isRefusalHandled?: true
   /** When the idempotency key of the call was first used. */
   firstSentAtMs?: number
   /** The input of the call, wrapped because it may be `undefined`. */
@@ -101,7 +105,8 @@ export function findStuckReason({ steps }: Progress): string | undefined {
     if (failures === undefined || !isActive(record)) continue
     const { count, error, retryAtMs, isPermanent } = failures
     if (retryAtMs !== undefined && count < STUCK_AFTER_ATTEMPTS && isPermanent !== true) continue
-    const subject = `${status === 'compensating' ? 'The compensation of step' : 'Step'} '${path}'`
+    const isCompensation = status === 'compensating' || record.isRefusalHandled === true
+    const subject = `${isCompensation ? 'The compensation of step' : 'Step'} '${path}'`
     const next = retryAtMs === undefined ? 'needs an operator' : 'is being retried'
     return `${subject} has failed ${count === 1 ? 'once' : `${count} times`} and ${next}: ${error}`
   }

@@ -9,7 +9,7 @@
  *   U1. A call is sent only after the checkpoint that records it has been saved.
  *   U2. If it is unknown whether a checkpoint was saved, the run ends without writing again. The
  *       claim then expires, and the next run reads what is stored.
- *   U3. Every attempt of a call has the same idempotency key, in every process.
+ *   U3. Every attempt of a call has the same idempotency key and JSON, in every process.
  */
 import { createHash } from 'node:crypto'
 import { unqualifyId } from '../auth/index.ts'
@@ -26,6 +26,7 @@ import {
   type Saga,
   type SagaStatus,
 } from '../model/index.ts'
+import { withInternalOptions } from '../rpc/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
 import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
@@ -301,7 +302,9 @@ class SagaRun {
 
   #inStep<T>({ step, path, isCompensation }: Action, work: () => T): T {
     const { random } = this.#options.serviceContext.world
-    this.#report({ change: isCompensation ? 'compensation-started' : 'step-started', step: path })
+    // A compensation that follows `onRefused` is part of its step, and the saga is still running.
+    const isUndoing = isCompensation && this.#progress.failure !== undefined
+    this.#report({ change: isUndoing ? 'compensation-started' : 'step-started', step: path })
     const trace = childTrace(random, this.#trace)
     const { principal } = this.#claimed.context
     const operation = this.#operation(step.name)
@@ -323,7 +326,9 @@ class SagaRun {
     const identity = [service.name, id, startedAtMs, path, isSeparate, record?.generation ?? 0]
     const hash = createHash('sha256').update(JSON.stringify(identity)).digest('hex').slice(0, 32)
     const key = takesKey(reference) ? { idempotencyKey: `${name}/${step.name}/${hash}` } : {}
-    return this.#options.call.outcome(reference, input, key)
+    // The callee compares the JSON with that of the first attempt, which may predate this schema.
+    const options = withInternalOptions(key, { isKeyGenerated: true, stored })
+    return this.#options.call.outcome(reference, input, options)
   }
 
   async #runLocal(action: Action<LocalStep>): Promise<readonly Action[]> {

@@ -30,8 +30,11 @@ const db = sql({ migrations: new URL('file:///nowhere/') })
  * Builds a system in which `shop` has the given operations, and `web` calls it and subscribes to
  * `sold`.
  */
-function shop(operations: Operations): System {
-  const named = contract('shop', operations)
+function shop(operations: Operations, hasPrincipal = false): System {
+  const principal = z.object({ id: z.string() })
+  const named = hasPrincipal
+    ? contract('shop', operations, { principal })
+    : contract('shop', operations)
   const { '~contract': declared } = named
   const sold = declared.operations['sold']
   const subscriptions = sold?.kind === 'event' ? [subscribe(sold, () => undefined)] : []
@@ -405,4 +408,16 @@ test('adding a compensation is compatible, but changing what a command undoes is
   assert.deepEqual(changes(before, { ...before, undo: keyed }), [
     'compensation-changed: the command was the compensation of `book` and is now an ordinary command',
   ])
+})
+
+test('adding a principal changes the scope of a key, unless the command keeps it', () => {
+  const keyed = { input: Order, idempotencyKey: ({ id }: { readonly id: string }) => id }
+  const before = shop({ buy: command(keyed) })
+  const messages = (operations: Operations): readonly string[] =>
+    findBreakingChanges(before, shop(operations, true)).map(({ message }) => message)
+
+  assert.deepEqual(messages({ buy: command(keyed) }), [
+    'the scope of the idempotency key changed from `service` to `principal`, so earlier keys are not recognized',
+  ])
+  assert.deepEqual(messages({ buy: command({ ...keyed, idempotencyScope: 'service' }) }), [])
 })

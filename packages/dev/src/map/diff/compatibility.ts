@@ -19,7 +19,13 @@
  * contracts of external services are not compared, because they only describe what this system
  * expects.
  */
-import type { Contract, Operation, Schema, System } from 'holdfast/internal'
+import {
+  type Contract,
+  keyScopeOf,
+  type Operation,
+  type Schema,
+  type System,
+} from 'holdfast/internal'
 import { toJsonSchema, type SchemaSide } from '../json-schema.ts'
 import { describeRouteOptionChanges } from './route-compatibility.ts'
 import { type Mismatch, findSchemaMismatches } from './schema-compatibility.ts'
@@ -142,6 +148,7 @@ function compareOperations(previous: Operation, current: Operation | undefined):
     ...(previous.kind === 'command' && current.kind === 'command'
       ? [
           ...keyChanges(previous.idempotencyKey, current.idempotencyKey),
+          ...keyScopeChanges(previous, current),
           ...compensationChanges(previous.compensates, current.compensates),
         ]
       : []),
@@ -157,6 +164,17 @@ function compareOperations(previous: Operation, current: Operation | undefined):
 type CallOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 type KeyRule = Extract<Operation, { readonly kind: 'command' }>['idempotencyKey']
+
+type CommandOperation = Extract<Operation, { readonly kind: 'command' }>
+
+/** A change between a derived key and a caller's key is reported by `keyChanges`. */
+function keyScopeChanges(previous: CommandOperation, current: CommandOperation): readonly Change[] {
+  const [before, after] = [keyScopeOf(previous), keyScopeOf(current)]
+  if (before === undefined || after === undefined || before === after) return []
+  if (typeof previous.idempotencyKey !== typeof current.idempotencyKey) return []
+  const message = `the scope of the idempotency key changed from \`${before}\` to \`${after}\`, so earlier keys are not recognized`
+  return [{ kind: 'key-changed', message }]
+}
 
 /** Callers rely on what a compensation undoes, and on an ordinary command always running. */
 function compensationChanges(

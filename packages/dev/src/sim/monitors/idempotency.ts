@@ -10,6 +10,7 @@
  *   E1. Only Holdfast services are checked. External services may treat keys differently.
  *   E2. A key chosen by the caller is scoped to that caller. A derived key is scoped to the
  *       operation. Both are also scoped to the end user, as the command's `idempotencyScope` says.
+ *       A key that Holdfast generated is scoped only to its caller.
  *   E3. A refusal does not count as an effect.
  *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
  *       even if a paused process responds to it afterward.
@@ -119,6 +120,7 @@ export class IdempotencyMonitor implements Monitor {
     { target, request: { headers } }: ObservedMessage,
     { acceptsPrincipal, idempotencyScope }: Operation & { readonly kind: 'command' },
   ): string {
+    if (headers[header.keyGenerated] === 'true') return 'generated'
     if (acceptsPrincipal !== true || idempotencyScope === 'service') return ''
     const principal = decodePrincipal(headers[header.principal] ?? '') ?? {}
     const tenant: unknown = Reflect.get(principal, 'tenant')

@@ -16,6 +16,7 @@ import {
   type Interceptor,
 } from './types.ts'
 import { lowerCriticality, computeUserPriority } from '../protocol/criticality.ts'
+import { internalOptionsOf } from './internal-options.ts'
 import { validateKey, deriveKey } from '../protocol/idempotency-key.ts'
 import { publicIssues } from '../../serialization/index.ts'
 import { createInputPreparer, parseFallback, type PreparedInput } from './values.ts'
@@ -126,6 +127,7 @@ const CALL_OPTIONS: readonly string[] = ['idempotencyKey', 'signal', 'user', 'pr
 /** Captures the input, and rejects one that breaks the contract or cannot be serialized. */
 export function inputStage(runtime: EdgeRuntime): Interceptor {
   const prepare = createInputPreparer(runtime)
+  const isExternal = runtime.caller.isExternal(runtime.reference.target)
   const check = (call: CallContext, validation: PreparedInput): CallResult | undefined => {
     if (validation.issues !== undefined) {
       return createFailure(runtime, call, 'HF_INPUT_INVALID', {
@@ -134,7 +136,9 @@ export function inputStage(runtime: EdgeRuntime): Interceptor {
         cause: validation.cause,
       })
     }
-    call.input = validation.sent
+    // An external service needs the parsed input, which is not stored.
+    const stored = isExternal ? undefined : internalOptionsOf(call.options).stored
+    call.input = stored === undefined ? validation.sent : stored.json
     call.validated = validation.parsed
     return undefined
   }

@@ -275,5 +275,7 @@ function combineSignals(one?: AbortSignal | TimedSignal, other?: AbortSignal): A
 function toOutcome(result: CallResult): unknown {
   if ('error' in result) return { kind: result.kind, error: result.error }
   if (result.kind === 'refused') return { kind: result.kind, refusal: result.refusal }
-  return { kind: result.kind, value: result.value, degraded: result.degraded !== undefined }
+  const { kind, value, undone } = result
+  const outcome = { kind, value, degraded: result.degraded !== undefined }
+  return undone === undefined ? outcome : { ...outcome, undone }
 }

@@ -15,11 +15,14 @@
  *       prepare phases of the two.
  *   K4. A run on behalf of another principal does not repeat a call's effect. If users share the
  *       handler's key, they must share the keys of the commands that it calls.
+ *   K5. Calls that name different principals never share a key. The callee does not scope a
+ *       generated key by principal.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
  */
 import { createHash } from 'node:crypto'
+import { ownerOf } from '../../auth/index.ts'
 import {
   type CallOptions,
   type EdgeOperation,
@@ -28,6 +31,7 @@ import {
 } from '../../model/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { capture, canonicalJson } from '../../serialization/index.ts'
+import { withInternalOptions } from './internal-options.ts'
 
 /** Derives the idempotency keys for one run of a handler. */
 export class IdempotencyKeyDeriver {
@@ -53,7 +57,8 @@ export class IdempotencyKeyDeriver {
     // An invalid input needs no key, because the `input` stage will reject the call.
     if (sent.issues !== undefined) return options
     const { name, compensates } = operation
-    const request = `${target}.${compensates ?? name} ${canonicalJson(sent.json)}`
+    const owner = options.principal === undefined ? '' : ` for ${ownerOf(options.principal)}`
+    const request = `${target}.${compensates ?? name} ${canonicalJson(sent.json)}${owner}`
     const counter = compensates === undefined ? request : `undo ${request}`
     this.#counts ??= new Map()
     const occurrence = (this.#counts.get(counter) ?? 0) + 1
@@ -63,7 +68,8 @@ export class IdempotencyKeyDeriver {
     if (isUnmatched && !isCompensation) return options
     this.#counts.set(counter, occurrence)
     const hashInput = JSON.stringify([scope, id, request, occurrence])
-    return { ...options, idempotencyKey: createHash('sha256').update(hashInput).digest('hex') }
+    const idempotencyKey = createHash('sha256').update(hashInput).digest('hex')
+    return withInternalOptions({ ...options, idempotencyKey }, { isKeyGenerated: true })
   }
 
   /** @throws HF_DECLARATION_INVALID if the call would break K4. */

@@ -66,7 +66,9 @@ export function resultFromValidation(
   if (validation.issues !== undefined)
     return invalidResponse(runtime, call, describeIssues(validation.issues), validation.cause)
   const degraded = call.response === undefined ? undefined : readDegraded(call.response.headers)
-  return { kind: 'ok', value: validation.value, degraded, attempts: call.attempt }
+  const result = { kind: 'ok', value: validation.value, degraded, attempts: call.attempt } as const
+  const undone = call.response?.headers[header.undone]
+  return undone === undefined ? result : { ...result, undone: undone === 'true' }
 }
 
 type ParsedBody = { readonly value: unknown } | { readonly issue: string }

@@ -32,6 +32,7 @@ import {
   createTimeoutFailure,
 } from './types.ts'
 import { writeCriticality } from '../protocol/criticality.ts'
+import { internalOptionsOf } from './internal-options.ts'
 import { writeKey } from '../protocol/idempotency-key.ts'
 import { writePublicClient } from '../protocol/public-client.ts'
 
@@ -54,13 +55,15 @@ const EXTERNAL_HEADERS = {
 /** Builds the request and its headers. */
 export function headersStage(runtime: EdgeRuntime): Interceptor {
   const { name, world, isExternal, credentials } = runtime.caller
-  const { target, policy } = runtime.reference
+  const { target, operation, policy } = runtime.reference
   const encode = createRequestEncoder(runtime)
   // External services do not support the multiplexed transport, so they are always called over
   // HTTP.
   const isInternal = !isExternal(target)
   const edgeTransport = isInternal ? policy.edge.transport : 'http'
   const callee = isInternal ? target : undefined
+  const hasGeneratedKeys =
+    isInternal && operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
   const authHeaders = isInternal ? undefined : credentials?.get(target)
   return {
     onRequest: (call) => {
@@ -77,6 +80,8 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       if (call.trace.traceBaggage !== undefined)
         addBaggageHeaders(fields, call.trace.traceBaggage, isInternal)
       if (text !== undefined) fields['content-type'] = 'application/json'
+      if (call.key !== undefined && hasGeneratedKeys && isKeyGenerated(call))
+        fields['holdfast-key-generated'] = 'true'
       // Headers that change with every call go last, so that a mux connection's peer parses the
       // common prefix only once.
       addTraceHeaders(fields, call, world.random)
@@ -94,6 +99,10 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       return undefined
     },
   }
+}
+
+function isKeyGenerated({ options }: CallContext): boolean {
+  return options.idempotencyKey === undefined || internalOptionsOf(options).isKeyGenerated === true
 }
 
 /**

@@ -257,6 +257,8 @@ export type CallResult =
       readonly degraded: Degradation | undefined
       /** The code of the failure that this value replaces, if any. */
       readonly replacedErrorCode?: Code
+      /** Whether a compensation undid a successful call, if the callee says so. */
+      readonly undone?: boolean
       readonly attempts: number
     }
   | {

@@ -24,6 +24,8 @@ export const header = {
   degraded: 'holdfast-degraded',
   fault: 'holdfast-fault',
   key: 'idempotency-key',
+  /** `true` if Holdfast generated the idempotency key. Only internal calls can send it. */
+  keyGenerated: 'holdfast-key-generated',
   principal: 'holdfast-principal',
   rateLimit: 'ratelimit',
   rateLimitPolicy: 'ratelimit-policy',
@@ -32,6 +34,8 @@ export const header = {
   retryAfter: 'retry-after',
   serverTiming: 'server-timing',
   traceparent: 'traceparent',
+  /** On a compensation's response: whether a successful call was undone, now or earlier. */
+  undone: 'holdfast-undone',
 } as const
 
 type Headers = Readonly<Record<string, string | undefined>>

@@ -11,6 +11,8 @@
  *   X4. Neither phase runs while a call with a different input holds the key. The prepare phases of
  *       both calls may share downstream keys, so it could undo the effects of that call.
  *   X5. The response is marked as replayed unless this request finished the compensation.
+ *   X6. The response says whether a successful call with this input was undone, also on a replay.
+ *   X7. A key that the caller chose identifies one call, so a different input is an error.
  */
 import { assert, HoldfastError } from '../../errors/index.ts'
 import { describeIssues, type Handler } from '../../model/index.ts'
@@ -40,6 +42,7 @@ export interface CompensationRequest {
   readonly compensates: string
   /** The claim of the original call. */
   readonly claim: Claim
+  readonly isKeyFromCaller: boolean
   readonly handler: AnyHandler
   readonly remainingMs: () => number
   readonly prepare: (handler: AnyHandler) => Promise<unknown>
@@ -54,19 +57,21 @@ const NOTHING_TO_UNDO: HandlerResult = { status: 200, body: 'null', events: [], 
 export async function compensate(
   serviceContext: ServiceContext,
   request: CompensationRequest,
-): Promise<CommandResponse> {
+): Promise<CommandResponse & { readonly isUndone: boolean }> {
   const { claim, handler } = request
   let prepared: unknown
   if (handler.prepare !== undefined) {
     const original = await cancelOriginal(serviceContext, request)
+    rejectOtherInput(request, original)
     if (original.kind === 'other' || (original.kind === 'compensated' && original.isSameInput))
-      return { status: 200, body: 'null', isReplayed: true }
+      return { status: 200, body: 'null', isReplayed: true, isUndone: endsUndone(original) }
     const output = hasSucceeded(original)
       ? await parseOutput(serviceContext, request, original.body)
       : undefined
     prepared = await request.prepare(withOutput(handler, output))
   }
   const { timeoutMs, onBegin } = request.awaitConnection()
+  let isUndone = false
   let isReplayed = false
   const response = await executeCommand(
     serviceContext,
@@ -75,13 +80,15 @@ export async function compensate(
       onBegin()
       const original = await lockCompensated(tx, claim)
       isReplayed = original.kind === 'other' || original.kind === 'compensated'
-      if (!isReplayed) tx.beforeCommit(finishCompensationStatement(claim))
+      rejectOtherInput(request, original)
+      isUndone = endsUndone(original)
+      if (!isReplayed) tx.beforeCommit(finishCompensationStatement(claim, isUndone))
       if (!hasSucceeded(original)) return NOTHING_TO_UNDO
       const output = await parseOutput(serviceContext, request, original.body)
       return request.run(withOutput(handler, output), tx, prepared)
     },
   )
-  return { ...response, isReplayed }
+  return { ...response, isReplayed, isUndone }
 }
 
 /** Commits the cancellation of the key, so that the original can no longer commit (X2). */
@@ -99,6 +106,20 @@ async function cancelOriginal(
 
 function hasSucceeded(call: CompensatedCall): call is CompensatedCall & { kind: 'committed' } {
   return call.kind === 'committed' && call.status !== REFUSED_STATUS
+}
+
+/** True if this compensation, or an earlier attempt of it, undoes a successful call (X6). */
+function endsUndone(call: CompensatedCall): boolean {
+  return call.kind === 'compensated' ? call.isSameInput && call.wasUndone : hasSucceeded(call)
+}
+
+/** @throws HF_IDEMPOTENCY_KEY_MISMATCH (X7) */
+function rejectOtherInput(request: CompensationRequest, call: CompensatedCall): void {
+  if (call.kind !== 'other' || !request.isKeyFromCaller) return
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
+    detail: `the call to '${request.compensates}' with this key had a different input, and was not undone`,
+    fix: 'Send exactly the input of the original call.',
+  })
 }
 
 /** Parses the stored response as a caller of the original command would. */

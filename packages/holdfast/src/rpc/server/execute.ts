@@ -133,11 +133,13 @@ async function handleCompensation(
   compensates: string,
 ): Promise<Reply> {
   const { serviceContext } = server
+  const operation = operationOf(incoming)
   const claim = buildClaim(incoming, compensates)
   assert(claim !== undefined, 'C3: a compensation has an idempotency key')
   const response = await compensate(serviceContext, {
     compensates,
     claim,
+    isKeyFromCaller: operation.kind === 'command' && operation.idempotencyKey === 'from-caller',
     handler,
     remainingMs: () => incoming.deadline.remainingMs(),
     prepare: (each) => runTimedPrepare(server, incoming, each, { ...claim, isCompensation: true }),
@@ -145,7 +147,9 @@ async function handleCompensation(
     run: (each, tx, prepared) =>
       runCommandHandler(serviceContext, incoming, each, { tx, prepared }),
   })
-  return toReply(incoming, response)
+  const reply = toReply(incoming, response)
+  reply.headers[header.undone] = String(response.isUndone)
+  return reply
 }
 
 /**

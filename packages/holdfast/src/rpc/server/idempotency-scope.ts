@@ -5,10 +5,21 @@
  * caller's response by guessing the key. A key that the contract derives from the input identifies
  * an entity, so it is shared by all callers. Both are also scoped to the principal, unless the
  * command declares a wider `idempotencyScope`.
+ *
+ * A key that Holdfast generated already identifies one call, and no user can choose it. It is scoped
+ * only to its caller, so it stays valid when a release adds or removes the principal. Its scope is
+ * separate, so that a key which a service forwards from a user cannot collide with it.
  */
 import { ownerOf } from '../../auth/index.ts'
 import type { Command, NamedOperation } from '../../model/index.ts'
+import { header } from '../protocol/headers.ts'
 import type { RequestContext } from './types.ts'
+
+/** Precedes the caller in the scope of a generated key. A caller's name cannot contain a colon. */
+export const GENERATED = 'generated'
+
+/** Replaces the caller in the scope of a webhook's event ID. */
+export const WEBHOOK_SENDER = 'public:webhook:'
 
 /**
  * Returns the inbox scope that `command` has for the sender of this request. Retention relies on
@@ -17,10 +28,15 @@ import type { RequestContext } from './types.ts'
 export function inboxScopeOf(
   command: NamedOperation<Command>,
   incoming: Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'> &
-    Partial<Pick<RequestContext, 'webhook'>>,
+    Partial<Pick<RequestContext, 'webhook' | 'request' | 'route'>>,
 ): string {
   const { caller, publicAddress, principal } = incoming
   const parts = [`call:${command.contract}.${command.name}`]
+  const isInternal =
+    publicAddress === undefined && incoming.route?.kind === 'operation' && !incoming.route.isPublic
+  const isGenerated = isInternal && incoming.request?.headers[header.keyGenerated] === 'true'
+  if (isGenerated && command.idempotencyKey === 'from-caller')
+    return [...parts, GENERATED, caller].join(':')
   if (principal !== undefined && command.idempotencyScope !== 'service') {
     const { tenant } = principal
     const isPerTenant = command.idempotencyScope === 'tenant' && tenant !== undefined
@@ -31,6 +47,6 @@ export function inboxScopeOf(
   const sender = publicAddress === undefined ? caller : `public:${caller}`
   // An event ID is the same through whichever port or proxy the webhook arrives.
   if (command.idempotencyKey === 'from-caller')
-    parts.push(incoming.webhook === undefined ? sender : 'public:webhook:')
+    parts.push(incoming.webhook === undefined ? sender : WEBHOOK_SENDER)
   return parts.join(':')
 }
