@@ -1,8 +1,8 @@
 /**
  * Deterministic order contents for the load generator and the simulation.
  *
- * Of every 16 baskets, 12 contain a staple, three contain a truffle (only three are in stock), and
- * one contains enough saffron to exceed the provider's charge limit.
+ * Of every 16 baskets, 11 contain a staple and three contain a truffle (only three are in stock).
+ * The provider declines to authorize one, and authorizes another but declines to capture it.
  */
 
 /** The body of `POST /orders`. */
@@ -17,6 +17,7 @@ export const staples = ['apple', 'pear', 'plum'] as const
 /** Returns basket number `n`. The same `n` always gives the same basket. */
 export function basket(n: number): Basket {
   if (n % 16 === 15) return { sku: 'saffron', quantity: 5 }
+  if (n % 16 === 13) return { sku: 'plum', quantity: 13 }
   if (n % 4 === 3) return { sku: 'truffle', quantity: 1 }
   return { sku: staples[n % staples.length] ?? 'apple', quantity: 1 + (n % 4) }
 }

@@ -26,6 +26,7 @@ function place(
 ): Promise<LoadReport> {
   return load({
     origin: 'http://market',
+    token: () => 'token',
     ordersPerSecond: 10_000,
     ordersMax: orders,
     signal: new AbortController().signal,
@@ -85,6 +86,7 @@ test('aborting the signal stops new orders and pending retries', async (t) => {
 
   const report = await load({
     origin: 'http://market',
+    token: () => 'token',
     ordersPerSecond: 1,
     ordersMax: Infinity,
     signal: controller.signal,

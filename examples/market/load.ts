@@ -22,6 +22,8 @@ export interface AcknowledgedOrder {
 export interface LoadOptions {
   /** The market's public origin, such as `http://localhost:4000`. */
   readonly origin: string
+  /** Returns the current token of a member of staff, who orders and restocks. */
+  readonly token: () => string
   readonly ordersPerSecond: number
   readonly ordersMax: number
   /** Stops the load. Orders in flight are abandoned. */
@@ -128,11 +130,11 @@ class LoadRun {
 
   /** Makes one attempt. Returns `undefined` if there was no response, so the outcome is unknown. */
   async #post(path: string, key: string, body: object): Promise<AttemptResult | undefined> {
-    const { origin, signal } = this.#options
+    const { origin, token, signal } = this.#options
     try {
       const response = await fetch(new URL(path, origin), {
         method: 'POST',
-        headers: { 'content-type': 'application/json', 'idempotency-key': key },
+        headers: { authorization: `Bearer ${token()}`, 'content-type': 'application/json', 'idempotency-key': key },
         body: JSON.stringify(body),
         signal: AbortSignal.any([signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)]),
       })

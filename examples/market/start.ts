@@ -6,7 +6,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { openDevIssuer } from 'holdfast-dev/tokens'
 import { load } from './load.ts'
+import { market as system } from './system.ts'
 
 const ORDERS_PER_SECOND = 2
 /**
@@ -26,9 +28,15 @@ market.once('exit', (code, signal) => {
 forwardSignals(market, ['SIGINT', 'SIGTERM'])
 
 if (await waitUntilReady()) {
-  console.log(`  Place an order:  ${curlCommand()}\n`)
-  const { signal } = shutdown
-  await load({ origin, ordersPerSecond: ORDERS_PER_SECOND, ordersMax: Infinity, signal })
+  const issuer = openDevIssuer(system, process.env['HOLDFAST_DIR'] || '.holdfast')
+  console.log(`  Place an order:  ${curlCommand(issuer.token({ sub: 'ada' }))}\n`)
+  await load({
+    origin,
+    token: () => issuer.token({ sub: 'load-generator', staff: true }),
+    ordersPerSecond: ORDERS_PER_SECOND,
+    ordersMax: Infinity,
+    signal: shutdown.signal,
+  })
 }
 
 /** Starts the CLI detached, so that Ctrl-C reaches only this process, which forwards it once. */
@@ -66,7 +74,7 @@ async function waitUntilReady(): Promise<boolean> {
   return false
 }
 
-function curlCommand(): string {
+function curlCommand(token: string): string {
   const headers = `-H 'content-type: application/json' -H 'Idempotency-Key: k1'`
-  return `curl -s ${origin}/orders ${headers} -d '{"sku":"apple","quantity":2}'`
+  return `curl -s ${origin}/orders ${headers} -d '{"sku":"apple","quantity":2}' --oauth2-bearer ${token}`
 }

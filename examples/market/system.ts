@@ -2,17 +2,14 @@
  * The market system: four services and an external payment provider.
  *
  * ```text
- *  customer ──POST /orders──▶ orders ~~placed~~▶ inventory ~~reserved~~▶ payments ──charge──▶ provider
- *                               ▲                    │                    │    │            (external)
- *                               │◀~~~~~ soldOut ~~~~~┘                    │    │
- *                               │◀~~~~~ declined (also to inventory) ~~~~~┘    │ charged
- *                               │◀~~~~~ booked ~~~~~~ ledger ◀~~~~~~~~~~~~~~~~~┘ (also to inventory)
+ *                              ┌──reserve, confirm──▶ inventory
+ *  customer ──POST /orders──▶ orders ──authorize, capture──▶ payments ──▶ provider (external)
+ *                              └~~paid~~▶ ledger ──────────statement───────▶┘
  * ```
  *
- * Each service has its own database. `──▶` is a call with a deadline, and `~~▶` is an event. An
- * event commits with the change that it describes and is delivered at least once, in sequence for
- * each order ID. The subscriber's changes commit once. No service waits for another while it holds
- * a transaction open.
+ * Each service has its own database. `──▶` is a call with a deadline, and `~~▶` is an event, which
+ * commits with the change that it describes. The calls from `orders` are the steps of a saga, in
+ * orders/checkout.ts. No service waits for another while it holds a transaction open.
  */
 import { external, system } from 'holdfast'
 import { inventoryService } from './inventory/service.ts'

@@ -1,35 +1,46 @@
 /**
- * The inventory contract: stock levels, restocking, and the result of reserving stock for an order.
+ * The inventory contract: stock levels, restocking, and reservations for orders.
  */
-import { command, contract, event, query } from 'holdfast'
+import { command, compensation, contract, query } from 'holdfast'
 import { z } from 'zod'
+import { User } from '../user.ts'
 
 const sku = z.string().min(1).max(40)
 const Stock = z.object({ sku, available: z.int().min(0) })
 
-export const inventory = contract('inventory', {
-  stock: query({
-    input: z.object({ sku }),
-    output: Stock,
-    refuses: { unknownSku: z.object({ sku }) },
-    http: { route: 'GET /stock/:sku' },
-  }),
+export const inventory = contract(
+  'inventory',
+  {
+    stock: query({
+      input: z.object({ sku }),
+      output: Stock,
+      refuses: { unknownSku: z.object({ sku }) },
+      http: { route: 'GET /stock/:sku', errorStatus: { unknownSku: 404 } },
+    }),
 
-  restock: command({
-    input: z.object({ sku, quantity: z.int().min(1).max(10_000) }),
-    output: Stock,
-    refuses: { unknownSku: z.object({ sku }) },
-    idempotencyKey: 'from-caller',
-    http: { route: 'POST /stock/:sku/restock' },
-  }),
+    restock: command({
+      input: z.object({ sku, quantity: z.int().min(1).max(10_000) }),
+      output: Stock,
+      refuses: { unknownSku: z.object({ sku }) },
+      idempotencyKey: 'from-caller',
+      http: { route: 'POST /stock/:sku/restock', errorStatus: { unknownSku: 404 } },
+    }),
 
-  reserved: event({
-    payload: z.object({ orderId: z.uuid(), cents: z.int().positive() }),
-    orderingKey: (reservation) => reservation.orderId,
-  }),
+    /** Holds stock for one minute. */
+    reserve: command({
+      input: z.object({ orderId: z.uuid(), sku, quantity: z.int().positive() }),
+      refuses: { soldOut: z.object({}) },
+      idempotencyKey: 'from-caller',
+    }),
+    release: compensation('reserve'),
 
-  soldOut: event({
-    payload: z.object({ orderId: z.uuid(), sku }),
-    orderingKey: (refusal) => refusal.orderId,
-  }),
-})
+    /** Marks held stock as sold, so that it no longer expires. */
+    confirm: command({
+      input: z.object({ orderId: z.uuid() }),
+      refuses: { expired: z.object({}) },
+      idempotencyKey: 'from-caller',
+    }),
+    unconfirm: compensation('confirm'),
+  },
+  { principal: User },
+)

@@ -1,14 +1,14 @@
 /**
  * The inventory service: tracks stock and reserves it for orders.
  *
- * A conditional `update` takes the stock, so only one of two concurrent orders can get the last
- * item. A reservation is `held` until the payment completes. It then becomes `sold`, or is
- * `released` back into stock.
+ * A reservation is `held` until it is `sold`, or `released` back into stock. Each change is a
+ * conditional `update`, so only one of two orders gets the last item, and a reservation that is
+ * confirmed just as it expires is either sold or released, never both.
  */
-import { service, subscribe } from 'holdfast'
+import { schedule, service } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
-import { orders } from '../orders/contract.ts'
-import { payments } from '../payments/contract.ts'
+import type { Generated, Kysely } from 'kysely'
+import { authenticate } from '../user.ts'
 import { inventory } from './contract.ts'
 
 interface Tables {
@@ -17,13 +17,17 @@ interface Tables {
     readonly order_id: string
     readonly sku: string
     readonly quantity: number
-    readonly status: 'held' | 'sold' | 'released'
+    readonly status: Generated<'held' | 'sold' | 'released'>
+    readonly expires_at: Generated<Date>
   }
 }
 
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const inventoryService = service(inventory, database, {
+  authenticate,
+  authorize: { stock: 'anyone', restock: ({ principal }) => principal.isStaff },
+
   handlers: {
     stock: async ({ tx, input, refuse }) => {
       const stock = await tx
@@ -46,11 +50,8 @@ export const inventoryService = service(inventory, database, {
         .executeTakeFirst()
       return stock ?? refuse.unknownSku({ sku: input.sku })
     },
-  },
 
-  subscriptions: [
-    subscribe(orders.placed, async ({ tx, event, emit }) => {
-      const { orderId, sku, quantity, cents } = event
+    reserve: async ({ tx, input: { orderId, sku, quantity }, refuse }) => {
       const taken = await tx
         .updateTable('stock')
         .set(({ eb }) => ({ available: eb('available', '-', quantity) }))
@@ -58,38 +59,63 @@ export const inventoryService = service(inventory, database, {
         .where('available', '>=', quantity)
         .returning('sku')
         .executeTakeFirst()
-      if (taken === undefined) return emit.soldOut({ orderId, sku })
+      if (taken === undefined) return refuse.soldOut({})
+      await tx.insertInto('reservations').values({ order_id: orderId, sku, quantity }).execute()
+      return undefined
+    },
 
-      await tx
-        .insertInto('reservations')
-        .values({ order_id: orderId, sku, quantity, status: 'held' })
-        .execute()
-      emit.reserved({ orderId, cents })
-    }),
+    release: ({ tx, input }) => release(tx, [input.orderId]),
 
-    subscribe(payments.charged, async ({ tx, event }) => {
-      await tx
+    confirm: async ({ tx, input, refuse }) => {
+      const sold = await tx
         .updateTable('reservations')
         .set({ status: 'sold' })
-        .where('order_id', '=', event.orderId)
+        .where('order_id', '=', input.orderId)
         .where('status', '=', 'held')
         .returning('order_id')
-        .executeTakeFirstOrThrow()
-    }),
+        .executeTakeFirst()
+      return sold === undefined ? refuse.expired({}) : undefined
+    },
 
-    subscribe(payments.declined, async ({ tx, event }) => {
-      const { sku, quantity } = await tx
-        .updateTable('reservations')
-        .set({ status: 'released' })
-        .where('order_id', '=', event.orderId)
-        .where('status', '=', 'held')
-        .returning(['sku', 'quantity'])
-        .executeTakeFirstOrThrow()
+    unconfirm: async ({ tx, input }) => {
       await tx
-        .updateTable('stock')
-        .set(({ eb }) => ({ available: eb('available', '+', quantity) }))
-        .where('sku', '=', sku)
+        .updateTable('reservations')
+        .set({ status: 'held' })
+        .where('order_id', '=', input.orderId)
         .execute()
+    },
+  },
+
+  schedules: [
+    // Lets other customers buy the stock of a checkout that is making no progress.
+    schedule('expire', { cron: '*/15 * * * * *' }, async ({ tx, slot }) => {
+      const expired = await tx
+        .selectFrom('reservations')
+        .select('order_id')
+        .where('status', '=', 'held')
+        .where('expires_at', '<', slot)
+        .limit(1_000)
+        .execute()
+      const orderIds = expired.map((reservation) => reservation.order_id)
+      if (orderIds.length > 0) await release(tx, orderIds)
     }),
   ],
 })
+
+/** Returns reservations to stock, except those that are already sold or released. */
+async function release(tx: Kysely<Tables>, orderIds: readonly string[]): Promise<void> {
+  const released = await tx
+    .updateTable('reservations')
+    .set({ status: 'released' })
+    .where('order_id', 'in', orderIds)
+    .where('status', '=', 'held')
+    .returning(['sku', 'quantity'])
+    .execute()
+  for (const { sku, quantity } of released) {
+    await tx
+      .updateTable('stock')
+      .set(({ eb }) => ({ available: eb('available', '+', quantity) }))
+      .where('sku', '=', sku)
+      .execute()
+  }
+}

@@ -1,20 +1,21 @@
 /**
- * The ledger contract: account balances, and an event for each charge that has been booked.
+ * The ledger contract: account balances.
  */
-import { contract, event, query } from 'holdfast'
+import { contract, query } from 'holdfast'
 import { z } from 'zod'
+import { User } from '../user.ts'
 
-const account = z.enum(['cash', 'sales'])
+/** `receivable` is the money that customers have paid and the provider has not yet settled. */
+const account = z.enum(['cash', 'receivable', 'sales'])
 
-export const ledger = contract('ledger', {
-  balance: query({
-    input: z.object({ account }),
-    output: z.object({ account, cents: z.int() }),
-    http: { route: 'GET /accounts/:account' },
-  }),
-
-  booked: event({
-    payload: z.object({ orderId: z.uuid() }),
-    orderingKey: (booking) => booking.orderId,
-  }),
-})
+export const ledger = contract(
+  'ledger',
+  {
+    balance: query({
+      input: z.object({ account }),
+      output: z.object({ account, cents: z.int() }),
+      http: { route: 'GET /accounts/:account' },
+    }),
+  },
+  { principal: User },
+)

@@ -1,16 +1,25 @@
 /**
- * The ledger service: records each charge with double-entry bookkeeping.
+ * The ledger service: books each paid order, and the provider's settlement of it.
  *
  * This service uses plain SQL instead of Kysely. The database declaration determines the type of
  * `tx`.
  */
-import { service, sql, subscribeBatch } from 'holdfast'
-import { payments } from '../payments/contract.ts'
+import { edge, leader, service, sql, type SqlExecutor, subscribeBatch, withPrepare } from 'holdfast'
+import { z } from 'zod'
+import { orders } from '../orders/contract.ts'
+import { provider } from '../provider/contract.ts'
+import { authenticate } from '../user.ts'
 import { ledger } from './contract.ts'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
+const providerEdge = edge(provider, { only: ['statement'], deadline: '2s' })
+
 export const ledgerService = service(ledger, database, {
+  uses: [providerEdge],
+  authenticate,
+  authorize: { balance: ({ principal }) => principal.isStaff },
+
   handlers: {
     balance: async ({ tx, input }) => {
       // The sum is a bigint, which the driver returns as a string. These totals fit in a number.
@@ -23,17 +32,41 @@ export const ledgerService = service(ledger, database, {
   },
 
   subscriptions: [
-    // A batch subscription: all charges that are waiting are booked in one transaction.
-    subscribeBatch(payments.charged, async ({ tx, events, emit }) => {
-      const charges = events.map(({ event }) => event)
-      await tx.query(
-        `insert into entries (order_id, account, cents)
-         select order_id, account, sign * cents
-         from unnest($1::uuid[], $2::int[]) as charge (order_id, cents)
-         cross join (values ('cash', 1), ('sales', -1)) as side (account, sign)`,
-        [charges.map(({ orderId }) => orderId), charges.map(({ cents }) => cents)],
-      )
-      for (const { orderId } of charges) emit.booked({ orderId })
+    // A batch subscription: all orders that are waiting are booked in one transaction.
+    subscribeBatch(orders.paid, async ({ tx, events }) => {
+      const sales = events.map(({ event }) => event)
+      await book(tx, sales, { kind: 'sale', debit: 'receivable', credit: 'sales' })
     }),
   ],
+
+  leaders: [
+    // One instance imports the statement. The entries commit together with the cursor, and only
+    // while that instance is still the leader.
+    leader(
+      'statement',
+      { every: '5s', cursor: z.int(), uses: [providerEdge.statement] },
+      withPrepare(
+        ({ call, cursor }) => call(providerEdge.statement, { after: cursor ?? 0 }),
+        async ({ tx, prepared: { lines, next } }) => {
+          await book(tx, lines, { kind: 'settlement', debit: 'cash', credit: 'receivable' })
+          return next
+        },
+      ),
+    ),
+  ],
 })
+
+/** Inserts a debit and a credit entry for each amount. */
+async function book(
+  tx: SqlExecutor,
+  amounts: readonly { readonly orderId: string; readonly cents: number }[],
+  { kind, debit, credit }: Readonly<Record<'kind' | 'debit' | 'credit', string>>,
+): Promise<void> {
+  await tx.query(
+    `insert into entries (order_id, kind, account, cents)
+     select order_id, $3, account, sign * cents
+     from unnest($1::uuid[], $2::int[]) as amount (order_id, cents)
+     cross join (values ($4, 1), ($5, -1)) as side (account, sign)`,
+    [amounts.map(({ orderId }) => orderId), amounts.map(({ cents }) => cents), kind, debit, credit],
+  )
+}

@@ -1,23 +1,23 @@
 /**
- * The payments service: charges for reserved orders through the external provider.
+ * The payments service: charges cards through the external provider.
  *
- * The prepare step calls the provider before the transaction begins, so a slow provider holds no
- * locks. If the call fails or its outcome is unknown, the step throws and nothing is written. The
- * event is then redelivered, and the provider deduplicates the repeated call by its idempotency
- * key.
+ * Each prepare phase calls the provider before the transaction begins, so a slow provider holds no
+ * locks. If the call fails or its outcome is unknown, the phase throws and nothing is written. The
+ * saga then retries, and the provider recognizes the repeated call by its idempotency key.
  */
-import { withPrepare, edge, service, subscribe } from 'holdfast'
+import { edge, type Outcome, requirePrincipal, service, withPrepare } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
-import { inventory } from '../inventory/contract.ts'
 import { provider } from '../provider/contract.ts'
+import { authenticate } from '../user.ts'
 import { payments } from './contract.ts'
 
 interface Tables {
   readonly payments: {
     readonly order_id: string
+    readonly customer_id: string
+    readonly charge_id: string
     readonly cents: number
-    readonly status: 'charged' | 'declined'
-    readonly charge_id: string | null
+    readonly status: 'authorized' | 'captured' | 'voided'
   }
 }
 
@@ -25,50 +25,78 @@ const database = kysely<Tables>({ migrations: new URL('./migrations/', import.me
 
 const providerEdge = edge(provider, {
   deadline: '2s',
-  only: ['charge'],
-  ops: { charge: { maxAttempts: 3 } },
+  only: ['authorize', 'capture', 'void'],
+  ops: { authorize: { maxAttempts: 3 } },
 })
 
 export const paymentsService = service(payments, database, {
   uses: [providerEdge],
+  authenticate,
+  authorize: { get: 'authenticated' },
 
   handlers: {
-    get: async ({ tx, input, refuse }) => {
+    authorize: withPrepare(
+      async ({ input, call }) => known(await call.outcome(providerEdge.authorize, input)),
+      // The principal is the customer whose request started the saga.
+      async ({ tx, input, principal, prepared, refuse }) => {
+        if (prepared.kind === 'refused') return refuse.declined(prepared.refusal.data)
+        await tx
+          .insertInto('payments')
+          .values({
+            order_id: input.orderId,
+            customer_id: requirePrincipal(principal).id,
+            charge_id: prepared.value.chargeId,
+            cents: input.cents,
+            status: 'authorized',
+          })
+          .execute()
+        return prepared.value
+      },
+    ),
+
+    void: withPrepare(
+      async ({ input, call }) => {
+        // The authorization may still be on its way to the provider. Repeating it uses up its
+        // idempotency key, so it cannot put a hold on the card after the void.
+        const charge = known(await call.outcome(providerEdge.authorize, input))
+        if (charge.kind === 'ok') await call(providerEdge.void, charge.value)
+      },
+      async ({ tx, input }) => {
+        await tx
+          .updateTable('payments')
+          .set({ status: 'voided' })
+          .where('order_id', '=', input.orderId)
+          .execute()
+      },
+    ),
+
+    capture: withPrepare(
+      async ({ input, call }) => known(await call.outcome(providerEdge.capture, input)),
+      async ({ tx, input, prepared, refuse }) => {
+        if (prepared.kind === 'refused') return refuse.declined(prepared.refusal.data)
+        await tx
+          .updateTable('payments')
+          .set({ status: 'captured' })
+          .where('charge_id', '=', input.chargeId)
+          .execute()
+        return undefined
+      },
+    ),
+
+    get: async ({ tx, input, principal, refuse }) => {
       const payment = await tx
         .selectFrom('payments')
         .select(['order_id as orderId', 'cents', 'status'])
         .where('order_id', '=', input.orderId)
+        .where('customer_id', '=', requirePrincipal(principal).id)
         .executeTakeFirst()
       return payment ?? refuse.unknownPayment({ orderId: input.orderId })
     },
   },
-
-  subscriptions: [
-    subscribe(
-      inventory.reserved,
-      withPrepare(
-        async ({ event, call }) => {
-          const outcome = await call.outcome(providerEdge.charge, event)
-          if (outcome.kind === 'ok') return { chargeId: outcome.value.chargeId }
-          if (outcome.kind === 'refused') return { declined: outcome.refusal.data.reason }
-          throw outcome.error
-        },
-        async ({ tx, event, prepared, emit }) => {
-          const { orderId, cents } = event
-          const isCharged = prepared.chargeId !== undefined
-          await tx
-            .insertInto('payments')
-            .values({
-              order_id: orderId,
-              cents,
-              status: isCharged ? 'charged' : 'declined',
-              charge_id: prepared.chargeId ?? null,
-            })
-            .execute()
-          if (isCharged) emit.charged({ orderId, cents })
-          else emit.declined({ orderId, reason: prepared.declined })
-        },
-      ),
-    ),
-  ],
 })
+
+/** Throws unless the provider accepted or declined. A missing response is not a decline. */
+function known<Value, Refusal>(outcome: Outcome<Value, Refusal>) {
+  if (outcome.kind === 'failed' || outcome.kind === 'unknown') throw outcome.error
+  return outcome
+}

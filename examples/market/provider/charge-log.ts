@@ -1,7 +1,7 @@
 /**
  * The provider's charge log: the charge and the number of requests for each idempotency key.
  *
- * The log is append-only so that tests can audit it. It grows by about 30 MB per day in the demo.
+ * The log is append-only so that tests can audit it. It grows by about 60 MB per day in the demo.
  *
  * Invariants:
  *   K1. An entry is durable before it is applied in memory, and therefore before any caller sees
@@ -9,15 +9,15 @@
  *   K2. Replaying the entries restores the in-memory state, so a crash loses nothing.
  */
 
-/** A successful or declined charge. */
+/** A charge. While it is `authorized`, the amount is on hold on the customer's card. */
 export interface Charge {
   readonly chargeId: string
   readonly orderId: string
   readonly cents: number
-  readonly status: 'charged' | 'declined'
+  readonly status: 'authorized' | 'declined' | 'captured' | 'voided'
 }
 
-/** One request with this key, and the charge that it created, if any. */
+/** A request to authorize with this key, or a change to the key's charge. */
 export interface LogEntry {
   readonly key: string
   readonly charge?: Charge
@@ -27,7 +27,7 @@ export interface LogEntry {
 export interface ListedCharge extends Charge {
   readonly key: string
   /**
-   * The number of requests with this key. Repeated requests are normal; two charges for one order
+   * The number of requests to authorize with this key. Repeated requests are normal; two charges for one order
    * are not.
    */
   readonly requests: number
@@ -36,6 +36,8 @@ export interface ListedCharge extends Charge {
 export class ChargeLog {
   readonly #charges = new Map<string, Charge>()
   readonly #requests = new Map<string, number>()
+  readonly #keysByChargeId = new Map<string, string>()
+  readonly #captured: Charge[] = []
   readonly #append: (entry: LogEntry) => void
 
   /**
@@ -51,6 +53,16 @@ export class ChargeLog {
     return this.#charges.get(key)
   }
 
+  /** Returns the key of the request that created this charge. */
+  keyOf(chargeId: string): string | undefined {
+    return this.#keysByChargeId.get(chargeId)
+  }
+
+  /** Returns the captured charges, in the order of their capture. */
+  captured(): readonly Charge[] {
+    return this.#captured
+  }
+
   write(entry: LogEntry): void {
     this.#append(entry)
     this.#apply(entry)
@@ -63,7 +75,11 @@ export class ChargeLog {
   }
 
   #apply({ key, charge }: LogEntry): void {
-    this.#requests.set(key, (this.#requests.get(key) ?? 0) + 1)
-    if (charge !== undefined) this.#charges.set(key, charge)
+    const isChange = charge !== undefined && this.#charges.has(key)
+    if (!isChange) this.#requests.set(key, (this.#requests.get(key) ?? 0) + 1)
+    if (charge === undefined) return
+    this.#charges.set(key, charge)
+    this.#keysByChargeId.set(charge.chargeId, key)
+    if (charge.status === 'captured') this.#captured.push(charge)
   }
 }

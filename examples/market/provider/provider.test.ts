@@ -40,7 +40,7 @@ test('a repeated key, quoted or not, returns the same charge, and each request i
   assert.deepEqual(again, first)
   assert.deepEqual(
     log.list().map(({ key, requests, status }) => ({ key, requests, status })),
-    [{ key: 'k1', requests: 2, status: 'charged' }],
+    [{ key: 'k1', requests: 2, status: 'authorized' }],
   )
 })
 
@@ -118,6 +118,52 @@ test('P2: a key reused with a different amount is rejected and charges nothing',
     log.list().map(({ cents }) => cents),
     [500],
   )
+})
+
+/** Authorizes a charge, and returns a function that captures or voids it and returns the status. */
+async function authorize(log: ChargeLog, key: string, cents = 500) {
+  const handle = createProvider(log, reliable)
+  await handle(charge(key, cents, key))
+  return async (action: 'capture' | 'void'): Promise<number> => {
+    const url = `http://provider/charges/${log.find(key)?.chargeId}/${action}`
+    const response = await handle(new Request(url, { method: 'POST' }))
+    return response === LOST ? 0 : response.status
+  }
+}
+
+test('P4: a charge is captured or voided once, and never both', async () => {
+  const log = createMemoryLog()
+  const [first, second] = [await authorize(log, 'k1'), await authorize(log, 'k2')]
+
+  const captured = [await first('capture'), await first('capture'), await first('void')]
+  const voided = [await second('void'), await second('void'), await second('capture')]
+
+  assert.deepEqual([...captured, ...voided], [200, 200, 402, 200, 200, 402])
+  assert.deepEqual(log.captured(), [log.find('k1')])
+})
+
+test('an authorization that is repeated after the void puts no new hold on the card', async () => {
+  const log = createMemoryLog()
+  const finish = await authorize(log, 'k1')
+  await finish('void')
+
+  await authorize(log, 'k1')
+
+  assert.deepEqual(
+    log.list().map(({ status }) => status),
+    ['voided'],
+  )
+})
+
+test('the statement lists captures in order, starting at the cursor', async () => {
+  const log = createMemoryLog()
+  const [first, second] = [await authorize(log, 'k1'), await authorize(log, 'k2')]
+  await second('capture')
+  await first('capture')
+
+  const response = await createProvider(log)(new Request('http://provider/statement?after=1'))
+
+  assert.deepEqual(await json(response), { lines: [log.find('k1')], next: 2 })
 })
 
 for (const body of [

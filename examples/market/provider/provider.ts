@@ -1,8 +1,11 @@
 /**
  * A fake payment provider that is slow and unreliable, like a real external service.
  *
- * Requests with the same `Idempotency-Key` create one charge, and every request without a key
- * creates a new one. `GET /charges` lists all charges, so that double charges are visible.
+ * `POST /charges` authorizes a charge, which puts a hold on the card. Requests with the same
+ * `Idempotency-Key` create one charge, and every request without a key creates a new one.
+ * `POST /charges/:id/capture` then takes the money, or `POST /charges/:id/void` removes the hold.
+ * `GET /statement?after=n` lists the captures in order. `GET /charges` lists all charges, so that
+ * double charges and forgotten holds are visible.
  *
  * Invariants:
  *   P1. A charge is logged before the response is sent, so a crash loses no charge that a caller
@@ -10,6 +13,7 @@
  *   P2. A key has at most one charge. Reusing it with a different amount is rejected.
  *   P3. A request that fails with 500 charged nothing. A request without a response may have
  *       charged.
+ *   P4. An authorized charge is captured or voided at most once, and never both.
  *
  * This module does not use Holdfast. The same handler runs behind `node:http` (main.ts) and in the
  * simulator, which controls its clock and randomness.
@@ -40,6 +44,10 @@ export const defaultBehavior: ProviderBehavior = {
   centsMax: 50_000,
 }
 
+/** Like a test card of a real provider: this amount is authorized, but its capture is declined. */
+const UNCAPTURABLE_CENTS = 520
+const STATEMENT_LINES_MAX = 500
+
 /** Returned in place of a response that the server must drop. */
 export const LOST = 'lost'
 
@@ -49,27 +57,37 @@ export function createProvider(
   behavior: ProviderBehavior = defaultBehavior,
 ): (request: Request) => Promise<Response | typeof LOST> {
   return async (request) => {
-    const route = `${request.method} ${new URL(request.url).pathname}`
+    const url = new URL(request.url)
+    const route = `${request.method} ${url.pathname}`
     if (route === 'GET /charges') return Response.json({ charges: log.list() })
+    if (route === 'GET /statement') return statement(log, Number(url.searchParams.get('after')))
+
+    const [, chargeId, action] = /^POST \/charges\/([\w-]+)\/(capture|void)$/.exec(route) ?? []
+    if (chargeId !== undefined) {
+      const status = action === 'capture' ? 'captured' : 'voided'
+      return unreliably(behavior, () => finishCharge(log, chargeId, status))
+    }
     if (route !== 'POST /charges') return problem(404, { title: 'no such route' })
 
     const amount = parseAmount(await request.text())
-    if (amount === undefined) {
-      return problem(400, { title: 'send {"orderId":"…","cents":1}' })
-    }
-    await sleep(
-      behavior.latencyMsMin + Math.random() * (behavior.latencyMsMax - behavior.latencyMsMin),
-    )
+    if (amount === undefined) return problem(400, { title: 'send {"orderId":"…","cents":1}' })
     const key = readIdempotencyKey(request) ?? crypto.randomUUID()
-    const roll = Math.random()
-    if (roll < behavior.failureRate) {
-      log.write({ key })
-      return problem(500, { title: 'internal error; nothing was charged' })
-    }
-    if (roll > 1 - (behavior.busyRate ?? 0)) return busyResponse()
-    const response = chargeOnce(log, key, amount, behavior.centsMax)
-    return roll < behavior.failureRate + behavior.lossRate ? LOST : response
+    return unreliably(behavior, () => authorizeOnce(log, key, amount, behavior.centsMax))
   }
+}
+
+/** Runs `execute` after a delay. Sometimes fails before it, or loses its response. */
+async function unreliably(
+  behavior: ProviderBehavior,
+  execute: () => Response,
+): Promise<Response | typeof LOST> {
+  const { latencyMsMin, latencyMsMax, failureRate, lossRate, busyRate = 0 } = behavior
+  await sleep(latencyMsMin + Math.random() * (latencyMsMax - latencyMsMin))
+  const roll = Math.random()
+  if (roll < failureRate) return problem(500, { title: 'internal error; nothing was charged' })
+  if (roll > 1 - busyRate) return busyResponse()
+  const response = execute()
+  return roll < failureRate + lossRate ? LOST : response
 }
 
 interface Amount {
@@ -81,20 +99,43 @@ interface Amount {
  * Creates or replays a charge. This is synchronous, so two requests with the same key cannot both
  * charge.
  */
-function chargeOnce(log: ChargeLog, key: string, amount: Amount, centsMax: number): Response {
+function authorizeOnce(log: ChargeLog, key: string, amount: Amount, centsMax: number): Response {
   const existing = log.find(key)
   const result = existing ?? createCharge(amount, centsMax)
   log.write(existing === undefined ? { key, charge: result } : { key })
   if (result.orderId !== amount.orderId || result.cents !== amount.cents) {
     return problem(409, { title: 'the idempotency key was used for a different charge' })
   }
-  if (result.status === 'charged') return Response.json({ chargeId: result.chargeId })
-  const reason = `${result.cents} cents are over the limit of ${centsMax}`
+  if (result.status !== 'declined') return Response.json({ chargeId: result.chargeId })
+  return declined(`${result.cents} cents are over the limit of ${centsMax}`)
+}
+
+/** Captures or voids a charge. Repeating the request has no further effect. */
+function finishCharge(log: ChargeLog, chargeId: string, status: 'captured' | 'voided'): Response {
+  const key = log.keyOf(chargeId) ?? ''
+  const charge = log.find(key)
+  if (charge === undefined) return problem(404, { title: 'no such charge' })
+  if (charge.status === status) return Response.json({ chargeId })
+  if (charge.status !== 'authorized') return declined(`the charge is ${charge.status}`)
+  if (status === 'captured' && charge.cents === UNCAPTURABLE_CENTS) {
+    return declined('the card was blocked after the authorization')
+  }
+  log.write({ key, charge: { ...charge, status } })
+  return Response.json({ chargeId })
+}
+
+function statement(log: ChargeLog, after: number): Response {
+  if (!Number.isSafeInteger(after) || after < 0) return problem(400, { title: 'send ?after=0' })
+  const lines = log.captured().slice(after, after + STATEMENT_LINES_MAX)
+  return Response.json({ lines, next: after + lines.length })
+}
+
+function declined(reason: string): Response {
   return problem(402, { title: 'declined', code: 'card_declined', reason })
 }
 
 function createCharge({ orderId, cents }: Amount, centsMax: number): Charge {
-  const status = cents > centsMax ? 'declined' : 'charged'
+  const status = cents > centsMax ? 'declined' : 'authorized'
   return { chargeId: `ch_${crypto.randomUUID()}`, orderId, cents, status }
 }
 

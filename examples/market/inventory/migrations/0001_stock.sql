@@ -13,8 +13,11 @@ insert into stock (sku, supplied, available) values
   ('truffle', 3, 3);
 
 create table reservations (
-  order_id uuid    primary key,
-  sku      text    not null references stock,
-  quantity integer not null check (quantity > 0),
-  status   text    not null check (status in ('held', 'sold', 'released'))
+  order_id   uuid        primary key,
+  sku        text        not null references stock,
+  quantity   integer     not null check (quantity > 0),
+  status     text        not null default 'held' check (status in ('held', 'sold', 'released')),
+  expires_at timestamptz not null default now() + interval '1 minute'
 );
+
+create index reservations_held on reservations (expires_at) where status = 'held';

@@ -1,9 +1,11 @@
 -- Double-entry bookkeeping: a transaction commits only if each order's entries sum to zero.
+-- A sale moves money from sales to receivable, and its settlement from receivable to cash.
 create table entries (
   order_id uuid    not null,
-  account  text    not null check (account in ('cash', 'sales')),
+  kind     text    not null check (kind in ('sale', 'settlement')),
+  account  text    not null check (account in ('cash', 'receivable', 'sales')),
   cents    integer not null check (cents <> 0),
-  primary key (order_id, account)
+  primary key (order_id, kind, account)
 );
 
 create index entries_account on entries (account) include (cents);

@@ -1,7 +1,7 @@
 create table payments (
-  order_id  uuid    primary key,
-  cents     integer not null check (cents > 0),
-  status    text    not null check (status in ('charged', 'declined')),
-  charge_id text    unique,
-  check ((status = 'charged') = (charge_id is not null))
+  order_id    uuid    primary key,
+  customer_id text    not null,
+  charge_id   text    not null unique,
+  cents       integer not null check (cents > 0),
+  status      text    not null check (status in ('authorized', 'captured', 'voided'))
 );

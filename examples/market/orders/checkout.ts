@@ -1,0 +1,50 @@
+/**
+ * The checkout saga: an order ends paid with its stock sold, or rejected with everything undone.
+ *
+ * Capturing the money is the pivot. A failure up to that point compensates the earlier steps in
+ * reverse order. After it, the saga only moves forward.
+ */
+import { edge, saga } from 'holdfast'
+import { z } from 'zod'
+import { inventory } from '../inventory/contract.ts'
+import { payments } from '../payments/contract.ts'
+import { Order, orders, Reason } from './contract.ts'
+import { database } from './database.ts'
+
+export const stock = edge(inventory, {
+  only: ['reserve', 'release', 'confirm', 'unconfirm'],
+  deadline: '2s',
+})
+export const card = edge(payments, { only: ['authorize', 'void', 'capture'], deadline: '5s' })
+
+export const checkout = saga(orders, database, {
+  name: 'checkout',
+  state: Order.extend({ chargeId: z.string().default('') }),
+  id: (order) => order.orderId,
+  timeout: '1h',
+  retry: { maxDelay: '10s' },
+  steps: (steps) =>
+    steps
+      .call('reserve', stock.reserve, { input: ({ state }) => state, compensate: stock.release })
+      .call('authorize', card.authorize, {
+        input: ({ state }) => state,
+        save: ({ output }) => ({ chargeId: output.chargeId }),
+        compensate: card.void,
+      })
+      // The reservation may have expired by now. Make it permanent before taking the money.
+      .call('confirm', stock.confirm, { input: ({ state }) => state, compensate: stock.unconfirm })
+      .pivot('capture', card.capture, { input: ({ state }) => state })
+      .local('book', async ({ tx, id, state, emit }) => {
+        await tx.updateTable('orders').set({ status: 'paid' }).where('order_id', '=', id).execute()
+        emit.paid(state)
+      }),
+  onCompensated: async ({ tx, id, failure }) => {
+    // A timeout or an operator's cancellation has no business error code.
+    const reason = Reason.catch('canceled').parse(failure.code)
+    await tx
+      .updateTable('orders')
+      .set({ status: 'rejected', reason })
+      .where('order_id', '=', id)
+      .execute()
+  },
+})
