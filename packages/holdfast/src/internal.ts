@@ -175,3 +175,4 @@ export {
   type World,
 } from './world/index.ts'
 export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
+export { leaderOperation } from './model/index.ts'

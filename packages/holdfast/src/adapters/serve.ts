@@ -4,6 +4,7 @@
  */
 import type { AccessMode } from '../context/index.ts'
 import type { BrokerFactory } from '../messaging/index.ts'
+import type { EtcdOptions } from '../coordination/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import {
   assertPortsAreProtected,
@@ -14,6 +15,7 @@ import {
 } from '../host/index.ts'
 import type { Override, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
@@ -51,6 +53,12 @@ export interface ServeOptions {
    */
   readonly access?: AccessMode
   /**
+   * The etcd cluster that grants the leases of leaders.
+   *
+   * @defaultValue `HOLDFAST_ETCD_URL` if it is set, and otherwise each service's database
+   */
+  readonly etcd?: EtcdOptions
+  /**
    * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
    * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
    * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
@@ -76,6 +84,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
   const access = options.access ?? environment['HOLDFAST_ACCESS']
   const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
   assertPortsAreProtected(config, environment['NODE_ENV'] ?? process.env['NODE_ENV'])
+  assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
   const networks = new AsyncDisposableStack()
@@ -87,7 +96,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       system,
       world,
       networks: await openServiceNetworks(config, networks, onTelemetry),
-      config,
+      config: { ...config, etcd: options.etcd ?? config.etcd },
       environment,
       overrides: options.overrides,
       connect: async (service) => connectService(config, service),

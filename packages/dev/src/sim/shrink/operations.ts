@@ -12,6 +12,7 @@ import {
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
+  leaderOperation,
 } from 'holdfast/internal'
 
 /**
@@ -27,12 +28,15 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: the operations, and schedules such as `orders@expire`. */
+/** Lists everything that has a handler: operations, schedules and leaders. */
 export function listHandlers(system: System): readonly string[] {
   const scheduled = system.services.flatMap(({ name, schedules }) =>
     schedules.map((each) => scheduleOperation(name, each.name)),
   )
-  return [...listOperations(system), ...scheduled]
+  const led = system.services.flatMap(({ name, leaders }) =>
+    leaders.map((each) => leaderOperation(name, each.name)),
+  )
+  return [...listOperations(system), ...scheduled, ...led]
 }
 
 /**
