@@ -5,18 +5,20 @@
  * The workload places 20 orders with 24 requests, so four orders are sent twice concurrently with
  * the same idempotency key. Each request is retried until its outcome is known. Meanwhile, the
  * simulator drops and duplicates messages and crashes services, and the provider fails at its
- * default rates.
+ * default rates. One more order is so slow that its reservation expires.
  */
 import type { WorkloadContext, CheckContext, SimulateOptions } from 'holdfast-dev/sim'
-import { basket } from './basket.ts'
+import { type Basket, basket } from './basket.ts'
 import { inventory } from './inventory/contract.ts'
 import { orders } from './orders/contract.ts'
-import { ChargeLog } from './provider/charge-log.ts'
-import { simulatedProvider } from './provider/simulated.ts'
+import { type Charge, ChargeLog } from './provider/charge-log.ts'
+import { simulatedProvider, slowFor } from './provider/simulated.ts'
 
 const ORDERS = 20
 const REQUESTS = 24
 const RETRY_DELAY = '500ms'
+/** The provider takes 80 seconds to authorize this order. */
+const SLOW = { sku: 'pear', quantity: 11, cents: 660 }
 
 /**
  * State outside the market: the order IDs returned for each idempotency key, and the provider's
@@ -31,14 +33,15 @@ export const scenario: SimulateOptions = {
   stubs: {
     provider: (context) => {
       chargeLog = context.persistent('charge-log', () => new ChargeLog([], () => undefined))
-      return { fetch: simulatedProvider(chargeLog) }
+      return { fetch: slowFor(SLOW.cents, 80_000, simulatedProvider(chargeLog)) }
     },
   },
 
   workload: async (w) => {
     orderIdsByKey = new Map()
     await Promise.all([
-      w.concurrently(REQUESTS, (n) => place(w, n % ORDERS)),
+      w.concurrently(REQUESTS, (n) => place(w, n % ORDERS, basket(n % ORDERS))),
+      place(w, ORDERS, { sku: SLOW.sku, quantity: SLOW.quantity }),
       w.concurrently(2, () => restock(w)),
     ])
   },
@@ -55,14 +58,25 @@ export const scenario: SimulateOptions = {
       const [sum] = await sql('ledger')`select coalesce(sum(cents), 0)::int as cents from entries`
       return sum?.['cents'] === 0
     },
-    'every ledger entry matches a provider charge': async (context) => {
-      const charges = new Set(providerCharges())
-      return (await ledgerEntries(context)).every((each) => charges.has(each))
+    'every ledger entry matches a capture': async (context) => {
+      const captured = new Set(charges('captured'))
+      return (await ledgerLines(context, 'cents > 0')).every((each) => captured.has(each))
+    },
+    'no money is taken without stock': async ({ sql }) => {
+      const captured = chargeLog.captured().map(({ orderId }) => orderId)
+      const rows = await sql('inventory')`select order_id from reservations where status = 'sold'`
+      const sold = new Set(rows.map((row) => row['order_id']))
+      return captured.every((orderId) => sold.has(orderId))
     },
     'no card is charged twice for one order': () => {
       const charged = chargeLog.list().map(({ orderId }) => orderId)
       return new Set(charged).size === charged.length
     },
+  },
+
+  eventually: {
+    'every capture is imported from the statement': async (context) =>
+      (await ledgerLines(context, `account = 'cash'`)).length === charges('captured').length,
   },
 
   finally: {
@@ -78,17 +92,20 @@ export const scenario: SimulateOptions = {
       return pending.length === 0
     },
     'the provider, payments, orders and the ledger agree': async (context) => {
-      const charges = providerCharges().toSorted()
-      const paid = await selectLines(context, 'orders', `from orders where status = 'paid'`)
-      const recorded = await selectLines(
-        context,
-        'payments',
-        `from payments where status = 'charged'`,
-      )
-      const all = [paid, recorded, await ledgerEntries(context)].map((each) =>
-        each.toSorted().join('\n'),
-      )
-      return all.every((each) => each === charges.join('\n'))
+      const all = [
+        await selectLines(context, 'orders', `from orders where status = 'paid'`),
+        await selectLines(context, 'payments', `from payments where status <> 'voided'`),
+        await ledgerLines(context, `kind = 'sale' and account = 'receivable'`),
+        await ledgerLines(context, `account = 'cash'`),
+      ]
+      return all.every((each) => each.join() === charges('captured').join())
+    },
+    'no hold remains on a card': () => charges('authorized').length === 0,
+    'each payment belongs to the customer who ordered': async ({ sql }) => {
+      const placed = await sql('orders')`select order_id, customer_id from orders`
+      const customers = new Map(placed.map((row) => [row['order_id'], row['customer_id']]))
+      const payments = await sql('payments')`select order_id, customer_id from payments`
+      return payments.every((row) => customers.get(row['order_id']) === row['customer_id'])
     },
     'sold stock matches the paid orders': async ({ sql }) => {
       const paid = await sql('orders')`
@@ -102,25 +119,31 @@ export const scenario: SimulateOptions = {
       const [plum] = await sql('inventory')`select supplied from stock where sku = 'plum'`
       return plum?.['supplied'] === 100_007
     },
-    '18 orders are paid, one is sold out and one is declined': async ({ sql }) => {
-      const counts = await sql('orders')`
-        select coalesce(reason, status) as outcome, count(*)::int as orders
-        from orders group by outcome order by outcome`
-      const expected = [
-        { outcome: 'declined', orders: 1 },
-        { outcome: 'paid', orders: 18 },
-        { outcome: 'soldOut', orders: 1 },
-      ]
-      return JSON.stringify(counts) === JSON.stringify(expected)
+    'an order is rejected only for a reason that applies to it': async ({ sql }) => {
+      // A long outage can make any reservation expire.
+      const unexplained = await sql('orders')`
+        select order_id from orders
+        where status = 'rejected' and reason <> 'expired'
+          and not (reason = 'soldOut' and sku = 'truffle')
+          and not (reason = 'declined' and (sku = 'saffron' or quantity = 13))`
+      return unexplained.length === 0
+    },
+    'unless other reservations expired, 17 orders are paid': async ({ sql }) => {
+      const [counts] = await sql('orders')`
+        select count(*) filter (where status = 'paid')::int as paid,
+          count(*) filter (where reason = 'expired')::int as expired
+        from orders where cents <> ${SLOW.cents}`
+      return counts?.['paid'] === 17 || counts?.['expired'] !== 0
     },
   },
 }
 
 /** Places order number `n`, with an idempotency key derived from `n`. */
-async function place(w: WorkloadContext, n: number): Promise<void> {
+async function place(w: WorkloadContext, n: number, contents: Basket): Promise<void> {
+  const principal = { id: `customer-${n % 3}`, isStaff: false }
   const idempotencyKey = `order-${n}`
   const placed = await w.retryUntilResolved(
-    () => w.client(orders).place.outcome(basket(n), { idempotencyKey }),
+    () => w.client(orders, { principal }).place.outcome(contents, { idempotencyKey }),
     RETRY_DELAY,
   )
   if (placed.kind === 'refused') throw new Error('a valid order was refused')
@@ -132,29 +155,30 @@ async function place(w: WorkloadContext, n: number): Promise<void> {
 
 /** Restocks plums. The workload calls this twice with the same idempotency key. */
 async function restock(w: WorkloadContext): Promise<void> {
+  const staff = w.client(inventory, { principal: { id: 'clerk', isStaff: true } })
   const plums = { sku: 'plum', quantity: 7 }
   await w.retryUntilResolved(
-    () => w.client(inventory).restock.outcome(plums, { idempotencyKey: 'delivery-1' }),
+    () => staff.restock.outcome(plums, { idempotencyKey: 'delivery-1' }),
     RETRY_DELAY,
   )
 }
 
-/** Returns an `<order ID> <cents>` line for each successful charge at the provider. */
-function providerCharges(): string[] {
-  const charged = chargeLog.list().filter(({ status }) => status === 'charged')
-  return charged.map(({ orderId, cents }) => `${orderId} ${cents}`)
+/** Returns a sorted `<order ID> <cents>` line for each of the provider's charges in a status. */
+function charges(status: Charge['status']): string[] {
+  const matching = chargeLog.list().filter((charge) => charge.status === status)
+  return matching.map(({ orderId, cents }) => `${orderId} ${cents}`).toSorted()
 }
 
-async function ledgerEntries(context: CheckContext): Promise<string[]> {
-  return selectLines(context, 'ledger', `from entries where account = 'cash'`)
+async function ledgerLines(context: CheckContext, condition: string): Promise<string[]> {
+  return selectLines(context, 'ledger', `from entries where ${condition}`)
 }
 
-/** Returns an `<order ID> <cents>` line for each selected row. */
+/** Returns a sorted `<order ID> <cents>` line for each selected row. */
 async function selectLines(
   { sql }: CheckContext,
   service: string,
   from: string,
 ): Promise<string[]> {
   const rows = await sql(service, `select order_id || ' ' || cents as line ${from}`)
-  return rows.map((row) => String(row['line']))
+  return rows.map((row) => String(row['line'])).toSorted()
 }

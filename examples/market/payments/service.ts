@@ -96,7 +96,7 @@ export const paymentsService = service(payments, database, {
 })
 
 /** Throws unless the provider accepted or declined. A missing response is not a decline. */
-function known<Value, Refusal>(outcome: Outcome<Value, Refusal>) {
+function known<Op>(outcome: Outcome<Op>) {
   if (outcome.kind === 'failed' || outcome.kind === 'unknown') throw outcome.error
   return outcome
 }

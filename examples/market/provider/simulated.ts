@@ -21,3 +21,18 @@ export function simulatedProvider(
     return response === LOST ? new Promise(() => undefined) : response
   }
 }
+
+/** Wraps a provider so that it times out on an amount until `delayMs` after the first request. */
+export function slowFor(
+  cents: number,
+  delayMs: number,
+  handle: (request: Request) => Promise<Response>,
+): (request: Request) => Promise<Response> {
+  let readyAtMs: number | undefined
+  return async (request) => {
+    const body = await request.clone().text()
+    if (!body.includes(`"cents":${cents}}`)) return handle(request)
+    readyAtMs ??= Date.now() + delayMs
+    return Date.now() < readyAtMs ? new Response(null, { status: 504 }) : handle(request)
+  }
+}
