@@ -63,6 +63,7 @@ const INSERT = 'insert into entry (count) values ($1)'
 function declareInventory(isolation: TransactionIsolation, hooks: Hooks, outputs: unknown[]) {
   return service(inventory, sql({ migrations, isolation }), {
     uses: [funds],
+    authorize: { reserve: 'anyone' },
     handlers: {
       reserve: async ({ tx, input, refuse }) => {
         await tx.query(INSERT, [input.count])

@@ -27,6 +27,7 @@ const Shape = z.object({ id: z.string(), cents: z.int() })
 /** Valid handlers, so that each case below has only one error. */
 const place = (): { status: 'pending' } => ({ status: 'pending' })
 const get = (): { status: string } => ({ status: 'pending' })
+const authorize = { place: 'anyone' } as const
 
 /** Invalid edge options. */
 export function edges(): void {
@@ -95,20 +96,24 @@ export function commandsWithoutOutput(): void {
 /** Services with missing, extra or mistyped members. */
 export function services(): void {
   // @ts-expect-error every operation has a handler: get
-  service(orders, database, { handlers: { place } })
+  service(orders, database, { authorize, handlers: { place } })
   // @ts-expect-error a handler belongs to an operation of the contract: cancel
-  service(orders, database, { handlers: { place, get, cancel: place } })
-  // @ts-expect-error a handler returns the declared output type: "paid"
-  service(orders, database, { handlers: { get, place: async () => ({ status: 'paid' }) } })
+  service(orders, database, { authorize, handlers: { place, get, cancel: place } })
+  service(orders, database, {
+    authorize,
+    // @ts-expect-error a handler returns the declared output type: "paid"
+    handlers: { get, place: async () => ({ status: 'paid' }) },
+  })
   // @ts-expect-error a handler with a declared output returns a value: void
-  service(orders, database, { handlers: { place, get: async () => {} } })
+  service(orders, database, { authorize, handlers: { place, get: async () => {} } })
   // @ts-expect-error a service uses edges, not contracts: ~edge
-  service(orders, database, { handlers: { place, get }, uses: [payments] })
+  service(orders, database, { authorize, handlers: { place, get }, uses: [payments] })
 }
 
 /** Invalid uses of a command's context. */
 export function commands(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       get,
       place: async (context) => {
@@ -130,6 +135,7 @@ export function commands(): void {
 /** Invalid uses of a query's context. */
 export function queries(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       place,
       get: async (context) => {
@@ -146,6 +152,7 @@ export function queries(): void {
 /** Invalid uses of the prepare step, which runs before the transaction. */
 export function prepareSteps(): void {
   service(orders, database, {
+    authorize,
     handlers: {
       get,
       place: withPrepare(
@@ -172,6 +179,7 @@ export function subscriptions(): void {
   // @ts-expect-error only events can be subscribed to: authorize
   subscribe(payments.authorize, async () => {})
   service(orders, database, {
+    authorize,
     handlers: { place, get },
     subscriptions: [
       subscribe(payments.authorized, async (context) => {
@@ -212,5 +220,27 @@ export function values(): void {
         },
       ),
     },
+  })
+}
+
+/** Missing or invalid authorization rules. */
+export function authorization(): void {
+  const handlers = { place, get }
+  // @ts-expect-error a service with a public route has rules: authorize
+  service(orders, database, { handlers })
+  // @ts-expect-error every public route has a rule: place
+  service(orders, database, { handlers, authorize: {} })
+  // @ts-expect-error only a public route has a rule: get
+  service(orders, database, { handlers, authorize: { place: 'anyone', get: 'anyone' } })
+  // @ts-expect-error a rule about users needs a principal: "authenticated"
+  service(orders, database, { handlers, authorize: { place: 'authenticated' } })
+  // @ts-expect-error a principal has a string ID: id
+  contract('shop', {}, { principal: z.object({ name: z.string() }) })
+  const look = query({ input: Shape, output: z.string(), http: { route: 'GET /look' } })
+  service(contract('shop', { look }, { principal: Shape }), database, {
+    // @ts-expect-error a rule receives the declared principal: roles
+    authorize: { look: ({ principal }) => principal.roles === 'admin' },
+    // @ts-expect-error a handler can run without a principal: undefined
+    handlers: { look: ({ principal }) => principal.id },
   })
 }

@@ -1,9 +1,11 @@
 /**
  * Builds the part of a handler's context that every read-write transaction has.
  */
+import { confineToTenant } from '../auth/index.ts'
+import { currentPrincipal } from '../telemetry/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
-import type { SagaWriter, Use } from '../model/index.ts'
+import type { Principal, SagaWriter, Use } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createEmitter, type Emitter, type OutboxChange } from '../outbox/index.ts'
 
@@ -13,6 +15,7 @@ export interface HandlerScope {
   readonly context: {
     readonly tx: unknown
     readonly emit: Emitter['emit']
+    readonly principal: Principal | undefined
     readonly sagas: SagaWriter
     readonly use: Use
   }
@@ -33,10 +36,13 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
   const emitter = createEmitter(service.contract, {
     query: (text, params) => tx.frameworkQuery(text, params),
   })
+  const principal = currentPrincipal()
+  const executor = confineToTenant(service, tx, principal)
   return {
     context: {
-      tx: service.db.wrapExecutor(tx),
+      tx: service.db.wrapExecutor(executor),
       emit: emitter.emit,
+      principal,
       sagas,
       use: useOf(serviceContext),
     },

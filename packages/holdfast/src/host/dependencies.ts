@@ -17,7 +17,7 @@ const CLOSE_MS_MAX = 10_000
 
 /** Supplies the application's configuration and replaces its dependencies. */
 export interface DependencySources {
-  /** The variables that `configuration` and `dependency` read. @defaultValue none */
+  /** The variables that `configuration`, `dependency` and authenticators read. @defaultValue none */
   readonly environment?: Environment | undefined
   /** Replacements for dependencies, created by `override`. @defaultValue none */
   readonly overrides?: readonly Override[] | undefined

@@ -22,6 +22,7 @@ import type {
 import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { Outcome } from './outcome.ts'
+import type { AnyPrincipal, PrincipalContext } from './principal.ts'
 import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
@@ -117,6 +118,13 @@ export interface CallOptions {
    * rejected first change every hour. The value itself is not sent.
    */
   readonly user?: string
+  /**
+   * The principal that the call acts for. It is sent only if the callee's contract declares one,
+   * and never to an external service.
+   *
+   * @defaultValue the principal of the current handler
+   */
+  readonly principal?: AnyPrincipal
 }
 
 /** The context that every prepare phase receives. It has no transaction. */
@@ -149,7 +157,7 @@ export interface PrepareContext<Input, Tx = unknown> extends BasePrepareContext<
 }
 
 /** The context that every handler with a read-write transaction receives. */
-export interface TransactionContext<C extends Contract, Tx> {
+export interface TransactionContext<C extends Contract, Tx> extends PrincipalContext<C> {
   /** The transaction. It commits when the handler returns, unless it returns a business error. */
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
@@ -223,17 +231,21 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
   readonly compensates: infer Name extends keyof C
 }
   ? HandlerDefinition<
-      CompensationPrepareContext<C[Name], Tx>,
+      CompensationPrepareContext<C[Name], Tx> & PrincipalContext<C>,
       CompensationContext<C, C[Name], Tx>,
       void
     >
   : Op extends { readonly kind: 'command' }
     ? HandlerDefinition<
-        PrepareContext<HandlerInput<Op>, Tx>,
+        PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
         CommandContext<C, Op, Tx>,
         ResultOf<Op>
       >
-    : HandlerDefinition<PrepareContext<HandlerInput<Op>, Tx>, QueryContext<Op, Tx>, ResultOf<Op>>
+    : HandlerDefinition<
+        PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
+        QueryContext<Op, Tx> & PrincipalContext<C>,
+        ResultOf<Op>
+      >
 
 /** One handler for each command and query of the contract. */
 export type HandlersOf<C extends Contract, Tx> = {

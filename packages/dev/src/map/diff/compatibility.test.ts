@@ -22,6 +22,7 @@ import type { Operations } from '../../../../holdfast/src/model/contract.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'
+import { openToAnyone } from '../../../../../test/support/authorize.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
@@ -42,7 +43,7 @@ function shop(operations: Operations): System {
   )
   return system('shop', {
     services: [
-      service(named, db, { handlers: handle as never }),
+      service(named, db, { authorize: openToAnyone(named) as never, handlers: handle as never }),
       service(contract('web', {}), db, {
         handlers: {},
         uses: [edge(named, { deadline: '1s' })],
