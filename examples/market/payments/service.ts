@@ -34,7 +34,6 @@ export const paymentsService = service(payments, database, {
   authenticate,
   authorize: { get: 'authenticated' },
 
-  authorize: { get: 'anyone' },
   handlers: {
     authorize: withPrepare(
       async ({ input, call }) => known(await call.outcome(providerEdge.authorize, input)),
