@@ -7,6 +7,7 @@
  *       and the start therefore lock the same row, and neither can miss the other.
  */
 import { createHash } from 'node:crypto'
+import { encodePrincipal } from '../auth/index.ts'
 import type { Executor } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type {
@@ -69,8 +70,11 @@ export async function startSaga<Input>(
 }
 
 function captureContext(): StoredContext {
-  const trace = currentContext()?.trace
-  return trace === undefined ? {} : { traceparent: formatTraceparent(trace) }
+  const { trace, principal } = currentContext() ?? {}
+  return {
+    ...(trace === undefined ? {} : { traceparent: formatTraceparent(trace) }),
+    ...(principal === undefined ? {} : { principal: encodePrincipal(principal) }),
+  }
 }
 
 const START_SQL = `

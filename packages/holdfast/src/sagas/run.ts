@@ -12,11 +12,12 @@
  *   U3. Every attempt of a call has the same idempotency key, in every process.
  */
 import { createHash } from 'node:crypto'
+import { receivePrincipal } from '../auth/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { findDatabaseError } from '../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { executeTransaction } from '../execution/index.ts'
-import type { Call, CallStep, EdgeOperation, LocalStep, Saga, SagaStatus } from '../model/index.ts'
+import type { Call, CallStep, EdgeOperation, LocalStep, Principal, Saga, SagaStatus } from '../model/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
 import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
@@ -101,6 +102,7 @@ class SagaRun {
   readonly #claimed: ClaimedSaga
   readonly #options: RunOptions
   readonly #trace: Trace
+  #principal: Principal | undefined
   #requests: Requests
   /** The progress and the state as they were last saved. */
   #progress: Progress
@@ -143,11 +145,22 @@ class SagaRun {
     this.#addedSteps = addedSteps
     try {
       this.#state = await decodeState(saga, progress)
-      return undefined
+      return await this.#loadPrincipal()
     } catch (error) {
       if (isHoldfastError(error, 'HF_SAGA_INVALID')) return error.detail
       throw error
     }
+  }
+
+  /** Reads the principal that started the saga, or returns the reason why it is invalid. */
+  async #loadPrincipal(): Promise<string | undefined> {
+    const schema = this.#options.serviceContext.service.contract['~contract'].principal
+    const { principal } = this.#claimed.context
+    if (schema === undefined || principal === undefined) return undefined
+    const parsed = await receivePrincipal(schema, principal)
+    if (!('principal' in parsed)) return `its principal is invalid: ${parsed.problem}`
+    this.#principal = parsed.principal
+    return undefined
   }
 
   /** Releases the saga unchanged, and marks it as stuck. */
@@ -277,7 +290,8 @@ class SagaRun {
     const { random } = this.#options.serviceContext.world
     this.#report({ change: isCompensation ? 'compensation-started' : 'step-started', step: path })
     const trace = childTrace(random, this.#trace)
-    return runInContext({ trace, deadline: undefined, operation: this.#operation(step.name) }, work)
+    const operation = this.#operation(step.name)
+    return runInContext({ trace, deadline: undefined, principal: this.#principal, operation }, work)
   }
 
   async #send({ step, path, isCompensation }: Action<CallStep>): Promise<CallOutcome> {

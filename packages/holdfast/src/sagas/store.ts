@@ -29,6 +29,8 @@ export interface Requests {
 /** The context of the transaction that started a saga. */
 export interface StoredContext {
   readonly traceparent?: string
+  /** The encoded principal, for which every step acts. */
+  readonly principal?: string
 }
 
 /** A saga that this process has claimed. */
