@@ -60,7 +60,7 @@ function toZodSchema(document: JsonObject, media: JsonObject): z.ZodType {
   return z.fromJSONSchema(JSON.parse(JSON.stringify(media['schema']).replaceAll(reference, shared)))
 }
 
-const openApi = generateOpenApi(market)
+const openApi = generateOpenApi(market, { internal: true })
 const operations = Object.entries(at(openApi, 'paths')).flatMap(([path, item]) =>
   Object.entries(at(item)).map(([method, each]) => ({ path, method, operation: at(each) })),
 )
@@ -74,7 +74,7 @@ test('OpenAPI: the document has a version, a title, paths and no dangling refere
     ['#/b'],
     'a dangling reference is detected',
   )
-  const known = /^(openapi|info|jsonSchemaDialect|tags|paths|components|x-.+)$/
+  const known = /^(openapi|info|jsonSchemaDialect|servers|tags|paths|components|x-.+)$/
   assert.ok(Object.keys(openApi).every((each) => known.test(each)))
 })
 
@@ -139,7 +139,12 @@ test('OpenAPI: a command with a caller-supplied idempotency key requires the hea
 
 test('OpenAPI: an operation lists its callers with their deadlines and attempts', () => {
   const provider = paymentsService()
-  const check = at(generateOpenApi(paymentsSystem(provider)), 'paths', '/audits/check', 'post')
+  const check = at(
+    generateOpenApi(paymentsSystem(provider), { internal: true }),
+    'paths',
+    '/audits/check',
+    'post',
+  )
 
   assert.equal(check['x-holdfast-public'], false)
   assert.deepEqual(check['x-holdfast-callers'], [
@@ -237,7 +242,7 @@ test('a recursive schema gets its own $id, and an unrepresentable schema gets a 
     },
   })
   const grow = command({ input: Tree, output: z.object({ tags: z.set(z.string()) }) })
-  const document = generateOpenApi(singleServiceSystem({ grow }))
+  const document = generateOpenApi(singleServiceSystem({ grow }), { internal: true })
   const operation = at(document, 'paths', '/lone/grow', 'post')
 
   assert.deepEqual(findBrokenReferences(document), [])
@@ -256,6 +261,7 @@ test('a response is described as parsed on a public route, and a date as a times
       inside: command({ input, output }),
       outside: command({ input, output, http: { route: 'POST /outside' } }),
     }),
+    { internal: true },
   )
   const schemaAt = (path: string): ReturnType<typeof at> =>
     at(document, 'paths', path, 'post', 'responses', '200', 'content', 'application/json', 'schema')
@@ -270,7 +276,7 @@ test('a response is described as parsed on a public route, and a date as a times
 
 test('success, refusal and error responses of a real service match the OpenAPI document', async () => {
   const shop = await paymentsShop()
-  const document = generateOpenApi(paymentsSystem(paymentsService()))
+  const document = generateOpenApi(paymentsSystem(paymentsService()), { internal: true })
   const documented = at(document, 'paths', '/authorizations/{orderId}', 'put', 'responses')
   const authorize = (orderId: string, cents: unknown): ReturnType<typeof shop.send> =>
     shop.send({ method: 'PUT', path: `/authorizations/${orderId}`, body: { cents } })
@@ -339,7 +345,9 @@ test('AsyncAPI: an event without an ordering key guarantees no order', () => {
 
 test('a compensation names the command that it undoes', () => {
   const book = command({ input: z.object({}), idempotencyKey: 'from-caller' })
-  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }))
+  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }), {
+    internal: true,
+  })
 
   assert.equal(at(document, 'paths', '/lone/undo', 'post')['x-holdfast-compensates'], 'book')
 })

@@ -154,11 +154,11 @@ test('an invalid errorStatus is rejected where it is declared', () => {
     const pay = command({ ...base, http: { route, errorStatus: { declined: status } } })
     assert.throws(() => contract('a', { pay }), /2xx, 4xx or 5xx/)
   }
-  const pay = command({ ...base, http: { route, errorStatus: { declined: 402 } } })
+  const pay = command({ ...base, http: { route, errorStatus: { declined: [402, 403] } } })
   const own = contract('own', { pay })
   assert.throws(
     () => service(own, database, { authorize: { pay: 'anyone' }, handlers: { pay: () => {} } }),
-    /only for external/,
+    /a single 4xx/,
   )
 })
 

@@ -16,6 +16,7 @@ export type Server =
   | 'nats-server'
   | 'redis-server'
   | 'etcd-server'
+  | 'chromium'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
 

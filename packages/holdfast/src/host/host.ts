@@ -14,7 +14,7 @@
 import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
-import { EVENTS_PATH, type Permits, type Server } from '../rpc/index.ts'
+import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
@@ -148,7 +148,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    ...createHandlers(serviceHealth, rpcServer),
+    ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       rpcServer.verify()
@@ -176,14 +176,21 @@ export function createServiceHost(options: HostOptions): ServiceHost {
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
 
 /** Answers health checks, and passes all other requests to the RPC server. */
-function createHandlers(serviceHealth: Health, rpcServer: Server): RequestHandlers {
+function createHandlers(
+  { service, system }: HostOptions,
+  serviceHealth: Health,
+  rpcServer: Server,
+): RequestHandlers {
   return {
     handle: async (request) =>
       (await (isConsumerProbe(request)
         ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: async (request) =>
-      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    handlePublic: withCors(
+      { services: [service], http: system.http },
+      async (request) =>
+        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    ),
   }
 }
 

@@ -122,6 +122,8 @@ function findRuleProblems(contract: Contract, auth: ServiceAuth): readonly strin
     const isFunction = typeof rule === 'function'
     if (!isFunction && rule !== 'anyone' && rule !== 'authenticated')
       return `'${name}' has a public route, so set authorize.${name} to 'anyone', 'authenticated' or a function`
+    if (rule !== 'anyone' && operation.kind === 'command' && operation.http?.webhook !== undefined)
+      return `'${name}' is a webhook, which its signature authenticates and which has no principal, so set authorize.${name} to 'anyone'`
     if (rule !== 'anyone' && auth.authenticators.length === 0)
       return `authorize.${name} needs a principal, but the service has no \`authenticate\``
     if (operation.kind === 'command' && operation.idempotencyScope === 'service' && !isFunction)

@@ -21,6 +21,7 @@ import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
 import { assertLeadersFit, type Leader } from './leader.ts'
+import { findRouteProblems } from './http-route.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import type { Saga } from './saga.ts'
@@ -191,13 +192,25 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
       .filter((each) => !operationNames.includes(each))
       .map((each) => `the handler '${each}' matches no command or query of the contract`),
     ...findConflictingRoutes(contract),
-    ...Object.values(operations)
-      .filter((each) => each.kind !== 'event' && each.http?.errorStatus !== undefined)
-      .map((each) => `'${each.name}' has http.errorStatus, which is only for external services`),
+    ...findCompensatedWebhooks(contract),
+    ...Object.values(operations).flatMap((each) =>
+      each.kind === 'event' ? [] : findRouteProblems(each).map((text) => `${each.name}: ${text}`),
+    ),
   ]
   if (problems.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {
     detail: `service '${name}': ${problems.join('; ')}`,
+  })
+}
+
+/** A compensation identifies its original by the fingerprint, which a webhook does not have. */
+function findCompensatedWebhooks(contract: Contract): readonly string[] {
+  const { operations } = contract['~contract']
+  return Object.values(operations).flatMap((each) => {
+    const name = each.kind === 'command' ? each.compensates : undefined
+    const original = name === undefined ? undefined : operations[name]
+    const isWebhook = original?.kind === 'command' && original.http?.webhook !== undefined
+    return isWebhook ? `'${name}' is a webhook, so it cannot have a compensation` : []
   })
 }
 

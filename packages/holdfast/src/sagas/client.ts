@@ -7,7 +7,6 @@
  *       and the start therefore lock the same row, and neither can miss the other.
  */
 import { createHash } from 'node:crypto'
-import { encodePrincipal } from '../auth/index.ts'
 import type { Executor } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type {
@@ -71,10 +70,7 @@ export async function startSaga<Input>(
 
 function captureContext(): StoredContext {
   const { trace, principal } = currentContext() ?? {}
-  return {
-    ...(trace === undefined ? {} : { traceparent: formatTraceparent(trace) }),
-    ...(principal === undefined ? {} : { principal: encodePrincipal(principal) }),
-  }
+  return { traceparent: trace && formatTraceparent(trace), principal }
 }
 
 const START_SQL = `

@@ -13,6 +13,7 @@ import {
   type OutgoingRequest,
   EVENTS_PATH,
   leaderOperation,
+  withBasePath,
 } from 'holdfast/internal'
 
 /**
@@ -66,10 +67,12 @@ export function findOperationByRoute(
   { method, path }: Pick<OutgoingRequest, 'method' | 'path'>,
 ): Operation | undefined {
   const [pathname = ''] = path.split('?', 1)
+  const isExternal = system.external.some(({ name }) => name === target)
+  const basePath = isExternal ? '' : system.http.basePath
   return operationsByService(system)
     .get(target)
     ?.find((operation) =>
-      routesOf(operation).some((each) => matchesRequest(each, method, pathname)),
+      routesOf(operation, basePath).some((each) => matchesRequest(each, method, pathname)),
     )
 }
 
@@ -85,9 +88,10 @@ function operationsByService({
   )
 }
 
-function routesOf(operation: Operation): readonly string[] {
+function routesOf(operation: Operation, basePath: string): readonly string[] {
   if (operation.kind === 'event') return []
-  const declared = operation.http === undefined ? [] : [operation.http.route]
+  const declared =
+    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
   return [...declared, `POST /${operation.contract}/${operation.name}`]
 }
 

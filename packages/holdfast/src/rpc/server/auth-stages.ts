@@ -29,6 +29,7 @@ import {
   mayBeForged,
   type PresentedCredentials,
 } from './authentication.ts'
+import { addToList } from './http/response-head.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
 
 /** Finds the credentials of a request, and rejects it if that needs no verification. */
@@ -36,10 +37,16 @@ export function credentials(server: ServerContext): Interceptor | undefined {
   const { serviceContext, authentication, publicPolicy } = server
   const { service } = serviceContext
   if (service.authenticators.length === 0) return undefined
+  const credentialHeaders = service.authenticators.map(({ securityScheme: scheme }) => {
+    if (scheme.type === 'http') return 'authorization'
+    return scheme.in === 'cookie' ? 'cookie' : scheme.name
+  })
   const rejectAnonymous = prebuildAnonymousRejection(service)
+  const { cors } = serviceContext.system.http
+  const corsOrigins = cors?.credentials === true && cors.origins !== '*' ? cors.origins : []
   const rejectForged = prebuildRejection('HF_FORBIDDEN', {
     detail: 'a page of another origin sent this command with a session cookie',
-    fix: 'Send it from the same origin, or add the origin to `trustedOrigins` of `sessionCookie`.',
+    fix: 'Send it from the same origin, or list the origin in `http.cors` with `credentials`, or in `trustedOrigins` of `sessionCookie`.',
   })
   const rejectSpoofed = prebuildRejection('HF_UNAUTHENTICATED', {
     detail: "the gateway's header was not sent by a trusted proxy",
@@ -51,12 +58,14 @@ export function credentials(server: ServerContext): Interceptor | undefined {
   })
   return {
     onRequest: (incoming) => {
-      if (!isOnDeclaredRoute(incoming)) return undefined
+      // A webhook is authenticated by its signature, and acts for no user.
+      if (!isOnDeclaredRoute(incoming) || operationOf(incoming).http?.webhook !== undefined)
+        return undefined
       const request = incoming.unrestricted
       const found = authentication.find(request)
       if (found === undefined)
         return ruleOf(service, incoming) === 'anyone' ? undefined : rejectAnonymous()
-      if (operationOf(incoming).kind === 'command' && mayBeForged(found, request))
+      if (operationOf(incoming).kind === 'command' && mayBeForged(found, request, corsOrigins))
         return rejectForged()
       if (isSpoofed(found, request, publicPolicy.trustedProxies))
         return withChallenge(rejectSpoofed(), service)
@@ -69,6 +78,10 @@ export function credentials(server: ServerContext): Interceptor | undefined {
       // A shared cache would store the response to a request with a cookie or an API key.
       if (reply !== undefined && incoming.credentials !== undefined)
         reply.headers['cache-control'] ??= 'no-store'
+      // If the handler allows caching, one user's response must not be served to another.
+      const caching = reply?.headers['cache-control'] ?? 'no-store'
+      if (reply !== undefined && caching !== 'no-store')
+        reply.headers['vary'] = addToList(reply.headers['vary'], credentialHeaders)
     },
   }
 }

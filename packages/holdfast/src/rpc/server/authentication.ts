@@ -186,10 +186,11 @@ function leakError(): HoldfastError {
 export function mayBeForged(
   { presented }: PresentedCredentials,
   request: IncomingRequest,
+  corsOrigins: readonly string[],
 ): boolean {
   return presented.some(
     ({ kind, trustedOrigins = [] }) =>
-      kind === 'sessionCookie' && isCrossOrigin(request, trustedOrigins),
+      kind === 'sessionCookie' && isCrossOrigin(request, [...trustedOrigins, ...corsOrigins]),
   )
 }
 

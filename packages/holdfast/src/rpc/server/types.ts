@@ -65,7 +65,7 @@ export interface RequestContext {
   client: PublicClient | undefined
   /** The name of the caller. Set by the `identity` stage. */
   caller: string
-  /** The request with all of its headers. Only authentication may read it. */
+  /** The request with all of its headers. Only authentication and `http/` may read it. */
   unrestricted: IncomingRequest
   /** The end user's credentials, if there are any. Set by the `credentials` stage. */
   credentials: PresentedCredentials | undefined
@@ -97,6 +97,8 @@ export interface RequestContext {
   admitted: AdmittedRequest | undefined
   /** The input before validation. Set by the `body` stage. */
   rawInput: unknown
+  /** Set by the `body` stage if the request is a webhook with a valid signature. */
+  webhook: { readonly eventId: string | undefined } | undefined
   /** The input after validation. Set by the `input` stage. */
   input: unknown
   /** The idempotency key, or `undefined` if the operation has none. */
@@ -199,6 +201,7 @@ export function createRequestContext(
     quotaRemaining: undefined,
     admitted: undefined,
     rawInput: undefined,
+    webhook: undefined,
     input: undefined,
     key: undefined,
     degraded: undefined,
