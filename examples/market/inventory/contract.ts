@@ -15,7 +15,7 @@ export const inventory = contract(
       input: z.object({ sku }),
       output: Stock,
       refuses: { unknownSku: z.object({ sku }) },
-      http: { route: 'GET /stock/:sku' },
+      http: { route: 'GET /stock/:sku', errorStatus: { unknownSku: 404 } },
     }),
 
     restock: command({
@@ -23,7 +23,7 @@ export const inventory = contract(
       output: Stock,
       refuses: { unknownSku: z.object({ sku }) },
       idempotencyKey: 'from-caller',
-      http: { route: 'POST /stock/:sku/restock' },
+      http: { route: 'POST /stock/:sku/restock', errorStatus: { unknownSku: 404 } },
     }),
 
     /** Holds stock for one minute. */

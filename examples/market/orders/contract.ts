@@ -33,7 +33,7 @@ export const orders = contract(
       }),
       refuses: { unknownOrder: z.object({ orderId: z.uuid() }) },
       freshness: 'read-your-writes',
-      http: { route: 'GET /orders/:orderId' },
+      http: { route: 'GET /orders/:orderId', errorStatus: { unknownOrder: 404 } },
     }),
 
     paid: event({ payload: Order, orderingKey: (order) => order.orderId }),

@@ -29,7 +29,7 @@ export const payments = contract(
       input: z.object({ orderId }),
       output: z.object({ orderId, cents, status: z.enum(['authorized', 'captured', 'voided']) }),
       refuses: { unknownPayment: z.object({ orderId }) },
-      http: { route: 'GET /payments/:orderId' },
+      http: { route: 'GET /payments/:orderId', errorStatus: { unknownPayment: 404 } },
     }),
   },
   { principal: User },
