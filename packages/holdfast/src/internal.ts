@@ -15,6 +15,7 @@ export {
   toListenError,
 } from './adapters/index.ts'
 export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
+export { sagaOperations } from './model/index.ts'
 export type { AnyPrincipal, Environment, PrincipalOf } from './model/index.ts'
 export {
   formatCount,

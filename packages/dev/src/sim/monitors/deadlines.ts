@@ -11,8 +11,10 @@
  *   D2. Calls without an incoming request, such as those of a client or a job, are not checked.
  *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
  *       edge's deadline.
+ *   D4. Operations that a saga calls are not checked. A saga continues the trace of the request
+ *       that started it, and outlives that request.
  */
-import { header, type System, EVENTS_PATH } from 'holdfast/internal'
+import { header, sagaOperations, type System, EVENTS_PATH } from 'holdfast/internal'
 import { findOperationByRoute } from '../shrink/operations.ts'
 import { findDeclaredEdges } from './declared-edges.ts'
 import {
@@ -68,7 +70,7 @@ export class DeadlineMonitor implements Monitor {
     const deadlineMs = this.#deadlinesMs.get(from)?.get(traceId)
     if (deadlineMs === undefined) return undefined
     const callerRemainingMs = deadlineMs - nowMsOf(from)
-    if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isCached(message)) return undefined
+    if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isExempt(message)) return undefined
     return {
       edge: edgeOf(message),
       check: "a call's deadline does not exceed its caller's",
@@ -76,15 +78,17 @@ export class DeadlineMonitor implements Monitor {
     }
   }
 
-  /** Returns true if the calling service caches responses to this operation. */
-  #isCached(message: ObservedMessage): boolean {
+  /** Returns true if the calling service caches this operation, or calls it from a saga. */
+  #isExempt(message: ObservedMessage): boolean {
     const [from, to] = [message.from.process.service, serviceOf(message)]
     return this.#systems.some((system) => {
       const name = findOperationByRoute(system, to, message.request)?.name
       const declared = findDeclaredEdges(system, from, to).flat()
-      return declared.some(
-        ({ operation, policy }) => operation.name === name && policy.cache !== undefined,
-      )
+      const sagas = system.services.find((service) => service.name === from)?.sagas ?? []
+      return [
+        ...declared.filter(({ policy }) => policy.cache !== undefined),
+        ...sagas.flatMap(sagaOperations),
+      ].some(({ target, operation }) => target === to && operation.name === name)
     })
   }
 }
