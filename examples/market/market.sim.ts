@@ -5,7 +5,7 @@
  * The workload places 20 orders with 24 requests, so four orders are sent twice concurrently with
  * the same idempotency key. Each request is retried until its outcome is known. Meanwhile, the
  * simulator drops and duplicates messages and crashes services, and the provider fails at its
- * default rates. One more order is so slow that its reservation expires.
+ * default rates. In every fourth run, one more order is so slow that its reservation expires.
  */
 import type { WorkloadContext, CheckContext, SimulateOptions } from 'holdfast-dev/sim'
 import { type Basket, basket } from './basket.ts'
@@ -41,7 +41,7 @@ export const scenario: SimulateOptions = {
     orderIdsByKey = new Map()
     await Promise.all([
       w.concurrently(REQUESTS, (n) => place(w, n % ORDERS, basket(n % ORDERS))),
-      place(w, ORDERS, { sku: SLOW.sku, quantity: SLOW.quantity }),
+      w.random.integer(4) === 0 && place(w, ORDERS, { sku: SLOW.sku, quantity: SLOW.quantity }),
       w.concurrently(2, () => restock(w)),
     ])
   },

@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { staffToken } from '../support/market-tokens.ts'
 import { holdfast, Market, marketFolder } from './market-process.ts'
 
 /** Asserts that the text contains the given parts and no stack trace. */
@@ -47,7 +48,7 @@ suite('over HTTP', () => {
     },
     path = '/orders',
   ): Promise<{ readonly status: number; readonly type: string | null; readonly text: string }> => {
-    const response = await fetch(new URL(path, market.origin), { method: 'POST', headers, body })
+    const response = await fetch(new URL(path, market.origin), { method: 'POST', headers: { authorization: `Bearer ${staffToken()}`, ...headers }, body })
     return {
       status: response.status,
       type: response.headers.get('content-type'),

@@ -8,8 +8,9 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { waitForFinalStatus } from '../../examples/market/order-status.ts'
+import { staffToken } from '../support/market-tokens.ts'
 import { Market } from './market-process.ts'
+import { waitForFinalStatus } from './order-status.ts'
 
 const TRIES_MAX = 2_000
 const MEGABYTE = 1_048_576
@@ -54,7 +55,7 @@ async function fill(path: string): Promise<void> {
 async function place(key: string): Promise<{ readonly status: number; readonly text: string }> {
   const response = await fetch(new URL('/orders', market.origin), {
     method: 'POST',
-    headers: { 'content-type': 'application/json', 'idempotency-key': key },
+    headers: { authorization: `Bearer ${staffToken()}`, 'content-type': 'application/json', 'idempotency-key': key },
     body: JSON.stringify({ sku: 'apple', quantity: 1 }),
   })
   const text = await response.text()

@@ -1,11 +1,61 @@
 /**
- * Kills the market under load on PGlite. `kill-market.ts` describes the procedure.
+ * Kills the market example with `kill -9` at random times, under load, using real processes and
+ * databases.
  *
- * This test is separate from `kill.test.ts`, which runs once for each PostgreSQL version.
+ * No acknowledged order may be lost or charged twice, and every event must be consumed once.
+ *
+ * Customers place orders over HTTP and retry each with the same idempotency key until it is
+ * acknowledged. Meanwhile, the process that runs all four services is killed HOLDFAST_KILLS times,
+ * 0.2 to 5 seconds after each start, so kills also occur during migration, recovery and
+ * checkout. The test then lets the market finish and compares the four databases with the
+ * provider's charges. Unlike the simulator, it covers crash recovery of a real PGlite directory.
+ * `kill.test.ts` covers PostgreSQL.
  */
+import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KILLS, killAndCompare } from './kill-market.ts'
+import { setTimeout as pause } from 'node:timers/promises'
+import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
+import { staffToken } from '../support/market-tokens.ts'
+import { audit, waitUntilSettled } from './market-audit.ts'
+import { Market } from './market-process.ts'
+
+const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? 5)
+/** Enough orders to outlast the kills. No order completes while the market is down. */
+const ORDERS_PER_KILL = 40
 
 test(`${KILLS} kills on PGlite cause no lost or duplicate effects`, async () => {
-  await killAndCompare({})
+  const market = await Market.open()
+  try {
+    market.start()
+    await market.ready()
+    const acknowledged = await loadUnderKills(market)
+    await waitUntilSettled(market, acknowledged)
+    assert.equal(await market.stop(), 0, market.output())
+    assert.ok(market.checkEdges().has('payments>provider'), 'the edge monitor was active')
+    await audit(market, acknowledged)
+  } finally {
+    await market.close()
+  }
 })
+
+async function loadUnderKills(market: Market): Promise<readonly AcknowledgedOrder[]> {
+  const acknowledged: AcknowledgedOrder[] = []
+  const customers = load({
+    origin: market.origin,
+    token: staffToken,
+    ordersPerSecond: 20,
+    ordersMax: KILLS * ORDERS_PER_KILL,
+    signal: new AbortController().signal,
+    onAcknowledged: (order) => acknowledged.push(order),
+  })
+  for (let kill = 0; kill < KILLS; kill += 1) {
+    await pause(200 + Math.random() * 4_800)
+    await market.kill()
+    market.start()
+  }
+  await market.ready()
+  const { started, conflicts } = await customers
+  assert.deepEqual(conflicts, [])
+  assert.equal(acknowledged.length, started, 'every order was eventually acknowledged')
+  return acknowledged
+}

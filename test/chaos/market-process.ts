@@ -9,13 +9,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import type { ListedCharge } from '../../examples/market/provider/charge-log.ts'
+import { marketIssuer } from '../support/market-tokens.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { assertNoLeaksReported, assertOneEffectPerKey } from './leak-detector.ts'
 import { checkEdgeLog } from './edge-monitor.ts'
 
 const repository = fileURLToPath(new URL('../../', import.meta.url))
 export const marketFolder: string = join(repository, 'examples/market')
-const cli = join(repository, 'packages/holdfast/src/cli/main.ts')
+export const cli: string = join(repository, 'packages/holdfast/src/cli/main.ts')
 /** The Node flag that installs the edge monitor and the leak detector in a child process. */
 export const instrumentFlag: string = `--import=${new URL('instrument.ts', import.meta.url).href}`
 /** The fraction of requests that the provider rejects with `Retry-After`. */
@@ -94,7 +96,7 @@ export class Market {
   readonly origin: string
   readonly environment: Environment
   readonly directory: string
-  readonly #providerOrigin: string
+  readonly providerOrigin: string
   readonly #provider: ChildProcess
   readonly #leakReport: string
   readonly #edgeLog: string
@@ -111,12 +113,13 @@ export class Market {
     this.#leakReport = join(directory, 'leaks.json')
     this.#edgeLog = join(directory, 'edges.jsonl')
     this.origin = `http://127.0.0.1:${port}`
-    this.#providerOrigin = `http://127.0.0.1:${providerPort}`
+    this.providerOrigin = `http://127.0.0.1:${providerPort}`
     this.environment = {
       PORT: String(port),
       HOLDFAST_DIR: directory,
-      HOLDFAST_URL_PROVIDER: this.#providerOrigin,
+      HOLDFAST_URL_PROVIDER: this.providerOrigin,
       DATABASE_URL: undefined,
+      ...marketIssuer.environment,
       EDGE_LOG: this.#edgeLog,
       ...overrides,
     }
@@ -170,7 +173,7 @@ export class Market {
     clearTimeout(limit)
     if (code === 0) assertNoLeaksReported(this.#leakReport)
     this.checkEdges()
-    assertOneEffectPerKey((await this.charges()).filter(({ status }) => status === 'charged'))
+    assertOneEffectPerKey((await this.charges()).filter(({ status }) => status === 'captured'))
     return code
   }
 
@@ -184,15 +187,10 @@ export class Market {
     return this.#output
   }
 
-  async get(path: string): Promise<Record<string, unknown>> {
-    const response = await fetch(new URL(path, this.origin))
-    return (await response.json()) as Record<string, unknown>
-  }
-
   /** Returns the charges that the provider has recorded. */
-  async charges(): Promise<readonly Charge[]> {
-    const response = await fetch(new URL('/charges', this.#providerOrigin))
-    return ((await response.json()) as { readonly charges: readonly Charge[] }).charges
+  async charges(): Promise<readonly ListedCharge[]> {
+    const response = await fetch(new URL('/charges', this.providerOrigin))
+    return ((await response.json()) as { readonly charges: readonly ListedCharge[] }).charges
   }
 
   async close(): Promise<void> {
@@ -210,13 +208,4 @@ export class Market {
     await closed
     return child.exitCode
   }
-}
-
-/** A charge recorded by the provider. */
-export interface Charge {
-  readonly key: string
-  readonly orderId: string
-  readonly cents: number
-  readonly status: 'charged' | 'declined'
-  readonly requests: number
 }

@@ -3,6 +3,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
+import { staffToken } from '../support/market-tokens.ts'
 
 const OrderResponse = z.object({ status: z.enum(['pending', 'paid', 'rejected']) })
 
@@ -36,6 +37,7 @@ async function fetchStatus(
 ): Promise<string | undefined> {
   try {
     const response = await fetch(new URL(`/orders/${orderId}`, origin), {
+      headers: { authorization: `Bearer ${staffToken()}` },
       signal: AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]),
     })
     return OrderResponse.safeParse(await response.json()).data?.status

@@ -9,6 +9,7 @@ import { serve } from 'holdfast/node'
 import { load } from '../../examples/market/load.ts'
 import { market } from '../../examples/market/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { marketIssuer, staffToken } from '../support/market-tokens.ts'
 import { startRecordingProxy } from '../support/recording-proxy.ts'
 import { createCa, eventually, issueFor, SecretVolumes } from '../support/test-pki.ts'
 
@@ -26,12 +27,13 @@ async function captureOrder(settings: Readonly<Record<string, string>>) {
   const running = await serve(market, {
     environment: {
       ...settings,
+      ...marketIssuer.environment,
       ...Object.fromEntries(proxies.map(({ variable, proxy }) => [variable, proxy.origin])),
       PORT: '0',
       DATABASE_URL: await freshPostgresUrl(),
     },
     onTelemetry: ({ type, service }) => {
-      if (type === 'event.consumed' || type === 'call.completed') active.add(service)
+      if (type === 'call.completed') active.add(service)
     },
   })
   resources.defer(async () => running.drain())
@@ -39,12 +41,14 @@ async function captureOrder(settings: Readonly<Record<string, string>>) {
   let orderId = 'no order was placed'
   await load({
     origin: running.origin,
+    token: staffToken,
     ordersPerSecond: 100,
     ordersMax: 1,
     signal: new AbortController().signal,
     onAcknowledged: (order) => (orderId = order.orderId),
   })
-  await eventually('the order has spread', () => active.has('inventory') && active.has('payments'))
+  // Payments calls the provider only after the saga has called inventory and then payments.
+  await eventually('the order has spread', () => active.has('payments'))
   return { orderId, captured: proxies.map(({ proxy }) => proxy.captured()).join('') }
 }
 

@@ -15,7 +15,7 @@ export const stock = edge(inventory, {
   only: ['reserve', 'release', 'confirm', 'unconfirm'],
   deadline: '2s',
 })
-export const card = edge(payments, { only: ['authorize', 'void', 'capture'], deadline: '5s' })
+export const card = edge(payments, { only: ['authorize', 'void', 'capture'], deadline: '6s' })
 
 export const checkout = saga(orders, database, {
   name: 'checkout',

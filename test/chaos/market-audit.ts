@@ -1,0 +1,125 @@
+/**
+ * Compares the market's four databases with each other and with the provider's charges.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as pause } from 'node:timers/promises'
+import { connectService } from '../../packages/holdfast/src/adapters/index.ts'
+import { readConfig } from '../../packages/holdfast/src/host/index.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import type { AcknowledgedOrder } from '../../examples/market/load.ts'
+import { market as system } from '../../examples/market/system.ts'
+import { staffToken } from '../support/market-tokens.ts'
+import type { Market } from './market-process.ts'
+
+const SETTLE_MS_MAX = 300_000
+const POLL_BATCH_SIZE = 20
+
+/**
+ * Waits until every acknowledged order is paid or rejected, and the ledger has caught up. The
+ * requests go to `server`.
+ */
+export async function waitUntilSettled(
+  market: Market,
+  acknowledged: readonly AcknowledgedOrder[],
+  server: Pick<Market, 'origin' | 'output'> = market,
+): Promise<void> {
+  const get = async (path: string): Promise<Record<string, unknown>> => {
+    const headers = { authorization: `Bearer ${staffToken()}` }
+    return Object(await (await fetch(new URL(path, server.origin), { headers })).json())
+  }
+  const deadlineMs = performance.now() + SETTLE_MS_MAX
+  const wait = async (problem: string): Promise<void> => {
+    assert.ok(performance.now() < deadlineMs, `${problem}:\n${server.output()}`)
+    await pause(200)
+  }
+  const open = acknowledged.map(({ orderId }) => orderId)
+  while (open.length > 0) {
+    // Poll in small batches, because the service would shed a thousand concurrent requests.
+    const batch = open.splice(0, POLL_BATCH_SIZE)
+    const orders = await Promise.all(batch.map(async (id) => get(`/orders/${id}`)))
+    // An order's status is a string. In an error response, it is the HTTP status code.
+    const statuses = orders.map(({ status }) => status)
+    assert.ok(!statuses.includes(404), 'an acknowledged order was lost')
+    const waiting = batch.filter((_, n) => statuses[n] !== 'paid' && statuses[n] !== 'rejected')
+    open.push(...waiting)
+    if (waiting.length > 0) await wait(`${open.length} orders are pending, such as ${waiting[0]}`)
+  }
+  const captured = (await market.charges()).filter(({ status }) => status === 'captured')
+  const total = captured.reduce((sum, { cents }) => sum + cents, 0)
+  for (const [account, cents] of Object.entries({ cash: total, sales: 0 - total })) {
+    while ((await get(`/accounts/${account}`))['cents'] !== cents)
+      await wait(`the balance of ${account} is not ${cents}`)
+  }
+}
+
+/** Asserts that money and stock balance. With PGlite, the market must be stopped first. */
+export async function audit(
+  market: Market,
+  acknowledged: readonly AcknowledgedOrder[],
+): Promise<void> {
+  const lines = async (service: string, line: string, from: string): Promise<string[]> => {
+    const rows = await queryRows(market, service, `select concat_ws(' ', ${line}) as line ${from}`)
+    return rows.map((row) => String(row['line'])).toSorted()
+  }
+  assert.deepEqual(
+    await lines('orders', 'order_id', 'from orders'),
+    acknowledged.map(({ orderId }) => orderId).toSorted(),
+    'exactly the acknowledged orders are stored',
+  )
+  const ending = `case status when 'paid' then 'completed' when 'rejected' then 'compensated' end`
+  assert.deepEqual(
+    await lines('orders', 'id, status', 'from hf.saga'),
+    await lines('orders', `order_id, ${ending}`, 'from orders'),
+    'each saga is completed with a paid order, or compensated with a rejected one',
+  )
+
+  const paid = `from orders where status = 'paid'`
+  const charges = (await market.charges()).filter(
+    ({ status }) => status === 'captured' || status === 'authorized',
+  )
+  const holds = charges.filter(({ status }) => status === 'authorized')
+  assert.deepEqual(holds, [], 'no hold remains on a card')
+  const captured = charges.map(({ orderId, cents }) => `${orderId} ${cents}`).toSorted()
+  for (const [service, from] of [
+    ['orders', paid],
+    ['payments', `from payments where status <> 'voided'`],
+    ['ledger', `from entries where account = 'sales'`],
+    ['ledger', `from entries where account = 'cash'`],
+  ] as const) {
+    const amounts = await lines(service, 'order_id, abs(cents)', from)
+    assert.deepEqual(amounts, captured, `the rows ${from} match the provider's captures`)
+  }
+
+  const item = 'order_id, sku, quantity'
+  assert.deepEqual(
+    await lines('inventory', `${item}, status`, `from reservations where status <> 'released'`),
+    await lines('orders', `${item}, 'sold'`, paid),
+    'exactly the stock of the paid orders is sold, and none is held',
+  )
+  const mismatched = `from stock where supplied - available <>
+    (select coalesce(sum(quantity), 0) from reservations r where r.sku = stock.sku and status = 'sold')`
+  assert.deepEqual(await lines('inventory', 'sku', mismatched), [], 'the stock balances')
+  assert.deepEqual(await lines('orders', 'id', `from hf.outbox where due_at = 'infinity'`), [], 'there is no dead letter')
+}
+
+/** Runs a statement on the database of one service. */
+export async function queryRows<Row = Record<string, unknown>>(
+  market: Market,
+  name: string,
+  text: string,
+): Promise<Row[]> {
+  const service = system.services.find((each) => each.name === name)
+  assert.ok(service)
+  const connections = await connectService(readConfig(market.environment, system), service)
+  const database = openDatabase(connections, {
+    clock: nodeClock,
+    timers: nodeTimers,
+    random: nodeRandom,
+  })
+  try {
+    return (await database.query<Row>(text)).rows
+  } finally {
+    await database.close()
+  }
+}
