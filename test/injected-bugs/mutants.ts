@@ -6,6 +6,7 @@
  */
 import type { Patch } from './bug.ts'
 import { leaseMutants } from './lease-mutants.ts'
+import { sagaMutants } from './saga-mutants.ts'
 
 /** An incorrect implementation, and the test that detects it. */
 export interface Mutant {
@@ -370,6 +371,7 @@ function totalBytes(`,
     },
   },
   ...leaseMutants,
+  ...sagaMutants,
 ]
 
 function removeKeyLock(): Patch {

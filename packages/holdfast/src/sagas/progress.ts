@@ -23,12 +23,18 @@ export interface StepRecord {
   isInFlight?: true
   /** True if a call succeeded or had an unknown outcome, or if a local step committed. */
   mayHaveEffect?: true
+  /** True if the callee has stored a business error for the call's key and input. */
+  wasRefused?: true
   /** When the idempotency key of the call was first used. */
   firstSentAtMs?: number
   /** The input of the call, wrapped because it may be `undefined`. */
   input?: { readonly json?: unknown }
   /** The input of a `{ call, input }` compensation, which is built when the call succeeds. */
   compensationInput?: { readonly json?: unknown }
+  /** True if an attempt of the compensation had an unknown outcome. */
+  mayBeCompensated?: true
+  /** When the idempotency key of the compensation was first used. */
+  compensationSentAtMs?: number
   /** Increases when an operator retries a business error, which needs a new idempotency key. */
   generation?: number
   /** When a sleep ends or a wait times out. */
@@ -60,7 +66,7 @@ export interface Progress {
   state: unknown
   /** The version of the state's schema. */
   version: number
-  /** In the order in which the steps were reached. */
+  /** Steps that may have had an effect are in the order of their effects. */
   steps: StepRecord[]
   /** `'started'` while the pivot may have taken effect. */
   pivot?: 'started' | 'passed'
