@@ -51,12 +51,12 @@ const handlerError = (trace: string): string =>
  * first one blocks.
  */
 const INSERT_DEAD_LETTERS = `insert into hf.outbox (edge, partition, id, key, payload, headers, due_at, attempts, last_error)
-  select $1, 0, 'id-' || n, key, jsonb_build_object('n', n), '{"event":"orders.placed"}',
+  select $1, 0, 'id-' || n, key, jsonb_build_object('n', n), '{"event":"orders.paid"}',
     case when last_error is not null then 'infinity'::timestamptz end, 12, last_error
   from (values (1, 'a', '${handlerError('4bf92f3577b34da6a3ce929d0e0e4736')}'),
     (2, 'b', '${handlerError('ebdeabbc314671e6e646d2dcab9b3962')}'),
     (3, 'b', '${handlerError('0e05aed14062d23abae1f3b907508fe7')}'),
-    (4, 'c', 'HF_EVENT_INVALID: orders.placed: no total'), (5, 'a', null)) as died(n, key, last_error)`
+    (4, 'c', 'HF_EVENT_INVALID: orders.paid: no total'), (5, 'a', null)) as died(n, key, last_error)`
 
 async function remainingRows(): Promise<readonly string[]> {
   const { rows } = await orders().query<{ line: string }>(
@@ -131,7 +131,7 @@ describe('holdfast dead-letters', () => {
     const { code, out } = await holdfast('list')
 
     assert.equal(code, 1)
-    assert.match(out, new RegExp(`^${EDGE} {2}orders.placed {2}3 dead with 2 keys, oldest `))
+    assert.match(out, new RegExp(`^${EDGE} {2}orders.paid {2}3 dead with 2 keys, oldest `))
     assert.match(
       out,
       /\n {4}HF_HANDLER_FAILED: RangeError; see the service log for details, under trace …\n {4}holdfast dead-letters show id-1\n/,
@@ -230,7 +230,7 @@ describe('holdfast dead-letters', () => {
       'id-1 well',
       'id-2 well',
       'id-3 well',
-      'id-4 HF_EVENT_INVALID: orders.placed: no total',
+      'id-4 HF_EVENT_INVALID: orders.paid: no total',
       'id-5 well',
     ])
   })
@@ -246,13 +246,13 @@ describe('holdfast dead-letters', () => {
     assert.deepEqual(
       decisions.map(({ decidedAt: _decidedAt, ...rest }: { readonly decidedAt: string }) => rest),
       [
-        { action: 'redrive', by, reason: 'fixed', edge: EDGE, event: 'orders.placed', ...ID_1 },
+        { action: 'redrive', by, reason: 'fixed', edge: EDGE, event: 'orders.paid', ...ID_1 },
         {
           action: 'skip',
           by: 'ada',
           reason: 'refunded by hand',
           edge: EDGE,
-          event: 'orders.placed',
+          event: 'orders.paid',
           ...ID_4,
         },
       ],

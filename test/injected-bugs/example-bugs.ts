@@ -27,7 +27,7 @@ export const exampleBugs: readonly Bug[] = [
     patches: [
       {
         file: `${MARKET}/provider/contract.ts`,
-        original: 'idempotencyKey: (charge) => charge.orderId',
+        original: 'idempotencyKey: (amount) => amount.orderId',
         replacement: 'idempotencyKey: () => crypto.randomUUID()',
       },
     ],
@@ -35,13 +35,38 @@ export const exampleBugs: readonly Bug[] = [
   {
     name: 'unknown-charge-declined',
     description:
-      'An order is declined when its charge gets no response, although the card may have been charged.',
+      'An order is declined when its capture gets no response, although the card may have been charged.',
     folder: MARKET,
     patches: [
       {
         file: `${MARKET}/payments/service.ts`,
-        original: 'throw outcome.error',
-        replacement: `return { declined: 'no response' }`,
+        original: 'known(await call.outcome(providerEdge.capture, input))',
+        replacement: `call.outcome(providerEdge.capture, input).then((outcome) =>
+          outcome.kind === 'ok' ? outcome : { kind: 'refused', refusal: { data: { reason: '' } } })`,
+      },
+    ],
+  },
+  {
+    name: 'forgotten-hold',
+    description: 'A compensated authorization is not voided at the provider.',
+    folder: MARKET,
+    patches: [
+      {
+        file: `${MARKET}/payments/service.ts`,
+        original: 'await call(providerEdge.void, charge.value)',
+        replacement: 'return',
+      },
+    ],
+  },
+  {
+    name: 'expired-reservation-paid',
+    description: 'A slow checkout takes the money although its reservation has expired.',
+    folder: MARKET,
+    patches: [
+      {
+        file: `${MARKET}/inventory/service.ts`,
+        original: 'sold === undefined ? refuse.expired({}) : undefined',
+        replacement: 'undefined',
       },
     ],
   },
@@ -59,14 +84,14 @@ export const exampleBugs: readonly Bug[] = [
   },
   {
     name: 'poison-message',
-    description: 'The ledger always fails to process the charges of large orders.',
+    description: 'The ledger always fails to process large orders.',
     folder: MARKET,
     patches: [
       {
         file: `${MARKET}/ledger/service.ts`,
-        original: 'select order_id, account, sign * cents',
+        original: 'account, sign * cents',
         replacement:
-          'select order_id, account, case when cents > 5000 then 0 else sign * cents end',
+          'account, case when cents > 5000 then 0 else sign * cents end',
       },
     ],
   },

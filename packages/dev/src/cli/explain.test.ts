@@ -36,7 +36,7 @@ test('lists each setting of an edge with its source', () => {
   const { code, text } = runExplain('payments>provider')
 
   assert.equal(code, 0)
-  assert.match(text, /^payments>provider\.charge$/m)
+  assert.match(text, /^payments>provider\.authorize$/m)
   assert.match(text, /deadlineMs +2000 +declared for the edge, \S*payments\/service\.ts:\d+$/m)
   assert.match(text, /attemptsMax +3 +declared for the operation/)
   assert.match(text, /breaker\.callsMin +20 +default/)
@@ -58,13 +58,13 @@ test('lists the socket limits of a service, and where its quota was declared', (
 })
 
 test('--json prints one JSON object', () => {
-  const { code, text } = runExplain('payments>provider.charge', { json: true })
+  const { code, text } = runExplain('payments>provider.authorize', { json: true })
 
   const { edges }: { readonly edges: readonly { readonly edge: string }[] } = JSON.parse(text)
   assert.equal(code, 0)
   assert.deepEqual(
     edges.map(({ edge }) => edge),
-    ['payments>provider.charge'],
+    ['payments>provider.authorize'],
   )
 })
 
@@ -73,5 +73,5 @@ test('an unknown edge is a usage error that lists the available edges', () => {
 
   assert.equal(code, 2)
   assert.match(errors, /no call edge 'orders>provider'/)
-  assert.match(errors, /Available call edges: payments>provider\./)
+  assert.match(errors, /Available call edges: .*payments>provider/)
 })

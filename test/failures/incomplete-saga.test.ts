@@ -1,0 +1,74 @@
+/**
+ * C4: the coordinator dies partway through a process that spans services.
+ *
+ * Customers send each order to the market once, while processes crash. The provider itself is
+ * reliable, so only a crash can interrupt a checkout.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { System } from 'holdfast'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { orders } from '../../examples/market/orders/contract.ts'
+import { ChargeLog } from '../../examples/market/provider/charge-log.ts'
+import { defaultBehavior } from '../../examples/market/provider/provider.ts'
+import { simulatedProvider } from '../../examples/market/provider/simulated.ts'
+import { market } from '../../examples/market/system.ts'
+import { inMemoryCheckout } from './support/market-variants.ts'
+
+const ORDERS = 8
+const NOTHING_LEFT = 'only paid orders have money or stock'
+
+async function simulateCrashes(system: System): Promise<SimulationResult & { paid: number }> {
+  let log = new ChargeLog([], () => undefined)
+  let paidInAllRuns = 0
+  const result = await simulate(system, {
+    seeds: 5,
+    faults: ['crash'],
+    // The handler that coordinates in memory fails when a service that it calls has crashed.
+    allow: { errors: [{ operation: 'orders.place', error: /./ }] },
+    stubs: {
+      provider: (context) => {
+        log = context.persistent('charge-log', () => new ChargeLog([], () => undefined))
+        return { fetch: simulatedProvider(log, { ...defaultBehavior, failureRate: 0, lossRate: 0 }) }
+      },
+    },
+    workload: async (w) => {
+      const client = w.client(orders, { principal: { id: 'ada', isStaff: false } })
+      await w.concurrently(ORDERS, async (n) => {
+        await w.sleep(`${1 + n * 300}ms`)
+        await client.place.outcome({ sku: 'apple', quantity: 1 }, { idempotencyKey: `k${n}` })
+      })
+    },
+    finally: {
+      [NOTHING_LEFT]: async ({ sql }) => {
+        const paid = ids(await sql('orders')`select order_id from orders where status <> 'rejected'`)
+        const taken = await sql('inventory')`
+          select order_id from reservations where status <> 'released'`
+        const charged = log.list().filter(({ status }) => status !== 'voided')
+        assert.deepEqual(charged.map(({ orderId }) => orderId).toSorted(), paid)
+        assert.deepEqual(ids(taken), paid)
+        assert.equal(log.captured().length, paid.length)
+        paidInAllRuns += paid.length
+      },
+    },
+  })
+  return { ...result, paid: paidInAllRuns }
+}
+
+function ids(rows: readonly Readonly<Record<string, unknown>>[]): string[] {
+  return rows.map((row) => String(row['order_id'])).toSorted()
+}
+
+test('a checkout in memory leaves money or stock behind when a process crashes', async () => {
+  const { violations } = await simulateCrashes(inMemoryCheckout)
+
+  assert.ok(violations.some(({ check }) => check === NOTHING_LEFT))
+})
+
+test('a saga continues after a crash, and leaves nothing behind', async () => {
+  const { violations, faultsFired, paid } = await simulateCrashes(market)
+
+  assert.deepEqual(violations, [])
+  assert.ok((faultsFired['crash'] ?? 0) >= 5)
+  assert.ok(paid >= ORDERS, `${paid} orders were paid`)
+})
