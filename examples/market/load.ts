@@ -134,7 +134,11 @@ class LoadRun {
     try {
       const response = await fetch(new URL(path, origin), {
         method: 'POST',
-        headers: { authorization: `Bearer ${token()}`, 'content-type': 'application/json', 'idempotency-key': key },
+        headers: {
+          authorization: `Bearer ${token()}`,
+          'content-type': 'application/json',
+          'idempotency-key': key,
+        },
         body: JSON.stringify(body),
         signal: AbortSignal.any([signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)]),
       })

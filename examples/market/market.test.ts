@@ -55,7 +55,10 @@ test('a void that overtakes its authorization leaves no hold on the card', async
     await handle(delayed[0] ?? assert.fail('no request was delayed'))
   })
 
-  assert.deepEqual(log.list().map(({ status }) => status), ['voided', 'authorized'])
+  assert.deepEqual(
+    log.list().map(({ status }) => status),
+    ['voided', 'authorized'],
+  )
 })
 
 test('customers see only their own orders and payments, and only staff see the ledger', async () => {
@@ -66,7 +69,9 @@ test('customers see only their own orders and payments, and only staff see the l
     const users = [{ sub: 'ada' }, { sub: 'ben' }, { sub: 'sam', staff: true }]
     const headers = [{}, ...users.map((user) => ({ authorization: `Bearer ${w.token(user)}` }))]
     const statuses = async (service: string, path: string): Promise<number[]> =>
-      Promise.all(headers.map(async (each) => (await w.request(service, { path, headers: each })).status))
+      Promise.all(
+        headers.map(async (each) => (await w.request(service, { path, headers: each })).status),
+      )
 
     assert.deepEqual(await statuses('orders', `/orders/${orderId}`), [401, 200, 404, 404])
     assert.deepEqual(await statuses('payments', `/payments/${orderId}`), [401, 200, 404, 404])
@@ -80,7 +85,13 @@ async function runOnce(
   stubs: Readonly<Record<string, Stub>>,
   workload: NonNullable<SimulateOptions['workload']>,
 ): Promise<void> {
-  const { violations } = await simulate(market, { seeds: 1, faults: [], access: 'audit', stubs, workload })
+  const { violations } = await simulate(market, {
+    seeds: 1,
+    faults: [],
+    access: 'audit',
+    stubs,
+    workload,
+  })
   assert.deepEqual(violations, [])
 }
 

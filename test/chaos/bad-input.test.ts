@@ -48,7 +48,11 @@ suite('over HTTP', () => {
     },
     path = '/orders',
   ): Promise<{ readonly status: number; readonly type: string | null; readonly text: string }> => {
-    const response = await fetch(new URL(path, market.origin), { method: 'POST', headers: { authorization: `Bearer ${staffToken()}`, ...headers }, body })
+    const response = await fetch(new URL(path, market.origin), {
+      method: 'POST',
+      headers: { authorization: `Bearer ${staffToken()}`, ...headers },
+      body,
+    })
     return {
       status: response.status,
       type: response.headers.get('content-type'),

@@ -55,7 +55,11 @@ async function fill(path: string): Promise<void> {
 async function place(key: string): Promise<{ readonly status: number; readonly text: string }> {
   const response = await fetch(new URL('/orders', market.origin), {
     method: 'POST',
-    headers: { authorization: `Bearer ${staffToken()}`, 'content-type': 'application/json', 'idempotency-key': key },
+    headers: {
+      authorization: `Bearer ${staffToken()}`,
+      'content-type': 'application/json',
+      'idempotency-key': key,
+    },
     body: JSON.stringify({ sku: 'apple', quantity: 1 }),
   })
   const text = await response.text()

@@ -119,7 +119,10 @@ class Chaos {
       instance.start()
     }
     await this.#allReady()
-    for (const [service, text] of Object.entries({ orders: RECORD_TAKEOVERS, ledger: RECORD_ROUNDS }))
+    for (const [service, text] of Object.entries({
+      orders: RECORD_TAKEOVERS,
+      ledger: RECORD_ROUNDS,
+    }))
       await queryRows(this.#market, service, `do $script$ begin ${text}; end $script$`)
   }
 

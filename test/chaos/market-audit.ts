@@ -100,7 +100,11 @@ export async function audit(
   const mismatched = `from stock where supplied - available <>
     (select coalesce(sum(quantity), 0) from reservations r where r.sku = stock.sku and status = 'sold')`
   assert.deepEqual(await lines('inventory', 'sku', mismatched), [], 'the stock balances')
-  assert.deepEqual(await lines('orders', 'id', `from hf.outbox where due_at = 'infinity'`), [], 'there is no dead letter')
+  assert.deepEqual(
+    await lines('orders', 'id', `from hf.outbox where due_at = 'infinity'`),
+    [],
+    'there is no dead letter',
+  )
 }
 
 /** Runs a statement on the database of one service. */

@@ -29,7 +29,9 @@ async function simulateCrashes(system: System): Promise<SimulationResult & { pai
     stubs: {
       provider: (context) => {
         log = context.persistent('charge-log', () => new ChargeLog([], () => undefined))
-        return { fetch: simulatedProvider(log, { ...defaultBehavior, failureRate: 0, lossRate: 0 }) }
+        return {
+          fetch: simulatedProvider(log, { ...defaultBehavior, failureRate: 0, lossRate: 0 }),
+        }
       },
     },
     workload: async (w) => {
@@ -41,7 +43,9 @@ async function simulateCrashes(system: System): Promise<SimulationResult & { pai
     },
     finally: {
       [NOTHING_LEFT]: async ({ sql }) => {
-        const paid = ids(await sql('orders')`select order_id from orders where status <> 'rejected'`)
+        const paid = ids(
+          await sql('orders')`select order_id from orders where status <> 'rejected'`,
+        )
         const taken = await sql('inventory')`
           select order_id from reservations where status <> 'released'`
         const charged = log.list().filter(({ status }) => status !== 'voided')

@@ -90,8 +90,7 @@ export const exampleBugs: readonly Bug[] = [
       {
         file: `${MARKET}/ledger/service.ts`,
         original: 'account, sign * cents',
-        replacement:
-          'account, case when cents > 5000 then 0 else sign * cents end',
+        replacement: 'account, case when cents > 5000 then 0 else sign * cents end',
       },
     ],
   },

@@ -76,7 +76,7 @@ test('the client compiles, and its types are those of the contract', () => {
       case 'failed': case 'unknown': void ended.failure.detail
     }
     const read = await client.get({ orderId: '1' })
-    if (read.kind === 'ok') { const r: 'soldOut' | 'declined' | null = read.value.reason; void r }
+    if (read.kind === 'ok') { const r: 'soldOut' | 'declined' | 'expired' | 'canceled' | null = read.value.reason; void r }
     // @ts-expect-error a quantity is a number
     await client.place({ sku: 'apple', quantity: 'two' })
     // @ts-expect-error a query has no key

@@ -23,6 +23,7 @@ import {
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import type { Operations } from '../../packages/holdfast/src/model/contract.ts'
+import { chat } from '../../examples/chat/system.ts'
 import { market } from '../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
@@ -310,20 +311,30 @@ test('AsyncAPI: every event is a channel with one sender, every subscription a r
 
   assert.equal(asyncApi['asyncapi'], '3.0.0')
   assert.deepEqual(findBrokenReferences(asyncApi), [])
-  assert.equal(Object.keys(at(asyncApi, 'channels')).length, 6)
-  assert.equal(actions.filter((each) => each === 'send').length, 6)
-  assert.equal(actions.filter((each) => each === 'receive').length, 8)
+  assert.equal(Object.keys(at(asyncApi, 'channels')).length, 1)
+  assert.equal(actions.filter((each) => each === 'send').length, 1)
+  assert.equal(actions.filter((each) => each === 'receive').length, 1)
   const names = ['channels', 'operations'].flatMap((each) => Object.keys(at(asyncApi, each)))
   assert.ok(names.every((each) => /^[\w.-]+$/.test(each)))
 })
 
+test('AsyncAPI: an event with several subscribers is one channel with a receiver for each', () => {
+  const document = generateAsyncApi(chat)
+  const actions = Object.values(at(document, 'operations')).map((each) => at(each)['action'])
+
+  assert.deepEqual(findBrokenReferences(document), [])
+  assert.equal(Object.keys(at(document, 'channels')).length, 3)
+  assert.equal(actions.filter((each) => each === 'send').length, 3)
+  assert.equal(actions.filter((each) => each === 'receive').length, 6)
+})
+
 test('AsyncAPI: a receiver documents ordering and delivery, and its message is the CloudEvent that is sent', () => {
-  const receiver = at(asyncApi, 'operations', 'inventory.receives.orders.placed')
-  const payload = at(asyncApi, 'components', 'messages', 'orders.placed', 'payload')
+  const receiver = at(asyncApi, 'operations', 'ledger.receives.orders.paid')
+  const payload = at(asyncApi, 'components', 'messages', 'orders.paid', 'payload')
 
   assert.deepEqual(receiver['x-holdfast-order'], { scope: 'per key', key: 'orderId' })
   assert.equal(receiver['x-holdfast-delivery'], 'at least once')
-  assert.deepEqual(at(payload, 'properties', 'type'), { const: 'orders.placed' })
+  assert.deepEqual(at(payload, 'properties', 'type'), { const: 'orders.paid' })
   assert.deepEqual(Object.keys(at(payload, 'properties', 'data', 'properties')), [
     'orderId',
     'sku',

@@ -12,14 +12,14 @@ test('the market pages are up to date and show every edge with declared and obse
   const { 'docs/market.md': page = '', 'README.md': readme = '' } = pages
   assert.match(
     page,
-    /payments +==charge==> +provider +deadline 2 s, up to 3 attempts.*; observed: p50 /,
+    /payments +==authorize==> +provider +deadline 2 s, up to 3 attempts.*; observed: p50 /,
   )
-  assert.equal(page.match(/~~\w+~~>.*; observed: lag p50 /g)?.length, 8)
+  assert.equal(page.match(/~~\w+~~>.*; observed: lag p50 /g)?.length, 1)
   assert.match(
     readme,
-    /`payments ==charge==> provider` +\| deadline 2 s, up to 3 attempts +\| max /,
+    /`payments ==authorize==> provider` +\| deadline 2 s, up to 3 attempts +\| max /,
   )
-  assert.equal(readme.match(/^\| `~~[\w, ]+~~> \w+` +\| at least once, ordered by /gm)?.length, 4)
+  assert.equal(readme.match(/^\| `~~[\w, ]+~~> \w+` +\| at least once, ordered by /gm)?.length, 1)
   for (const [path, text] of Object.entries(pages))
     assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date; run npm run docs:map`)
 })

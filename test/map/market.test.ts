@@ -24,12 +24,12 @@ test('placing an order has no synchronous dependencies, and the other services r
   assert.deepEqual(place.asyncDependencies, ['inventory', 'ledger', 'payments', 'provider'])
 })
 
-test('charging a card takes at most 2 s and three attempts, and depends on the provider', () => {
-  const charge = map.paths.find(({ name }) => name === 'payments<inventory.reserved')
+test('a payment is assumed to make all three calls of 2 s and three attempts to the provider', () => {
+  const charge = map.paths.find(({ name }) => name === 'payments.authorize')
 
   assert.deepEqual(
     [charge?.waits.enforcedMs, charge?.waits.unenforcedMs, charge?.amplification.product],
-    [2_000, 6_300, 3],
+    [3 * 2_000, 3 * 6_300, 3],
   )
   assert.equal(charge?.availability.withFallbacks.low.toFixed(9), '0.997002999')
 })
@@ -39,7 +39,7 @@ test('no two edges cross in the diagram of the market', () => {
     flattenPath(d),
   )
 
-  assert.equal(lines.length, 8)
+  assert.equal(lines.length, 5)
   for (const [index, one] of lines.entries())
     for (const other of lines.slice(index + 1)) assert.ok(!intersects(one, other))
   assert.ok(

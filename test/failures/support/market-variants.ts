@@ -1,7 +1,16 @@
 /**
  * The market example with two flawed checkouts. The other services are the real ones.
  */
-import { edge, external, saga, type Service, service, type System, system, withPrepare } from 'holdfast'
+import {
+  edge,
+  external,
+  saga,
+  type Service,
+  service,
+  type System,
+  system,
+  withPrepare,
+} from 'holdfast'
 import { z } from 'zod'
 import { inventory } from '../../../examples/market/inventory/contract.ts'
 import { inventoryService } from '../../../examples/market/inventory/service.ts'
@@ -14,7 +23,10 @@ import { provider } from '../../../examples/market/provider/contract.ts'
 import { authenticate } from '../../../examples/market/user.ts'
 
 const UNIT_CENTS = 9_900
-const access = { authenticate, authorize: { place: 'authenticated', get: 'authenticated' } } as const
+const access = {
+  authenticate,
+  authorize: { place: 'authenticated', get: 'authenticated' },
+} as const
 
 function marketWith(ordersService: Service): System {
   return system('market', {
