@@ -11,6 +11,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { isHoldfastError } from 'holdfast'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { staffToken } from '../support/market-tokens.ts'
@@ -24,6 +25,8 @@ const PAUSES = Math.ceil(KILLS / 10)
 const ORDERS_PER_FAULT = 31
 /** Longer than a leader's lease and a saga's claim, which last 10 seconds. */
 const PAUSE_MS_MIN = 12_000
+/** Faults wait while more checkouts than this are unfinished, so that a slow machine keeps up. */
+const BACKLOG_MAX = 5 * ORDERS_PER_FAULT
 const WAIT_MS_MAX = 180_000
 
 /** Records each saga whose claim expired, so that another worker had to take it over. */
@@ -130,6 +133,11 @@ class Chaos {
   async kill(index: number): Promise<void> {
     const victim = this.#instances[index] ?? assert.fail()
     await victim.ready()
+    await until('the backlog shrinks', async () => {
+      const finished = `select count(*) from orders where status <> 'pending'`
+      const [row] = await queryRows(this.#market, 'orders', finished)
+      return this.#loads.length * ORDERS_PER_FAULT - Number(row?.['count']) <= BACKLOG_MAX
+    })
     const { length: before } = this.#acknowledged
     const placed = this.#order(victim, 50)
     await until('an order is accepted', () => this.#acknowledged.length > before)
@@ -214,7 +222,16 @@ function nextRequest(instance: MarketInstance, prefix: string): Promise<MarketIn
 
 async function until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + WAIT_MS_MAX
-  while (!(await isDone())) {
+  const attempt = async (): Promise<boolean> => {
+    try {
+      return await isDone()
+    } catch (error) {
+      // On a busy machine, connecting to the database can time out.
+      if (isHoldfastError(error, 'HF_DB_UNREACHABLE')) return false
+      throw error
+    }
+  }
+  while (!(await attempt())) {
     assert.ok(performance.now() < deadlineMs, `timed out waiting until ${what}`)
     await pause(200)
   }

@@ -80,7 +80,9 @@ test('OpenAPI: the document has a version, a title, paths and no dangling refere
 })
 
 test('OpenAPI: every public route of the market is one operation with its own id', () => {
-  const routes = operations.map(({ method, path }) => `${method.toUpperCase()} ${path}`)
+  const routes = operations
+    .filter(({ operation }) => operation['x-holdfast-public'] !== false)
+    .map(({ method, path }) => `${method.toUpperCase()} ${path}`)
 
   assert.deepEqual(routes.toSorted(), [
     'GET /accounts/{account}',
