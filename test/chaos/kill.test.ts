@@ -3,7 +3,7 @@
  * paused. Every saga must end completed or compensated, money and stock must balance, and no write
  * of a replaced leader may commit.
  *
- * Each process runs all four services, and they call each other through the registry. Faults are
+ * Each process runs all four services. (failover.test.ts covers calls between processes.) Faults are
  * triggered by events instead of timers, so they hit work in progress on a machine of any speed:
  * a process is killed while it waits for the provider in a saga's step, and the leader is paused
  * while it waits for the statement. Triggers in the databases record what then happens.
@@ -54,10 +54,6 @@ const RECORD_ROUNDS = `
 test(`checkouts survive ${KILLS} kills and ${PAUSES} pauses of three instances`, async (t) => {
   const market = await Market.open({
     DATABASE_URL: await freshPostgresUrl(),
-    HOLDFAST_REGISTRY_URL: await freshPostgresUrl(),
-    HOLDFAST_URL_INVENTORY: 'registry',
-    HOLDFAST_URL_PAYMENTS: 'registry',
-    HOLDFAST_URL_LEDGER: 'registry',
   })
   const chaos = new Chaos(market)
   try {
