@@ -222,8 +222,9 @@ async function until(what: string, isDone: () => boolean | Promise<boolean>): Pr
     try {
       return await isDone()
     } catch (error) {
-      // On a busy machine, connecting to the database can time out.
+      // On a busy machine, the test's own connection or query can time out.
       if (isHoldfastError(error, 'HF_DB_UNREACHABLE')) return false
+      if (isHoldfastError(error, 'HF_DB_TIMEOUT')) return false
       throw error
     }
   }
