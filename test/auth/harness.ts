@@ -8,6 +8,7 @@ import { createServiceServer } from '../../packages/holdfast/src/host/service-se
 import {
   type ExternalService,
   type Service,
+  type System,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
@@ -38,8 +39,11 @@ export interface Harness {
 export async function startHarness(
   world: ManualWorld,
   services: readonly [Service, ...Service[]],
-  options: Partial<Pick<ServiceContext, 'database' | 'environment' | 'public'>> & {
+  options: Partial<
+    Pick<ServiceContext, 'database' | 'environment' | 'public' | 'sagas' | 'access'>
+  > & {
     readonly external?: readonly ExternalService[]
+    readonly clients?: System['clients']
   } = {},
 ): Promise<Harness> {
   const telemetry: TelemetryEvent[] = []
@@ -47,7 +51,11 @@ export async function startHarness(
   const start = (service: Service): ReturnType<typeof createServiceServer> =>
     createServiceServer({
       service,
-      system: system('test', { services, external: options.external ?? [] }),
+      system: system('test', {
+        services,
+        external: options.external ?? [],
+        clients: options.clients ?? [],
+      }),
       world,
       database: noSql,
       // `sendInternal` stands for any other service. Edges are tested elsewhere.

@@ -180,3 +180,12 @@ test('a missing or insecure setting is reported at startup', async () => {
   await assert.rejects(start({ jwks: 'keys.json' }), /neither a URL nor/)
   assert.throws(() => jwt({ algorithms: ['HS256'] }), /an algorithm is 'HS256'/)
 })
+
+test("another issuer's token does not fetch this issuer's keys", async () => {
+  const { issuer, world, endpoint, statusOf } = await start()
+  endpoint.status = 500
+  const before = world.network.sent.length
+
+  assert.equal(await statusOf(issuer.token({ sub: 'ada', iss: 'other' })), 401)
+  assert.equal(world.network.sent.length, before)
+})

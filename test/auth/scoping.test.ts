@@ -47,7 +47,11 @@ const front = contract(
   'front',
   {
     chosen: command({ ...chosen, http: { route: 'POST /chosen' } }),
-    derived: command({ ...derived, http: { route: 'POST /derived' } }),
+    derived: command({
+      ...derived,
+      idempotencyScope: 'principal',
+      http: { route: 'POST /derived' },
+    }),
     tenant: command({ ...derived, idempotencyScope: 'tenant', http: { route: 'POST /tenant' } }),
     shared: command({ ...derived, idempotencyScope: 'service' }),
     unsafe: command({ ...derived, idempotencyScope: 'service' }),
@@ -229,6 +233,10 @@ for (const engine of engines) {
     assert.equal(await send('shared', 'ada'), '"ada 3"')
     await send('unshare', 'ben')
     assert.equal(await send('derived', 'cleo'), '"cleo 5"')
+    const unmatched = running.telemetry.flatMap((each) =>
+      each.type === 'compensation.unmatched' ? [[each.operation, each.reason]] : [],
+    )
+    assert.deepEqual(unmatched, [['front.undo', 'no-call']])
   })
 
   test(`${engine.name}: only services that declare a principal receive it, and they validate it`, async (t) => {

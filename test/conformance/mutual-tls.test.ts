@@ -183,6 +183,8 @@ test('startup fails if a file is missing, expired, or belongs to another service
     [{ ...paymentsPair, key: ordersPair.key }, /tls\.key is not the key of/],
     [await issueFor('payments', ca, { lifetimeMs: -1_000 }), /is valid only from/],
     [await issueFor('payments', await createCa()), /does not lead to a valid root/],
+    [await issueFor('payments', ca, { usages: ['serverAuth'] }), /key usage clientAuth/],
+    [await issueFor('payments', ca, { usages: ['clientAuth'] }), /key usage serverAuth/],
   ] as const
   const options = { name: 'payments', identity: IDENTITY, ...rig.volumes.pathsOf('payments') }
 
@@ -194,6 +196,18 @@ test('startup fails if a file is missing, expired, or belongs to another service
   await assert.rejects(mutualTlsNetwork({ ...options, keyFile: paymentsPair.key }), (error) => {
     return !String(error).includes('PRIVATE KEY')
   })
+})
+
+test('a rotation to a certificate that a client cannot use keeps the previous one', async () => {
+  await using rig = new TlsRig()
+  const paths = rig.volumes.write('payments', paymentsPair, [ca])
+  const files = await CertificateFiles.open(paths, idOf('payments'))
+
+  rig.volumes.write('payments', await issueFor('payments', ca, { usages: ['serverAuth'] }), [ca])
+  await files.reload()
+
+  assert.match(String(await files.reload()), /key usage clientAuth/)
+  assert.equal(files.current.pair.cert, paymentsPair.cert)
 })
 
 async function startLimitedServer(rig: TlsRig, handshakeMsMax: number): Promise<string> {

@@ -16,7 +16,21 @@ export function readCredential(scheme: SecurityScheme, headers: Headers): string
     .map((pair) => pair.trim())
     .filter((pair) => pair.startsWith(prefix))
   // A sibling subdomain can add a second cookie with this name, and nothing says which one is ours.
-  return new Set(values).size === 1 ? values[0]?.slice(prefix.length) || undefined : undefined
+  if (new Set(values).size !== 1) return undefined
+  const value = decodeCookieValue(values[0]?.slice(prefix.length) ?? '')
+  // PostgreSQL rejects a NUL, so looking the session up would fail with a server error.
+  return value === '' || value.includes('\0') ? undefined : value
+}
+
+/** Removes the optional quotes of a cookie's value, and reverses the encoding of `setCookie`. */
+export function decodeCookieValue(sent: string): string {
+  const text = sent.replace(/^"(.*)"$/, '$1')
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    // Another application may have set the cookie without percent-encoding it.
+    return text
+  }
 }
 
 /**

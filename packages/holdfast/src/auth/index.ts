@@ -9,7 +9,7 @@ export {
   sessionCookie,
   type SessionCookieOptions,
 } from './authenticators.ts'
-export { isCrossOrigin, readCredential } from './credential.ts'
+export { decodeCookieValue, isCrossOrigin, readCredential } from './credential.ts'
 export {
   decodePrincipal,
   encodePrincipal,

@@ -2,7 +2,7 @@
  * Builds the part of a handler's context that every read-write transaction has.
  */
 import { confineToTenant } from '../auth/index.ts'
-import { currentPrincipal } from '../telemetry/index.ts'
+import { type BindToContext, captureContext, currentPrincipal } from '../telemetry/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
 import type { Principal, SagaWriter, Use } from '../model/index.ts'
@@ -23,15 +23,19 @@ export interface HandlerScope {
   collect(): Promise<readonly OutboxChange[]>
 }
 
-/** Opens the scope of one handler invocation. A retried transaction needs a new scope. */
+/**
+ * Opens the scope of one handler invocation. A retried transaction needs a new scope. Its functions
+ * act for the current operation, wherever they are called.
+ */
 export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction): HandlerScope {
   const { service } = serviceContext
+  const bind = captureContext()
   const pending = new PendingOperations()
   const writer = serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS
   const sagas: SagaWriter = {
-    get: (saga, id) => pending.track(writer.get(saga, id)),
-    start: (saga, state) => pending.track(writer.start(saga, state)),
-    cancel: (saga, id) => pending.track(writer.cancel(saga, id)),
+    get: bind((saga, id) => pending.track(writer.get(saga, id))),
+    start: bind((saga, state) => pending.track(writer.start(saga, state))),
+    cancel: bind((saga, id) => pending.track(writer.cancel(saga, id))),
   }
   const emitter = createEmitter(service.contract, {
     query: (text, params) => tx.frameworkQuery(text, params),
@@ -41,7 +45,7 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
   return {
     context: {
       tx: service.db.wrapExecutor(executor),
-      emit: emitter.emit,
+      emit: bindEmit(bind, emitter.emit),
       principal,
       sagas,
       use: useOf(serviceContext),
@@ -51,4 +55,13 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
       return emitter.collect()
     },
   }
+}
+
+function bindEmit(bind: BindToContext, emit: Emitter['emit']): Emitter['emit'] {
+  return Object.fromEntries(
+    Object.entries(emit).map(([name, emitEvent]) => [
+      name,
+      Object.assign(bind(emitEvent), { cancel: bind((id: string) => emitEvent.cancel(id)) }),
+    ]),
+  )
 }

@@ -6,6 +6,8 @@
  *   U1. Each operation with a public route has exactly one rule, and no other operation has one.
  *   U2. A public command whose idempotency keys are shared by all users has a rule that examines
  *       the request, because the key alone no longer separates them.
+ *   U6. With `tenancy`, no idempotency key is shared by tenants, because a replay bypasses row-level
+ *       security.
  */
 import type { Authenticator } from './authenticator.ts'
 import type { Contract, HandlerInput } from './contract.ts'
@@ -65,7 +67,7 @@ export interface Tenancy {
 export interface AuthenticationOptions {
   /**
    * How public requests are authenticated. With several authenticators, the first one that accepts
-   * a credential decides.
+   * a credential decides, unless the request also has a token or key that none accepts.
    *
    * @defaultValue none, so all public requests are anonymous
    */
@@ -149,6 +151,12 @@ function findSetupProblems(
   if (tenancy === undefined) return problems
   if (typeof tenancy.role !== 'string' || !ROLE_NAME.test(tenancy.role))
     problems.push(`tenancy.role must match ${ROLE_NAME.source}`)
+  for (const each of Object.values(contract['~contract'].operations)) {
+    if (each.kind === 'command' && each.idempotencyScope === 'service' && !each.compensates)
+      problems.push(
+        `one tenant would receive another's stored response of '${each.name}', so with \`tenancy\` use idempotencyScope 'tenant', not 'service'`,
+      )
+  }
   if (subscriptions.some(({ maxBatchSize }) => maxBatchSize !== undefined))
     problems.push('a batch mixes tenants, so with `tenancy` use subscribe(), not subscribeBatch()')
   return problems

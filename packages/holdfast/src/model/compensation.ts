@@ -24,7 +24,8 @@ export interface Compensation<Name extends string = string> {
  * then fails with HF_IDEMPOTENCY_KEY_CANCELLED, even if it had not arrived yet.
  *
  * @throws HF_DECLARATION_INVALID from `contract`, unless `name` is a command with an idempotency
- *   key and no other compensation.
+ *   key and no other compensation. In a contract with a principal, a command with a derived key
+ *   must also state its `idempotencyScope`, because a compensation finds only calls in that scope.
  * @see Garcia-Molina & Salem, Sagas, SIGMOD 1987
  * @example
  * const inventory = contract('inventory', {

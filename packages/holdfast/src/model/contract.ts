@@ -252,7 +252,8 @@ interface IdempotencyOptions<I extends Schema> {
    * Which requests share a key that is derived from the input, if the contract declares a
    * principal. With `'principal'`, each user has separate keys, and so does work without a user.
    * Choose `'tenant'` or `'service'` if the command must take effect once even when different users
-   * or a background job send it. They then receive the same stored response.
+   * or a background job send it. They then receive the same stored response. A command with a
+   * compensation must state its scope, and a service with `tenancy` rejects `'service'`.
    *
    * @defaultValue 'principal'
    */
@@ -502,6 +503,7 @@ export function contract<Ops extends Operations>(
       throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
   }
   const entries = resolveCompensations(name, operations)
+  if (options.principal !== undefined) assertCompensationScopes(name, entries)
   for (const [key, op] of entries) {
     const problem =
       op.kind === 'event' ? undefined : checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses)
@@ -519,6 +521,21 @@ export function contract<Ops extends Operations>(
     ...named,
     '~contract': { name, operations: named, ...options },
   }) as unknown as ContractOf<Ops>
+}
+
+/** The default scope is a trap when an operator or a job undoes what a user did. */
+function assertCompensationScopes(
+  name: string,
+  entries: readonly (readonly [string, Command | Query | Event])[],
+): void {
+  for (const [key, op] of entries) {
+    if (op.kind !== 'command' || op.compensates === undefined) continue
+    if (typeof op.idempotencyKey !== 'function' || op.idempotencyScope !== undefined) continue
+    throwInvalidContract(
+      name,
+      `'${key}' undoes only calls in its own idempotency scope, so '${op.compensates}' must state its idempotencyScope: 'principal' if only the same user undoes a call, otherwise 'tenant' or 'service'`,
+    )
+  }
 }
 
 /** Lists the operations, with each compensation replaced by its command. */

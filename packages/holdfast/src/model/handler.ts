@@ -123,7 +123,8 @@ export interface CallOptions {
    * The principal that the call acts for. It is sent only if the callee's contract declares one,
    * and never to an external service.
    *
-   * @defaultValue the principal of the current handler
+   * @defaultValue the principal of the handler that received `call`, and none for `createClient`
+   *   and `wrap`
    */
   readonly principal?: AnyPrincipal
 }

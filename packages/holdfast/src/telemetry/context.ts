@@ -5,7 +5,7 @@
  * Only these values propagate implicitly. Transactions are always passed explicitly, so that a
  * statement that runs in the wrong transaction is visible in the code (ADR 0016).
  */
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { assert } from '../errors/index.ts'
 import type { Deadline } from '../time/index.ts'
 import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
@@ -62,6 +62,32 @@ export function currentContext(): OperationContext | undefined {
 /** Runs `work` with `context` as the current context, including in any task that it starts. */
 export function runInContext<T>(context: OperationContext, work: () => T): T {
   return storage.run(context, work)
+}
+
+/** Returns a function that runs `work` in a context that was captured earlier. */
+export type BindToContext = <Args extends readonly unknown[], Result>(
+  work: (...args: Args) => Result,
+) => (...args: Args) => Result
+
+/**
+ * Captures the current context for the functions that a handler receives.
+ *
+ * A shared queue, batch loader or event emitter runs a callback in the context of whichever
+ * operation triggered it, so a function that looked up its principal could act for another user.
+ * There, all async-local state is restored, including the marker of an open transaction. Within
+ * the same operation that marker is kept, so that a call inside `read` is still detected.
+ */
+export function captureContext(): BindToContext {
+  const context = storage.getStore()
+  const resource = new AsyncResource('holdfast.operation')
+  return (work) =>
+    (...args) => {
+      const current = storage.getStore()
+      if (current === context) return work(...args)
+      if (context !== undefined && current?.trace === context.trace)
+        return storage.run(context, () => work(...args))
+      return resource.runInAsyncScope(() => work(...args))
+    }
 }
 
 /** Returns the principal of the current operation. It is plain JSON and holds no credential. */

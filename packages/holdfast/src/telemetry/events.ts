@@ -166,6 +166,17 @@ export type TelemetryEvent =
       readonly resumesAt: string
     }
   | {
+      /**
+       * A compensation succeeded, but found no call to undo. That is expected if the original never
+       * committed. Otherwise it was sent with another key, input, caller or principal.
+       */
+      readonly type: 'compensation.unmatched'
+      readonly service: string
+      readonly operation: string
+      readonly reason: 'no-call' | 'other-input'
+      readonly traceId: string | undefined
+    }
+  | {
       readonly type: 'lease'
       readonly service: string
       readonly name: string

@@ -2,6 +2,8 @@
  * Telemetry events, W3C trace context, and the context of the request that is being handled.
  */
 export {
+  type BindToContext,
+  captureContext,
   currentContext,
   currentPrincipal,
   runInContext,

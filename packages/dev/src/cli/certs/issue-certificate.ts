@@ -24,6 +24,8 @@ export interface CertificateRequest {
   readonly uris?: readonly string[]
   /** True for a certificate that can sign others. @defaultValue false */
   readonly isCa?: boolean
+  /** The extended key usages of a leaf. @defaultValue both */
+  readonly usages?: readonly ('serverAuth' | 'clientAuth')[]
   /** @defaultValue the certificate is self-signed */
   readonly issuer?: IssuedCertificate
 }
@@ -61,16 +63,16 @@ export async function issueCertificate(request: CertificateRequest): Promise<Iss
   return { cert: `${certificate.toString('pem')}\n`, key: key.toString() }
 }
 
-function usageExtensions({ isCa = false, uris = [] }: CertificateRequest): x509.Extension[] {
+function usageExtensions(request: CertificateRequest): x509.Extension[] {
+  const { isCa = false, uris = [], usages = ['serverAuth', 'clientAuth'] } = request
   const { keyCertSign, digitalSignature } = x509.KeyUsageFlags
-  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage
   return [
     new x509.BasicConstraintsExtension(isCa, undefined, true),
     new x509.KeyUsagesExtension(isCa ? keyCertSign : digitalSignature, true),
     ...(isCa
       ? []
       : [
-          new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth]),
+          new x509.ExtendedKeyUsageExtension(usages.map((name) => x509.ExtendedKeyUsage[name])),
           // Holdfast checks only the URI. The other names are for tools such as curl.
           new x509.SubjectAlternativeNameExtension([
             ...uris.map((value) => ({ type: 'url' as const, value })),

@@ -55,6 +55,8 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
     case 'access.denied':
       return `✗ ${event.operation.padEnd(30)} ${event.enforced ? paint('red', 'denied') : paint('yellow', 'would be denied')}  ${event.detail}`
+    case 'compensation.unmatched':
+      return `↩ ${event.operation.padEnd(30)} ${paint('yellow', 'nothing to undo')}  ${event.reason}`
     case 'saga':
       return describeSaga(event)
     case 'lifecycle':

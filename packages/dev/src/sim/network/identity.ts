@@ -29,7 +29,10 @@ export function withWorkloadClient(system: System): System {
   const uses = system.services.map(({ contract }) =>
     edge(contract, { deadline: '1s', only: 'all' }),
   )
-  const extended = { ...system, clients: [...system.clients, client(WORKLOAD_NAME, { uses })] }
+  const extended = {
+    ...system,
+    clients: [...system.clients, client(WORKLOAD_NAME, { uses, assertsPrincipal: true })],
+  }
   cache.set(system, extended)
   return extended
 }

@@ -4,6 +4,7 @@
  */
 import type { JWTVerifyGetKey } from 'jose'
 import { JWTClaimValidationFailed, JWTExpired } from 'jose/errors'
+import { decodeJwt } from 'jose/jwt/decode'
 import { jwtVerify } from 'jose/jwt/verify'
 import { HoldfastError } from '../../errors/index.ts'
 import {
@@ -112,6 +113,9 @@ function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier 
   const { toPrincipal = ({ sub }) => ({ id: sub }) } = options
   return {
     verify: async ({ credential, ...context }) => {
+      // Another issuer's token must neither cause nor wait for a fetch of this issuer's keys.
+      if (namesOtherIssuer(credential, checks.issuer))
+        return new Unverified('invalid', "the 'iss' claim is missing or invalid")
       const currentDate = toDate(host.world.clock.wallMs())
       const result = await jwtVerify(credential, findKey, { ...checks, currentDate }).catch(explain)
       if (result instanceof Unverified) return result
@@ -119,6 +123,15 @@ function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier 
       if (typeof sub !== 'string') return new Unverified('invalid', "the 'sub' claim is invalid")
       return toPrincipal({ ...result.payload, sub }, context)
     },
+  }
+}
+
+/** The claim is not verified yet, so it can only be a reason to reject the token. */
+function namesOtherIssuer(token: string, issuer: string): boolean {
+  try {
+    return decodeJwt(token).iss !== issuer
+  } catch {
+    return true
   }
 }
 

@@ -2,8 +2,9 @@
  * Loads a certificate, its key and the trusted CAs from files, and reloads them when they change.
  *
  * Invariants:
- *   C1. The pair in use was complete, matching, of the expected identity and trusted when it was
- *       loaded. Anything else leaves the previous pair in use and is reported.
+ *   C1. The pair in use was complete, matching, of the expected identity, usable by a client and a
+ *       server, and trusted when it was loaded. Anything else leaves the previous pair in use and
+ *       is reported.
  *   C2. A change is applied only after two consecutive reads agree. A file that is cut off between
  *       two certificates looks valid, and a certificate and its key are not written at once.
  *   C3. The CAs are reloaded independently of the pair, so a broken pair cannot delay the removal
@@ -52,6 +53,9 @@ type Contents = Readonly<Record<keyof CertificatePaths, FileContent>>
 
 /** A certificate is reported as overdue for renewal in this last fraction of its lifetime. */
 const OVERDUE_FRACTION = 0.1
+
+/** One certificate serves both ends of connections (RFC 5280, section 4.2.1.12). */
+const REQUIRED_USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
 
 /** The current credentials of one service. */
 export class CertificateFiles {
@@ -120,6 +124,11 @@ export class CertificateFiles {
     const id = spiffeIdOf(chain[0])
     if (id !== this.#id)
       throw this.#invalid('certFile', `has ${id ?? 'no single SPIFFE ID'}, expected ${this.#id}`)
+    for (const [usage, oid] of Object.entries(REQUIRED_USAGES)) {
+      // A certificate without the extension allows every usage. An issuer's limits apply too.
+      if (chain.some(({ keyUsage }) => keyUsage?.includes(oid) === false))
+        throw this.#invalid('certFile', `does not allow the extended key usage ${usage}`)
+    }
     const pair = { cert, key, chain }
     this.#assertTrusted(pair, bundle)
     return pair

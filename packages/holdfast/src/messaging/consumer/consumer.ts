@@ -133,7 +133,7 @@ async function parseReceivedEvent(
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
-  const principal = await validatePrincipal(serviceContext, envelope)
+  const principal = await validatePrincipal(serviceContext, envelope, subscription)
   return {
     envelope,
     subscription,
@@ -144,11 +144,18 @@ async function parseReceivedEvent(
 
 /** Returns the event's principal, if it has one and this service's contract declares one. */
 async function validatePrincipal(
-  { service }: ServiceContext,
+  { service, system }: ServiceContext,
   { event, principal }: Envelope,
+  { event: { contract: producer } }: Subscription,
 ): Promise<Principal | undefined> {
   const schema = service.contract['~contract'].principal
   if (schema === undefined || principal === undefined) return undefined
+  if (system.external.some(({ name }) => name === producer)) {
+    throw new HoldfastError('HF_EVENT_INVALID', {
+      detail: `${event}: it has a principal, but an external producer cannot act for a user`,
+      fix: 'Send the event without the attribute `holdfastprincipal`.',
+    })
+  }
   const parsed = await receivePrincipal(schema, principal)
   if ('principal' in parsed) return parsed.principal
   throw new HoldfastError('HF_EVENT_INVALID', {

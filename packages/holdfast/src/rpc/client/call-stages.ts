@@ -44,10 +44,11 @@ export function startCall(
   const { deadlineMs, edge } = reference.policy
   const parent = currentContext()
   const beganMs = clock.monotonicMs()
-  // A wrapped function runs in this process, where it can make calls for the principal.
+  // A wrapped function sends nothing, but its cache separates principals.
   const passesPrincipal =
     caller.isInProcess === true ||
     (reference.operation.acceptsPrincipal === true && !caller.isExternal(reference.target))
+  const inherited = caller.inheritsPrincipal === true ? parent?.principal : undefined
   const availableMs =
     parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
   return new CallContext({
@@ -63,7 +64,7 @@ export function startCall(
         ? parent?.userPriority
         : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
-    principal: passesPrincipal ? (options.principal ?? parent?.principal) : undefined,
+    principal: passesPrincipal ? (options.principal ?? inherited) : undefined,
   })
 }
 

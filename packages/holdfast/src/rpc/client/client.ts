@@ -37,7 +37,8 @@ export function createServiceClient(serviceContext: ServiceContext): Call {
 
 /**
  * Creates a client for a program that is not a Holdfast service. Services accept its calls only if
- * the system declares it under `name`, with `client`.
+ * the system declares it under `name`, with `client`. A call has a principal only if it passes one,
+ * even if it is made inside a handler.
  *
  * @example
  * const call = createClient({ world, name: 'support', resolve: () => 'http://payments:8080' })
@@ -128,6 +129,7 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
     declares,
     isExternal,
     credentials,
+    inheritsPrincipal: true,
   })
 }
 

@@ -28,6 +28,11 @@ export type Resolve = (target: string) => string | readonly string[]
 
 /** The calling side of an edge: a service, or a standalone program. */
 export interface Caller {
+  /**
+   * True if calls act for the principal of the current context. Only a service's calls do, because
+   * they are bound to their handler. A shared client could run in another user's context.
+   */
+  readonly inheritsPrincipal?: boolean
   readonly name: string
   readonly world: World
   /** Finds the endpoints of a callee. Throws HF_CALL_NOT_SENT if the callee is unknown. */

@@ -15,6 +15,7 @@
  *   A4. A caller that has no edge to the service gets the same response for every path.
  *   A5. Each pair of caller and operation is reported at most once per REPORT_INTERVAL_MS, and so
  *       are at most UNKNOWN_CALLERS_MAX names that the system does not declare.
+ *   A6. A client states a principal only if its declaration allows that.
  */
 import type { ServiceContext } from '../../context/index.ts'
 import { HoldfastError, type HoldfastErrorOptions } from '../../errors/index.ts'
@@ -90,7 +91,8 @@ export class AccessControl {
 
   /** Returns the response that denies a request, or `undefined` if the request may proceed. */
   checkRequest(request: Sender, caller: string, route: Route): Reply | undefined {
-    const denial = this.#findDenial(caller, route)
+    const denial =
+      this.#findDenial(caller, route) ?? this.#findImpersonation(request, caller, route)
     return denial !== undefined && this.#deny(request, denial) ? this.#reject() : undefined
   }
 
@@ -132,6 +134,14 @@ export class AccessControl {
     if (operations !== undefined || this.#producers.has(caller)) return undefined
     const reason = `call '${this.#serviceContext.service.name}', because it declares no edge to that service`
     return { kind: 'call', operation: 'unknown', reason }
+  }
+
+  #findImpersonation({ headers }: Sender, caller: string, route: Route): Denial | undefined {
+    if (route.kind !== 'operation' || headers[header.principal] === undefined) return undefined
+    const declared = this.#serviceContext.system.clients.find(({ name }) => name === caller)
+    if (declared === undefined || declared.assertsPrincipal) return undefined
+    const reason = `call ${route.qualifiedName} with a principal. Declare the client with \`assertsPrincipal: true\` if it may act as any user`
+    return { kind: 'call', operation: route.qualifiedName, reason }
   }
 
   #notProducer(): Denial {

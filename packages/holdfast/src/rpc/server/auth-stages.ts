@@ -20,6 +20,7 @@ import {
   type SqlExecutor,
   Unverified,
 } from '../../model/index.ts'
+import { captureContext } from '../../telemetry/index.ts'
 import { header } from '../protocol/headers.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import { problemReply, type Reply } from '../protocol/problem-details.ts'
@@ -78,9 +79,9 @@ export function credentials(server: ServerContext): Interceptor | undefined {
       // A shared cache would store the response to a request with a cookie or an API key.
       if (reply !== undefined && incoming.credentials !== undefined)
         reply.headers['cache-control'] ??= 'no-store'
-      // If the handler allows caching, one user's response must not be served to another.
-      const caching = reply?.headers['cache-control'] ?? 'no-store'
-      if (reply !== undefined && caching !== 'no-store')
+      // A response that can be cached, even an anonymous one, must not be served to another user.
+      const isCacheable = reply !== undefined && reply.headers['cache-control'] !== 'no-store'
+      if (isCacheable && isOnDeclaredRoute(incoming))
         reply.headers['vary'] = addToList(reply.headers['vary'], credentialHeaders)
     },
   }
@@ -182,13 +183,14 @@ function createReader(
   { deadline, principal }: RequestContext,
   tenancy: Service['tenancy'],
 ): SqlExecutor {
-  return {
-    query: async <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) =>
+  const query = captureContext()(
+    async <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) =>
       serviceContext.database.transaction(
         { timeoutMs: deadline.remainingMs(), readOnly: true },
         async (tx) => confineToTenant({ tenancy }, tx, principal).query<Row>(text, params, rowMode),
       ),
-  }
+  )
+  return { query }
 }
 
 function prebuildAnonymousRejection(service: Service): () => Reply {

@@ -9,6 +9,7 @@
  * Invariants:
  *   A1. Only a hash of a credential outlives its request.
  *   A2. Once an address has used its budget, its unknown credentials are not verified.
+ *   A3. A valid credential neither hides an invalid one in the same request nor saves its cost.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -38,8 +39,7 @@ const CREDENTIAL_CHARS_MAX = 8_192
 /** A shorter credential could be part of a principal by coincidence. */
 const SECRET_CHARS_MIN = 16
 
-interface Presented extends Verifier {
-  readonly kind: Authenticator['kind']
+interface Presented extends Verifier, Pick<Authenticator, 'kind' | 'securityScheme'> {
   readonly credential: string
 }
 
@@ -47,6 +47,11 @@ interface Presented extends Verifier {
 export interface PresentedCredentials {
   readonly presented: readonly Presented[]
   readonly hash: string
+}
+
+interface Verdict {
+  readonly result: Principal | Unverified | undefined
+  readonly hasUnknownSession: boolean
 }
 
 type Lookup = Omit<CredentialContext, 'credential'>
@@ -82,6 +87,11 @@ export class Authentication {
     return this.#verifiers
   }
 
+  /** Returns the other origins whose pages may send commands, according to `sessionCookie`. */
+  trustedOrigins(): readonly string[] {
+    return this.start().flatMap(({ trustedOrigins = [] }) => trustedOrigins)
+  }
+
   /** Returns the credentials of a request, or `undefined` if it has none. */
   find({ headers }: IncomingRequest): PresentedCredentials | undefined {
     const presented = this.start().flatMap((verifier) => {
@@ -114,15 +124,20 @@ export class Authentication {
     address: string,
     lookup: Lookup,
   ): Promise<Principal | Unverified | undefined> {
-    const result = await this.#verifyAny(presented, lookup).catch((error: unknown) => {
+    const verdict = await this.#verifyAll(presented, lookup).catch((error: unknown) => {
       // A malformed credential can make an authenticator throw, but a known one is not to blame.
       if (!this.#accounts.has(hash)) this.#recordFailure(address)
       throw error
     })
+    const { result, hasUnknownSession } = verdict
     if (result instanceof Unverified && result.kind === 'unavailable') return result
-    this.#accounts.delete(hash)
+    const isRepeated = this.#accounts.delete(hash)
     if (result === undefined || result instanceof Unverified) this.#recordFailure(address)
-    else this.#remember(hash, result)
+    else {
+      // A browser repeats an expired cookie with every request, but only a new one can be a guess.
+      if (hasUnknownSession && !isRepeated) this.#recordFailure(address)
+      this.#remember(hash, result)
+    }
     return result
   }
 
@@ -136,6 +151,23 @@ export class Authentication {
     if (this.#accounts.size > REMEMBERED_MAX) this.#accounts.delete(oldest)
   }
 
+  /** The first valid credential gives the principal, unless a token or key is rejected (A3). */
+  async #verifyAll(presented: readonly Presented[], lookup: Lookup): Promise<Verdict> {
+    let principal: Principal | undefined
+    let hasUnknownSession = false
+    for (const readers of Map.groupBy(presented, locationOf).values()) {
+      const isSession = readers.every(({ kind }) => kind === 'sessionCookie')
+      if (isSession && principal !== undefined) continue
+      // oxlint-disable-next-line no-await-in-loop -- a rejection makes further checks unnecessary.
+      const result = await this.#verifyAny(readers, lookup)
+      if (result instanceof Unverified) return { result, hasUnknownSession }
+      hasUnknownSession ||= result === undefined
+      principal ??= result
+    }
+    return { result: principal, hasUnknownSession }
+  }
+
+  /** Checks one credential with the authenticators that read it, such as those of two issuers. */
   async #verifyAny(
     presented: readonly Presented[],
     lookup: Lookup,
@@ -173,6 +205,11 @@ export class Authentication {
     if (isSecret && JSON.stringify(parsed.principal).includes(credential)) throw leakError()
     return parsed.principal
   }
+}
+
+/** Names the header or cookie that holds a credential. */
+function locationOf({ securityScheme: scheme }: Presented): string {
+  return scheme.type === 'http' ? 'header authorization' : `${scheme.in} ${scheme.name}`
 }
 
 function leakError(): HoldfastError {

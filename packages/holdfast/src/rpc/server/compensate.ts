@@ -29,6 +29,7 @@ import {
 import type { Transaction } from '../../db/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { validate } from '../../serialization/index.ts'
+import { currentContext } from '../../telemetry/index.ts'
 import { REFUSED_STATUS } from '../protocol/problem-details.ts'
 import { bodyFor } from './serialize-response.ts'
 
@@ -38,6 +39,8 @@ type AnyHandler = Handler<never, never, unknown>
 export interface CompensationRequest {
   /** The name of the original command. */
   readonly compensates: string
+  /** The compensation's name for telemetry, such as `inventory.release`. */
+  readonly operation: string
   /** The claim of the original call. */
   readonly claim: Claim
   readonly handler: AnyHandler
@@ -59,6 +62,7 @@ export async function compensate(
   let prepared: unknown
   if (handler.prepare !== undefined) {
     const original = await cancelOriginal(serviceContext, request)
+    if (original.kind === 'other') reportUnmatched(serviceContext, request, original.kind)
     if (original.kind === 'other' || (original.kind === 'compensated' && original.isSameInput))
       return { status: 200, body: 'null', isReplayed: true }
     const output = hasSucceeded(original)
@@ -68,12 +72,14 @@ export async function compensate(
   }
   const { timeoutMs, onBegin } = request.awaitConnection()
   let isReplayed = false
+  let found: CompensatedCall['kind'] | undefined
   const response = await executeCommand(
     serviceContext,
     { claim: undefined, timeoutMs },
     async (tx) => {
       onBegin()
       const original = await lockCompensated(tx, claim)
+      found = original.kind
       isReplayed = original.kind === 'other' || original.kind === 'compensated'
       if (!isReplayed) tx.beforeCommit(finishCompensationStatement(claim))
       if (!hasSucceeded(original)) return NOTHING_TO_UNDO
@@ -81,7 +87,24 @@ export async function compensate(
       return request.run(withOutput(handler, output), tx, prepared)
     },
   )
+  reportUnmatched(serviceContext, request, found)
   return { ...response, isReplayed }
+}
+
+/** The caller sees a success, so only telemetry can show that nothing was undone. */
+function reportUnmatched(
+  { service, onTelemetry }: ServiceContext,
+  { operation }: CompensationRequest,
+  found: CompensatedCall['kind'] | undefined,
+): void {
+  if (found !== 'absent' && found !== 'other') return
+  onTelemetry({
+    type: 'compensation.unmatched',
+    service: service.name,
+    operation,
+    reason: found === 'absent' ? 'no-call' : 'other-input',
+    traceId: currentContext()?.trace.traceId,
+  })
 }
 
 /** Commits the cancellation of the key, so that the original can no longer commit (X2). */

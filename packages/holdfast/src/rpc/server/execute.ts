@@ -10,7 +10,7 @@
  *   E3. An output or business error that violates the contract rolls the transaction back.
  */
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import type { Handler } from '../../model/index.ts'
+import type { Handler, SagaWriter } from '../../model/index.ts'
 import {
   type Claim,
   type CommandResponse,
@@ -26,11 +26,18 @@ import { UnstorableEventError } from '../../outbox/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { confineToTenant } from '../../auth/index.ts'
-import { runWithPrincipal } from '../../telemetry/index.ts'
+import { captureContext, runWithPrincipal } from '../../telemetry/index.ts'
+import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
-import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
+import {
+  operationNameOf,
+  operationOf,
+  type ServerContext,
+  type RequestContext,
+  type Interceptor,
+} from './types.ts'
 import type { LoadMonitor } from './load-monitor.ts'
 import { type Reply, createReply } from '../protocol/problem-details.ts'
 import { header } from '../protocol/headers.ts'
@@ -72,8 +79,13 @@ function toReply(
   // A replayed response was produced earlier, so any degradation during this attempt does not apply
   // to it.
   if (degraded !== undefined && !isReplayed) response.headers[header.degraded] = degraded
-  if (head === undefined) return response
-  return { ...response, headers: { ...head.headers, ...response.headers }, cookies: head.cookies }
+  if (!isPublic(incoming)) return response
+  const headers = {
+    ...head?.headers,
+    ...restrictCaching(operationOf(incoming).http, head),
+    ...response.headers,
+  }
+  return { ...response, headers, ...(head === undefined ? {} : { cookies: head.cookies }) }
 }
 
 /** Makes a request wait for the handler scheduler, and rejects it if the wait was too long. */
@@ -137,6 +149,7 @@ async function handleCompensation(
   assert(claim !== undefined, 'C3: a compensation has an idempotency key')
   const response = await compensate(serviceContext, {
     compensates,
+    operation: operationNameOf(incoming),
     claim,
     handler,
     remainingMs: () => incoming.deadline.remainingMs(),
@@ -243,7 +256,7 @@ async function runQueryHandler(
       confineToTenant(serviceContext.service, tx, incoming.principal),
     ),
     principal: incoming.principal,
-    sagas: serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS,
+    sagas: bindSagaReader(serviceContext.sagas?.inTransaction(tx)),
     use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
@@ -258,6 +271,12 @@ async function runQueryHandler(
   } catch (cause) {
     throw toRollbackError(cause)
   }
+}
+
+/** Makes a query's `sagas` act for the current operation, wherever it is called. */
+function bindSagaReader(sagas: SagaWriter | undefined): Pick<SagaWriter, 'get'> {
+  if (sagas === undefined) return NO_SAGAS
+  return { get: captureContext()((saga, id) => sagas.get(saga, id)) }
 }
 
 /**

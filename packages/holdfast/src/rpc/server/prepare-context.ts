@@ -3,7 +3,7 @@
  */
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
-import { currentPrincipal } from '../../telemetry/index.ts'
+import { type BindToContext, captureContext, currentPrincipal } from '../../telemetry/index.ts'
 import type { Deadline } from '../../time/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
@@ -16,7 +16,7 @@ interface PrepareScope {
 
 /**
  * Creates the context for one request or event. The `AbortSignal` is created only if the handler
- * reads it.
+ * reads it. Its functions act for the current operation, wherever they are called.
  */
 export function createPrepareContext<Subject extends object>(
   subject: Subject,
@@ -24,15 +24,27 @@ export function createPrepareContext<Subject extends object>(
   timed: TimedSignal,
   { serviceContext, deadline }: PrepareScope,
 ): Subject & BasePrepareContext {
+  const bind = captureContext()
+  const sagas = serviceContext.sagas?.outsideTransaction(timed) ?? NO_SAGAS
   return {
     ...subject,
     principal: currentPrincipal(),
-    call: refuseInsideRead(call),
-    sagas: serviceContext.sagas?.outsideTransaction(timed) ?? NO_SAGAS,
+    call: bindCall(bind, refuseInsideRead(call)),
+    sagas: {
+      get: bind((saga, id) => sagas.get(saga, id)),
+      wait: bind((saga, id, options) => sagas.wait(saga, id, options)),
+    },
     use: useOf(serviceContext),
-    read: (work) => runRead(serviceContext, deadline, work),
+    read: bind((work) => runRead(serviceContext, deadline, work)),
     get signal() {
       return timed.signal
     },
   }
+}
+
+function bindCall(bind: BindToContext, call: Call): Call {
+  const outcome: Call['outcome'] = bind((operation, input, options) =>
+    call.outcome(operation, input, options),
+  )
+  return Object.assign(bind(call), { outcome })
 }

@@ -80,7 +80,7 @@ export class ResultEncoder {
   #buildHead(internal: number, status: number): ResponseHead | undefined {
     const { http } = this.#operation
     if (http === undefined || (this.response.isEmpty && status === internal)) return undefined
-    return this.response.build(status, http)
+    return this.response.build(status)
   }
 
   #isRefusal(result: unknown): result is Refusal {

@@ -289,7 +289,8 @@ function deadlineExpiredError(ms: number): HoldfastError {
  * arriving, so slow public clients cannot block internal calls. At the public limit, a new upload
  * evicts the oldest upload of the client that has the most.
  */
-export function body({ serviceContext }: ServerContext): Interceptor {
+export function body(server: ServerContext): Interceptor {
+  const { serviceContext } = server
   const { clock } = serviceContext.world
   const publicUploads = new FairSlots<() => void>(UPLOADS_MAX)
   let internalUploads = 0
@@ -330,9 +331,7 @@ export function body({ serviceContext }: ServerContext): Interceptor {
   return {
     onRequest: (incoming) => {
       const isDeclared = incoming.route.kind === 'operation' && incoming.route.isPublic
-      const upload = isDeclared
-        ? readRouteInput(serviceContext, incoming)
-        : readInput(incoming.request)
+      const upload = isDeclared ? readRouteInput(server, incoming) : readInput(incoming.request)
       return upload instanceof Promise ? wait(incoming, upload) : storeRawInput(incoming, upload)
     },
   }

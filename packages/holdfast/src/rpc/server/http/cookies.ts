@@ -1,6 +1,7 @@
 /**
  * Reads the `Cookie` header and writes `Set-Cookie` (RFC 6265).
  */
+import { decodeCookieValue } from '../../../auth/index.ts'
 import { type CookieOptions, describeUnknownOption, HTTP_TOKEN } from '../../../model/index.ts'
 import { durationMs } from '../../../time/index.ts'
 
@@ -10,13 +11,7 @@ export function readCookie(header: string | undefined, name: string): string | u
     ?.split(';')
     .map((each) => each.trim())
     .find((each) => each.startsWith(`${name}=`))
-  const text = pair?.slice(name.length + 1).replace(/^"(.*)"$/, '$1')
-  try {
-    return text === undefined ? undefined : decodeURIComponent(text)
-  } catch {
-    // Another application may have set the cookie without percent-encoding it.
-    return text
-  }
+  return pair === undefined ? undefined : decodeCookieValue(pair.slice(name.length + 1))
 }
 
 /** The percent sign, and what a cookie value cannot contain. A base64 token stays unchanged. */

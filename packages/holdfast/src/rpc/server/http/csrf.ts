@@ -19,9 +19,15 @@ const UNCHECKED_TYPE =
   /^\s*($|;|text\/plain|multipart\/form-data|application\/x-www-form-urlencoded)/i
 
 /** @throws HF_ORIGIN_FORBIDDEN (effect none) if an untrusted page caused the request. */
-export function assertNotForged(method: string, headers: Headers, cors: Cors | undefined): void {
+export function assertNotForged(
+  method: string,
+  headers: Headers,
+  cors: Cors | undefined,
+  trustedOrigins: () => readonly string[],
+): void {
   if (method !== 'POST' || !UNCHECKED_TYPE.test(headers[header.contentType] ?? '')) return
   if (isSameOrigin(headers) || isTrusted(headers, cors)) return
+  if (trustedOrigins().some((origin) => origin === headers['origin'])) return
   throw new HoldfastError('HF_ORIGIN_FORBIDDEN', {
     detail: 'a page on another origin sent this request without a CORS preflight',
   })

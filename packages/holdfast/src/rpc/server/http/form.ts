@@ -9,6 +9,7 @@
 import type { HoldfastError } from '../../../errors/index.ts'
 import { parseJson, type TextField } from '../../../serialization/index.ts'
 import { excerpt, malformedError } from '../body.ts'
+import { checkMultipart } from './multipart-limits.ts'
 
 /** The fields of a query string or a body. */
 export interface SentFields {
@@ -57,7 +58,7 @@ function splitPairs(text: string): readonly Pair[] {
 
 async function parseMultipart(bytes: Uint8Array, contentType: string): Promise<SentFields> {
   const form = await new Response(Uint8Array.from(bytes), {
-    headers: { 'content-type': contentType },
+    headers: { 'content-type': checkMultipart(bytes, contentType, VALUES_MAX) },
   })
     // oxlint-disable-next-line typescript/no-deprecated -- it is discouraged for unbounded bodies only.
     .formData()

@@ -52,14 +52,9 @@ export class ResponseHeadBuilder implements HttpResponse {
   }
 
   /** @throws RangeError if the headers and cookies are too large. */
-  build(status: number, route: HttpRoute): ResponseHead {
+  build(status: number): ResponseHead {
     const headers = Object.fromEntries(this.#headers ?? [])
     const cookies = this.#cookies ?? []
-    // A cache must not serve this response for a request with another input.
-    const varies = Object.values(route.headers ?? {}).flatMap((name) => name ?? [])
-    if (route.cookies !== undefined) varies.push('cookie')
-    if (headers['cache-control'] !== undefined && varies.length > 0)
-      headers['vary'] = addToList(headers['vary'], varies)
     const bytes = [...Object.entries(headers).flat(), ...cookies].join(': ').length
     if (bytes > HEAD_BYTES_MAX)
       throw new RangeError(
@@ -67,6 +62,33 @@ export class ResponseHeadBuilder implements HttpResponse {
       )
     return { status, headers, cookies }
   }
+}
+
+/**
+ * Returns the headers that keep a cache from giving one client's response to another. They replace
+ * those of the handler.
+ */
+export function restrictCaching(
+  route: HttpRoute | undefined,
+  head: ResponseHead | undefined,
+): Readonly<Record<string, string>> {
+  const { 'cache-control': caching, vary } = head?.headers ?? {}
+  const setsCookie = (head?.cookies?.length ?? 0) > 0
+  const inputs = Object.values(route?.headers ?? {}).flatMap((name) => name ?? [])
+  if (route?.cookies !== undefined) inputs.push('cookie')
+  if (!setsCookie && inputs.length === 0) return {}
+  const allowed = setsCookie && caching !== undefined ? toPrivate(caching) : caching
+  return {
+    'cache-control': allowed ?? 'no-store',
+    ...(inputs.length === 0 ? {} : { vary: addToList(vary, inputs) }),
+  }
+}
+
+/** A shared cache would store `Set-Cookie` with the response (RFC 9111, section 7.3). */
+function toPrivate(caching: string): string {
+  if (caching === 'no-store') return caching
+  const kept = caching.split(',').filter((each) => !/^\s*(public|s-maxage)\b/i.test(each))
+  return addToList(undefined, ['private', ...kept])
 }
 
 /** Adds names to a comma-separated list of header names, without duplicates. */

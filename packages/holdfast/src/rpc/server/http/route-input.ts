@@ -9,7 +9,6 @@
  *   I3. A webhook's body is parsed only after its signature has been verified. Its query string is
  *       not signed, so it must have none.
  */
-import type { ServiceContext } from '../../../context/index.ts'
 import { assert } from '../../../errors/index.ts'
 import type { HttpRoute, Issue, Schema } from '../../../model/index.ts'
 import {
@@ -24,7 +23,7 @@ import {
 import { header } from '../../protocol/headers.ts'
 import { excerpt, malformedError, parseJsonBody, readBytes } from '../body.ts'
 import type { Params } from '../router.ts'
-import type { RequestContext } from '../types.ts'
+import type { RequestContext, ServerContext } from '../types.ts'
 import { readCookie } from './cookies.ts'
 import { assertNotForged } from './csrf.ts'
 import { isForm, parseForm, parseQuery, type SentFields } from './form.ts'
@@ -45,7 +44,10 @@ interface Envelope {
  * @throws HF_BODY_TOO_LARGE, HF_REQUEST_MALFORMED, HF_ORIGIN_FORBIDDEN, HF_WEBHOOK_UNVERIFIED
  *   (effect none).
  */
-export function readRouteInput(serviceContext: ServiceContext, incoming: RequestContext): unknown {
+export function readRouteInput(
+  { serviceContext, authentication }: ServerContext,
+  incoming: RequestContext,
+): unknown {
   const { request, route } = incoming
   assert(route.kind === 'operation' && route.operation.http !== undefined, 'the route is declared')
   const { input: schema, http } = route.operation
@@ -55,7 +57,9 @@ export function readRouteInput(serviceContext: ServiceContext, incoming: Request
   const envelope = { schema, http, query, params: route.params, headers }
   if (request.method === 'GET' || request.method === 'HEAD')
     return combine(envelope, undefined) ?? (kindOf(schema) === 'scalar' ? undefined : {})
-  assertNotForged(request.method, headers, serviceContext.system.http.cors)
+  assertNotForged(request.method, headers, serviceContext.system.http.cors, () =>
+    authentication.trustedOrigins(),
+  )
   const { webhook } = http
   if (webhook !== undefined && namesOf(query).length > 0)
     throw malformedError('a webhook cannot have a query string, because it is not signed')
