@@ -6,19 +6,29 @@
  * transaction, so it commits exactly once.
  *
  * Invariants:
- *   U1. An action starts only after the checkpoint that records it has been saved.
+ *   U1. A call is sent only after the checkpoint that records it has been saved.
  *   U2. If it is unknown whether a checkpoint was saved, the run ends without writing again. The
  *       claim then expires, and the next run reads what is stored.
  *   U3. Every attempt of a call has the same idempotency key, in every process.
  */
 import { createHash } from 'node:crypto'
+import { unqualifyId } from '../auth/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { findDatabaseError } from '../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { executeTransaction } from '../execution/index.ts'
-import type { Call, CallStep, EdgeOperation, LocalStep, Saga, SagaStatus } from '../model/index.ts'
+import {
+  type Call,
+  type CallStep,
+  deepFreeze,
+  type EdgeOperation,
+  type LocalStep,
+  type Saga,
+  type SagaStatus,
+} from '../model/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
 import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
+import type { CheckpointWriter } from './checkpoint-writer.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
 import {
   type CallOutcome,
@@ -33,11 +43,12 @@ import { findStuckReason, type Progress } from './progress.ts'
 import { definitionOf, type Release } from './releases.ts'
 import {
   type Checkpoint,
+  CLAIM_MS,
   type ClaimedSaga,
+  type Guard,
   NOT_SAVED_SQLSTATE,
   readRequests,
   type Requests,
-  save,
   saveOrAbort,
 } from './store.ts'
 import { decodeState, type State } from './values.ts'
@@ -48,6 +59,7 @@ export interface RunOptions {
   readonly saga: Saga
   readonly release: Release
   readonly call: Call
+  readonly checkpoints: CheckpointWriter
   /** The monotonic times between which the database made the claim. */
   readonly claimedBetweenMs: readonly [number, number]
   /** Returns true if the run must release the saga at its next checkpoint. */
@@ -157,7 +169,7 @@ class SagaRun {
     const wakeAtMs = isPaused ? undefined : this.#now().latestMs + RECHECK_MS
     const next = { kind: 'release', wakeAtMs } as const
     const checkpoint = { status, definition, progress, signals: undefined, stuckReason, next }
-    await save(this.#options.serviceContext.database, this.#claimed, checkpoint)
+    await this.#options.checkpoints.save(this.#guard(), checkpoint)
     if (stuckReason !== this.#stuckReason) this.#report({ change: 'stuck', detail: stuckReason })
   }
 
@@ -175,7 +187,8 @@ class SagaRun {
     assert(this.#state !== undefined, 'the state is loaded before the first round')
     return new Draft({
       saga,
-      id: this.#claimed.id,
+      id: unqualifyId(this.#claimed.id),
+      principal: deepFreeze(this.#claimed.context.principal),
       progress: this.#progress,
       state: this.#state,
       signals: this.#requests.signals,
@@ -218,18 +231,31 @@ class SagaRun {
 
   /** Saves a change and returns the next actions. There are none if the claim has been lost. */
   async #save(change: Change): Promise<readonly Action[]> {
-    const { database } = this.#options.serviceContext
+    const { checkpoints } = this.#options
     /* oxlint-disable no-await-in-loop -- An attempt follows only after a conflict. */
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const prepared = await this.#prepare(change)
-      if (await save(database, this.#fence(), prepared.checkpoint)) return this.#accept(prepared)
+      if (this.#canSkip(prepared)) return this.#accept(prepared)
+      if (await checkpoints.save(this.#guard(), prepared.checkpoint)) return this.#accept(prepared)
       if (!(await this.#refresh())) break
     }
     /* oxlint-enable no-await-in-loop */
     return []
   }
 
-  #fence(): Parameters<typeof save>[1] {
+  /**
+   * True if a checkpoint only announces a saga's first local step, and the claim already covers that
+   * step. The step has no effect unless its own checkpoint commits. Later claims do save, so that
+   * repeated crashes are counted.
+   */
+  #canSkip({ draft, checkpoint: { next, signals }, actions }: Prepared): boolean {
+    const { token, nowMs } = this.#claimed
+    if (token !== 1 || this.#rounds > 0 || !actions.some(isLocal)) return false
+    if (draft.notices.length > 0 || signals !== undefined) return false
+    return next.kind === 'keep' && this.#now().latestMs + next.forMs <= nowMs + CLAIM_MS
+  }
+
+  #guard(): Guard {
     const { name, id, token, owner } = this.#claimed
     return { name, id, token, owner, changes: this.#requests.changes }
   }
@@ -317,7 +343,7 @@ class SagaRun {
           } as never)
           if (isAbort(result) && failure === undefined) throw new Aborted(result)
           const next = await this.#prepare((draft) => recordLocal(draft, action, result))
-          tx.beforeCommit(saveOrAbort(this.#fence(), next.checkpoint))
+          tx.beforeCommit(saveOrAbort({ guard: this.#guard(), checkpoint: next.checkpoint }))
           return next
         },
       )
