@@ -69,15 +69,15 @@ test('A6: a client states a principal only with assertsPrincipal', async () => {
   assert.equal((await send('web', { 'holdfast-principal': admin })).text, '"admin"')
 })
 
-test('U6: a service with tenancy cannot share a key between tenants', () => {
-  const declare = (idempotencyScope: 'tenant' | 'service') => () => {
-    const pay = command({ ...shape, idempotencyKey: () => 'k', idempotencyScope })
-    const options = { tenancy: { role: 'tenant' }, handlers: { pay: () => '' } }
-    return service(contract('a', { pay }, { principal }), noDatabase, options)
-  }
+function declareWithTenancy(idempotencyScope: 'tenant' | 'service'): unknown {
+  const pay = command({ ...shape, idempotencyKey: () => 'k', idempotencyScope })
+  const options = { tenancy: { role: 'tenant' }, handlers: { pay: () => '' } }
+  return service(contract('a', { pay }, { principal }), noDatabase, options)
+}
 
-  assert.throws(declare('service'), /another's stored response of 'pay'/)
-  assert.doesNotThrow(declare('tenant'))
+test('U6: a service with tenancy cannot share a key between tenants', () => {
+  assert.throws(() => declareWithTenancy('service'), /another's stored response of 'pay'/)
+  assert.doesNotThrow(() => declareWithTenancy('tenant'))
 })
 
 test('a compensated command with a derived key states its scope if there is a principal', () => {

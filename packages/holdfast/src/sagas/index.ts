@@ -6,6 +6,8 @@
  */
 export { getSaga, startSaga } from './client.ts'
 export { definitionOf, findIncompatibilities } from './releases.ts'
+export { ON_COMPENSATED } from './progress.ts'
+export { WAKE_SQL } from './store.ts'
 export { SagaRuntime } from './runtime.ts'
 export { createSagaWorker } from './worker.ts'
 export {

@@ -305,7 +305,8 @@ class SagaRun {
     const trace = childTrace(random, this.#trace)
     const { principal } = this.#claimed.context
     const operation = this.#operation(step.name)
-    return runInContext({ trace, deadline: undefined, principal, operation }, work)
+    const sagaAttempt = { saga: this.#claimed.name, id: this.#claimed.id, path, isCompensation }
+    return runInContext({ trace, deadline: undefined, principal, operation, sagaAttempt }, work)
   }
 
   async #send({ step, path, isCompensation }: Action<CallStep>): Promise<CallOutcome> {

@@ -9,6 +9,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { assert } from '../errors/index.ts'
 import type { Deadline } from '../time/index.ts'
 import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
+import type { SagaAttempt } from '../world/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */
@@ -50,6 +51,8 @@ export interface OperationContext {
   readonly principal?: Principal | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
+  /** Set while a saga performs a step. Outgoing requests carry it. */
+  readonly sagaAttempt?: SagaAttempt
 }
 
 const storage = new AsyncLocalStorage<OperationContext>()

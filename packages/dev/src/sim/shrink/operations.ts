@@ -15,6 +15,7 @@ import {
   leaderOperation,
   withBasePath,
 } from 'holdfast/internal'
+import { listSagaHandlers } from '../sagas/declared-steps.ts'
 
 /**
  * Lists the commands and queries of all services, including external ones, and all subscriptions.
@@ -29,7 +30,7 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: operations, schedules and leaders. */
+/** Lists everything that has a handler: operations, schedules, leaders and saga steps. */
 export function listHandlers(system: System): readonly string[] {
   const scheduled = system.services.flatMap(({ name, schedules }) =>
     schedules.map((each) => scheduleOperation(name, each.name)),
@@ -37,7 +38,7 @@ export function listHandlers(system: System): readonly string[] {
   const led = system.services.flatMap(({ name, leaders }) =>
     leaders.map((each) => leaderOperation(name, each.name)),
   )
-  return [...listOperations(system), ...scheduled, ...led]
+  return [...listOperations(system), ...scheduled, ...led, ...listSagaHandlers(system)]
 }
 
 /**

@@ -125,8 +125,8 @@ export class CertificateFiles {
     if (id !== this.#id)
       throw this.#invalid('certFile', `has ${id ?? 'no single SPIFFE ID'}, expected ${this.#id}`)
     for (const [usage, oid] of Object.entries(REQUIRED_USAGES)) {
-      // A certificate without the extension allows every usage. An issuer's limits apply too.
-      if (chain.some(({ keyUsage }) => keyUsage?.includes(oid) === false))
+      // An issuer's limits apply too.
+      if (chain.some((each) => !allowsUsage(each, oid)))
         throw this.#invalid('certFile', `does not allow the extended key usage ${usage}`)
     }
     const pair = { cert, key, chain }
@@ -181,6 +181,11 @@ export class CertificateFiles {
     const label = path.includes('-----') ? `${file}, which must be a path,` : path
     return new HoldfastError('HF_CERTIFICATE_INVALID', { detail: `${label} ${problem}` })
   }
+}
+
+/** A certificate without the extension allows every usage. The types of Node.js omit that case. */
+function allowsUsage(certificate: { readonly keyUsage?: readonly string[] }, oid: string): boolean {
+  return certificate.keyUsage?.includes(oid) ?? true
 }
 
 function validityOf(certificate: X509Certificate): readonly [fromMs: number, toMs: number] {

@@ -65,6 +65,7 @@ export function startCall(
         : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
     principal: passesPrincipal ? (options.principal ?? inherited) : undefined,
+    sagaAttempt: parent?.sagaAttempt,
   })
 }
 
