@@ -54,7 +54,11 @@ const desk = contract(
 const stock = contract(
   'stock',
   {
-    reserve: command({ input: Order, idempotencyKey: ({ id }) => id }),
+    reserve: command({
+      input: Order,
+      idempotencyKey: ({ id }) => id,
+      idempotencyScope: 'principal',
+    }),
     release: compensation('reserve'),
     decide: command({
       input: Decision,
