@@ -21,10 +21,12 @@ export const frameworkBugs: readonly Bug[] = [
     },
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-      original: 'committed.flushed?.afterCommit()',
-      replacement: `const { text, params } = committed.flushed?.statement ?? {}
-  if (text !== undefined) await serviceContext.database.query(text, params)
-  committed.flushed?.afterCommit()`,
+      original: 'tx.afterCommit(() => flushed?.afterCommit())',
+      replacement: `tx.afterCommit(() => {
+        const { text, params } = flushed?.statement ?? {}
+        if (text !== undefined)
+          serviceContext.database.query(text, params).then(() => flushed?.afterCommit(), () => {})
+      })`,
     },
   ),
   frameworkBug(

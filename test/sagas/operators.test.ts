@@ -186,7 +186,8 @@ describe('an operator', { concurrency: 4 }, () => {
     await using rig = await SagaRig.open(postgres)
     await rig.insert(booking, { id: 't1' })
     await rig.trips.query(
-      `update hf.saga set is_ready = false, wake_at = now() - interval '6 minutes'`,
+      `update hf.saga set is_ready = false, wake_at = now() - interval '6 minutes',
+         updated_at = now() - interval '6 minutes'`,
     )
 
     assert.match((await showSaga(rig.trips, 'trip', 't1')).stuckReason ?? '', /No instance runs it/)

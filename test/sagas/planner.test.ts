@@ -106,6 +106,30 @@ test('a separate compensation waits until the outcome of its call is known', asy
   }
 })
 
+for (const [problem, save, item] of [
+  ['throws', () => assert.fail('a bug'), 'c1 undefined'],
+  ['returns an invalid state', () => ({ note: 'unsaved', n: Number.NaN }), 'c1 unsaved'],
+] as const) {
+  test(`a separate compensation is sent although save always ${problem}`, async () => {
+    const run = await begin(
+      (steps) =>
+        steps.call('c', rooms.charge, {
+          input,
+          save,
+          compensate: {
+            call: rooms.refund,
+            input: ({ output, state }) => ({ item: `${output.receipt} ${state.note}` }),
+          },
+        }),
+      { retry: { maxAttempts: 2 } },
+    )
+
+    assert.deepEqual(await run.answer('ok'), ['c'])
+    assert.deepEqual(await run.answer('ok'), ['undo c'])
+    assert.deepEqual(run.progress.steps[0]?.compensationInput?.json, { item })
+  })
+}
+
 test('P4: an unknown pivot is repeated after a timeout and a cancellation', async () => {
   for (const [outcome, expected] of [
     ['ok', ['after']],

@@ -227,12 +227,12 @@ describe('an event', { concurrency: 4 }, () => {
 
   test('events for a saga that never starts are bounded', async () => {
     await using rig = await SagaRig.open(postgres, waiting('1h'))
-    for (let count = 0; count < 100; count += 1)
+    for (let count = 0; count < 101; count += 1)
       assert.equal(await rig.deliver('approved', 'x'), 204)
 
-    assert.ok((await rig.deliver('approved', 'x')) >= 400)
-    const { status, unconsumedEvents } = await showSaga(rig.trips, 'trip', 'x')
-    assert.deepEqual([status, unconsumedEvents], ['unmatched', 100])
+    const { status, unconsumedEvents, droppedEvents } = await showSaga(rig.trips, 'trip', 'x')
+    assert.deepEqual([status, unconsumedEvents, droppedEvents], ['unmatched', 100, 1])
+    assert.equal(rig.count('signal-dropped'), 1)
   })
 })
 

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import * as v from 'valibot'
 import { z } from 'zod'
 import { type Saga, saga } from '../../packages/holdfast/src/model/index.ts'
 import {
@@ -11,6 +12,7 @@ import {
   setSagaPaused,
   showSaga,
 } from '../../packages/holdfast/src/sagas/index.ts'
+import { definitionOf } from '../../packages/holdfast/src/sagas/releases.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, eventually, hotel, log, SagaRig, trips } from './rig.ts'
 
@@ -55,6 +57,10 @@ function refusal(message: RegExp): object {
   return { code: 'HF_SAGA_RELEASE_REFUSED', message }
 }
 
+function withState(state: Saga['state']): Saga {
+  return { ...first, state }
+}
+
 const renamedState = {
   ...defaults,
   state: z.object({ id: z.string(), count: z.number() }),
@@ -79,6 +85,7 @@ describe('releases', { concurrency: 4 }, () => {
       [[], /does not declare it/],
       [[{ ...first, version: 2 }], /no upcaster for state version 1/],
       [[{ ...first, state: renamedState.state }], /ID 't1'.*does not match its schema/],
+      [[withState(z.object({ id: z.string() }))], /the field 'n', which the schema would drop/],
     ] as const)
       await assert.rejects(rig.addInstance(sagas), refusal(reason))
 
@@ -100,21 +107,74 @@ describe('releases', { concurrency: 4 }, () => {
     assert.deepEqual(lines, ['t1 a v1', 't1 b v1', 't2 a v2', 't2 c v2'])
   })
 
-  test('an older release can restart only while the newer one can run its own sagas', async () => {
+  const withNewStep = release('v2', ['a', 'new', 'wait', 'b'])
+
+  for (const [lacks, sagas, reason] of [
+    ['a step', [first], /cannot continue the saga: step 'new' was removed/],
+    ['the saga', [], /cannot continue the saga: it does not declare it/],
+  ] as const) {
+    test(`an accepted rollback that lacks ${lacks} lists a waiting saga as stuck, and can restart`, async () => {
+      await using rig = await SagaRig.open(postgres, ...sagas)
+      await rig.firstInstance.drain()
+      const second = await rig.addInstance([withNewStep])
+      await rig.start(withNewStep, { id: 't2' }, second)
+      await rig.untilWaiting('t2', 'wait')
+      const rollback = await rig.addInstance(sagas)
+      await second.drain()
+      await expireHeartbeats(rig)
+
+      const { stuckReason } = await rig.until(
+        first,
+        't2',
+        (found) => found.stuckReason !== undefined,
+      )
+      assert.match(stuckReason ?? '', reason)
+      await rollback.drain()
+      await expireHeartbeats(rig)
+      await (await rig.addInstance(sagas)).drain()
+
+      await rig.deliver('approved', 't2', await rig.addInstance([withNewStep]))
+      assert.equal((await rig.until(first, 't2')).stuckReason, undefined)
+    })
+  }
+
+  test('V2: a rollback that would strand a saga is refused after the newer release has stopped', async () => {
     await using rig = await SagaRig.open(postgres, first)
-    const next = release('v2', ['a', 'new', 'wait', 'b'])
-    const second = await rig.addInstance([next])
-    await rig.start(next, { id: 't2' }, second)
+    const second = await rig.addInstance([withNewStep])
+    await rig.firstInstance.drain()
+    await rig.start(withNewStep, { id: 't2' }, second)
     await rig.untilWaiting('t2', 'wait')
-    await rig.addInstance([first])
     await second.drain()
     await expireHeartbeats(rig)
-    await assert.rejects(rig.addInstance([first]), refusal(/step 'new' was removed/))
 
-    await rig.deliver('approved', 't2')
-    const { stuckReason } = await rig.until(first, 't2', (found) => found.stuckReason !== undefined)
-    assert.match(stuckReason ?? '', /cannot continue the saga: step 'new' was removed/)
-    await rig.firstInstance.drain()
+    await assert.rejects(rig.addInstance([first]), refusal(/step 'new' was removed/))
+  })
+
+  const line = { cents: v.number() }
+  const lineWithDiscount = { ...line, discount: v.optional(v.number()) }
+
+  test('schemas without a JSON Schema have different definitions if their fields differ', () => {
+    const hashes = [line, { ...line }, lineWithDiscount].map(
+      (fields) => definitionOf(withState(v.object({ lines: v.array(v.object(fields)) }))).hash,
+    )
+
+    assert.deepEqual([hashes[0] === hashes[1], hashes[0] === hashes[2]], [true, false])
+  })
+
+  test('a release leaves a saga alone whose nested field it would drop', async () => {
+    // The hash cannot see into a lazy schema.
+    const declare = (fields: v.ObjectEntries): Saga =>
+      withState(v.object({ id: v.string(), lines: v.array(v.lazy(() => v.object(fields))) }))
+    const [older, newer] = [declare(line), declare(lineWithDiscount)]
+    const state = { id: 't1', lines: [{ cents: 100, discount: 30 }] }
+    await using rig = await SagaRig.open(postgres, older)
+    await rig.insert(newer as Saga<unknown>, state)
+    await rig.deliver('approved', 't1')
+
+    const { stuckReason } = await rig.until(newer, 't1', (found) => found.stuckReason !== undefined)
+    assert.match(stuckReason ?? '', /the field 'lines.0.discount'/)
+    await replaceFirstRelease(rig, newer)
+    assert.deepEqual((await rig.until(newer, 't1')).state, state)
   })
 
   test('V1: a paused saga lets a release start, and continues after the rollback', async () => {

@@ -161,6 +161,7 @@ export class SagaRig implements AsyncDisposable {
   readonly hotel: Database
   /** The address of the database of `trips`, unless it is embedded. */
   readonly url: string | undefined
+  onTelemetry: (event: TelemetryEvent) => void = () => {}
   intercept: Interceptor = (_operation, send) => send()
   readonly #network = new ManualNetwork()
   readonly #world: World
@@ -233,7 +234,10 @@ export class SagaRig implements AsyncDisposable {
       connections: { exclusive: false, acquire, close: async () => {} },
       migrations: MIGRATIONS,
       resolve: (target) => `http://${target}:1`,
-      onTelemetry: (each) => this.telemetry.push(each),
+      onTelemetry: (each) => {
+        this.telemetry.push(each)
+        this.onTelemetry(each)
+      },
     })
     await host.start()
     this.#hosts.push(host)

@@ -104,11 +104,14 @@ async function runStatements(database: Database): Promise<void> {
   await bounded('limited claim', 300, () => claimFour(database, limited))
   const claimed = await bounded('claim', 50, () => claimFour(database))
   const writes = claimed.map((guard) => ({ guard, checkpoint }))
-  const write = { guard: claimed[0], checkpoint }
+  const after = (saves: number) => ({
+    guard: { ...claimed[0], token: claimed[0].token + saves },
+    checkpoint,
+  })
   assert.equal((await bounded('group', 20, () => saveUnlocked(database, writes))).size, 4)
-  assert.ok(await bounded('save', 100, () => save(database, write)))
-  assert.ok(await bounded('requests', 100, () => readRequests(database, write.guard)))
-  await bounded('local step', 5, () => database.queryAll([saveOrAbort(write)]))
+  assert.ok(await bounded('save', 100, () => save(database, after(1))))
+  assert.ok(await bounded('requests', 100, () => readRequests(database, after(2).guard)))
+  await bounded('local step', 5, () => database.queryAll([saveOrAbort(after(2))]))
 }
 
 describe('Q1: the statements of the worker do not read a backlog', () => {
@@ -202,6 +205,29 @@ describe('a group of checkpoints', () => {
     await Promise.all(claimed.map((each) => assert.rejects(writer.save(each, checkpoint), lost)))
 
     assert.equal(queryAll.mock.callCount(), 2)
+  })
+
+  test('R5: a worker that missed the commit of a local step cannot overwrite it', async () => {
+    const { database, claimed } = await openClaimed()
+    await using _ = database
+    const [guard] = claimed
+    await database.queryAll([saveOrAbort({ guard, checkpoint })])
+
+    assert.equal(await new CheckpointWriter(database).save(guard, checkpointWith('stale')), false)
+    assert.equal(await readRequests(database, guard), undefined)
+  })
+
+  test('a callback that throws does not turn a commit into a failure', async () => {
+    await using database = await open(1)
+    let calls = 0
+    const result = await database.transaction(LONG, async (tx) => {
+      await tx.query('select 1')
+      tx.afterCommit(() => assert.fail('a bug'))
+      tx.afterCommit(() => (calls += 1))
+      return 'committed'
+    })
+
+    assert.deepEqual([result, calls], ['committed', 1])
   })
 
   test('a local step cannot save a saga that has been deleted', async () => {

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { type SagaConcurrency, saga } from '../../packages/holdfast/src/model/index.ts'
+import { setTimeout as delay } from 'node:timers/promises'
+import { type SagaConcurrency, saga, sql } from '../../packages/holdfast/src/model/index.ts'
 import { listSagas, setSagaPaused, showSaga } from '../../packages/holdfast/src/sagas/index.ts'
 import { purgeExpired } from '../../packages/holdfast/src/sagas/store.ts'
 import { nodeTimers, type Timers } from '../../packages/holdfast/src/world/index.ts'
@@ -84,6 +85,102 @@ describe('the saga worker', { concurrency: 3 }, () => {
 
     const lastSmall = (await rig.lines('hotel')).findLastIndex(isSmall)
     assert.ok(lastSmall < 100, `${lastSmall - 69} sagas of the backlog ran first`)
+  })
+
+  for (const [limit, slots] of [
+    [{}, 32],
+    [{ max: 2 }, 2],
+  ] as const) {
+    test(`W3: a tenant that holds all ${slots} slots gives one up after a step`, async () => {
+      const declared = saga(trips, database, {
+        ...defaults,
+        concurrency: { key: tenantOf, ...limit },
+        steps: (steps) =>
+          steps
+            .call('reserve', rooms.reserve, {
+              input,
+              compensate: rooms.release,
+              if: ({ id }) => !isSmall(id),
+            })
+            .pivot('confirm', rooms.confirm, { input }),
+      })
+      await using rig = await SagaRig.open(postgres, declared)
+      const firstSteps = Promise.withResolvers<void>()
+      let held = 0
+      rig.intercept = async (operation, send) => {
+        held += 1
+        if (operation === 'reserve') await firstSteps.promise
+        return send()
+      }
+      const order: string[] = []
+      rig.onTelemetry = (each) => {
+        if (each.type === 'saga' && each.change === 'step-started')
+          order.push(`${tenantOf(each)} ${each.step}`)
+      }
+      await rig.insert(declared, ...states(slots + 4, (index) => `big/${index}`))
+      await eventually(() => held === slots)
+      await rig.start(declared, { id: 'small/1' })
+      // The turns end, and a poll sees the waiting sagas.
+      await delay(1_500)
+      firstSteps.resolve()
+      await untilAllFinished(rig)
+
+      const rest = order.slice(slots)
+      assert.ok(rest.indexOf('small confirm') < slots, rest.join())
+      assert.ok(rest.indexOf('big confirm') < rest.indexOf('big reserve'), 'started sagas go first')
+    })
+  }
+
+  test('a telemetry listener that throws changes no outcome, and is reported once', async () => {
+    const declared = saga(trips, database, {
+      ...defaults,
+      steps: (steps) => steps.local('credit', ({ tx }) => log(tx, 'credit')),
+    })
+    await using rig = await SagaRig.open(postgres, declared)
+    rig.onTelemetry = () => assert.fail('a bug in the exporter')
+    await rig.start(declared, { id: 't1' })
+    await rig.until(declared, 't1')
+
+    const errors = rig.telemetry.flatMap((each) => (each.type === 'error' ? [each.operation] : []))
+    assert.deepEqual([await rig.lines('trips'), errors], [['credit'], ['telemetry listener']])
+  })
+
+  test('a serialization conflict is not a failed attempt', async () => {
+    let runs = 0
+    const conflict = `do $$ begin raise exception using errcode = '40001'; end $$`
+    const declared = saga(trips, database, {
+      ...defaults,
+      retry: { maxAttempts: 1 },
+      steps: (steps) =>
+        steps.local('work', ({ tx }) =>
+          (runs += 1) <= 12 ? tx.query(conflict).then(() => {}) : log(tx, 'done'),
+        ),
+    })
+    await using rig = await SagaRig.open(postgres, declared)
+    await rig.start(declared, { id: 't1' })
+
+    assert.equal((await rig.until(declared, 't1')).status, 'completed')
+    assert.deepEqual([await rig.lines('trips'), rig.count('step-failed')], [['done'], 0])
+  })
+
+  test('unrelated sagas do not conflict under serializable isolation', async () => {
+    const db = sql({ migrations: new URL('./', import.meta.url), isolation: 'serializable' })
+    let runs = 0
+    const step = async ({ tx }: { readonly tx: Parameters<typeof log>[0] }): Promise<void> => {
+      runs += 1
+      await log(tx, 'step')
+      await delay(10)
+    }
+    const declared = saga(trips, db, {
+      ...defaults,
+      steps: (steps) => steps.local('a', step).local('b', step),
+    })
+    await using rig = await SagaRig.open(postgres)
+    await rig.insert(declared, ...states(30, String))
+    await rig.addInstance([declared], { db })
+    await untilAllFinished(rig)
+
+    assert.equal(runs, 60)
   })
 
   test('a saga that waits does not count toward a limit', async () => {

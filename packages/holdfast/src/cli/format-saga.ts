@@ -30,6 +30,7 @@ export function formatSummary(saga: InService<SagaSummary>): string {
   if (steps.length > 0) parts.push(`at ${escapeText(steps.join(', '))}`)
   if (isPaused) parts.push('paused')
   if (unconsumedEvents > 0) parts.push(plural(unconsumedEvents, 'unconsumed event'))
+  if (saga.droppedEvents > 0) parts.push(plural(saga.droppedEvents, 'dropped event'))
   parts.push(paint('dim', `since ${formatTime(saga.startedAtMs)}`))
   if (wakeAtMs !== null && !isPaused) parts.push(paint('dim', `due ${formatTime(wakeAtMs)}`))
   const stuck =

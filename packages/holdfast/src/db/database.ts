@@ -25,7 +25,7 @@ export interface Transaction extends SqlExecutor {
    * fails.
    */
   beforeCommit(statement: Statement): void
-  /** Calls `callback` if the commit is confirmed. It must not throw. */
+  /** Calls `callback` if the commit is confirmed. An error that it throws is ignored. */
   afterCommit(callback: () => void): void
   /**
    * Runs a statement on Holdfast's own tables while a handler is running. It uses the connection's

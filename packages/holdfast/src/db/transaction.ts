@@ -12,6 +12,7 @@
  *       reports an error and exits, but may replay the commit from its WAL during recovery.
  *   A4. COMMIT is not sent if a statement failed before it reached the server. The server is
  *       unaware of that failure and would commit the other statements.
+ *   A5. A confirmed commit is reported as committed, whatever its callbacks do.
  */
 import type { Deadline } from '../time/index.ts'
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
@@ -37,13 +38,11 @@ export async function attemptTransaction<T>(
   work: (tx: Transaction) => Promise<T>,
 ): Promise<AttemptResult<T>> {
   const tx = new OpenTransaction(pooled, () => buildBeginScript(deadline, options))
+  let value: T
   try {
-    const value = await pooled.untilDeadline(work(tx))
+    value = await pooled.untilDeadline(work(tx))
     tx.end()
     await tx.commit(deadline)
-    pooled.release()
-    for (const callback of tx.commitCallbacks) callback()
-    return { outcome: 'committed', value }
   } catch (error) {
     tx.end()
     const failure = tx.failure ?? error
@@ -61,6 +60,14 @@ export async function attemptTransaction<T>(
     }
     return { outcome: 'failed', error, isRetryable: hasCode(failure, 'HF_DB_CONFLICT') }
   }
+  for (const callback of [() => pooled.release(), ...tx.commitCallbacks]) {
+    try {
+      callback()
+    } catch {
+      // Callbacks only report and wake. A caller that saw this error would repeat the work (A5).
+    }
+  }
+  return { outcome: 'committed', value }
 }
 
 /**

@@ -402,7 +402,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'the saga has too many unconsumed events',
-    fix: "Return `undefined` from the wait's `id` for events that the saga does not need. The event is retried and then dead-lettered.",
+    fix: 'Make the events smaller, or start or unblock the saga so that it consumes them. The event is retried and then dead-lettered.',
   },
   HF_SAGA_RELEASE_REFUSED: {
     effect: 'none',

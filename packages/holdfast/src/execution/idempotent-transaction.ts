@@ -80,11 +80,11 @@ export async function executeCommand(
   { claim: keyClaim, timeoutMs }: ExecuteOptions,
   handler: (tx: Transaction) => Promise<HandlerResult>,
 ): Promise<CommandResponse> {
-  const committed = await serviceContext.database.transaction(
+  return serviceContext.database.transaction(
     buildTransactionOptions(serviceContext, timeoutMs),
     async (tx) => {
       if (keyClaim !== undefined && !(await runClaim(() => claim(tx, keyClaim), keyClaim.id))) {
-        return { response: await replay(tx, keyClaim), flushed: undefined }
+        return replay(tx, keyClaim)
       }
       const result = await runInSavepoint(tx, handler)
       const flushed = result.isRefused
@@ -94,11 +94,10 @@ export async function executeCommand(
       const { status, body } = result
       if (keyClaim !== undefined && body !== undefined)
         tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
-      return { response: { status, body: body ?? '', isReplayed: false }, flushed }
+      tx.afterCommit(() => flushed?.afterCommit())
+      return { status, body: body ?? '', isReplayed: false }
     },
   )
-  committed.flushed?.afterCommit()
-  return committed.response
 }
 
 /** Identifies the events of one handler invocation: one ID, or several for a batch subscription. */
@@ -117,21 +116,20 @@ export async function executeEventHandler(
   { scope, ids, timeoutMs }: EventClaims,
   handler: (tx: Transaction, newIds: ReadonlySet<string>) => Promise<readonly OutboxChange[]>,
 ): Promise<ReadonlySet<string>> {
-  const { newIds, outgoing } = await serviceContext.database.transaction(
+  return serviceContext.database.transaction(
     buildTransactionOptions(serviceContext, timeoutMs),
     async (tx) => {
       const claimed = await runClaim(() => claimAll(tx, scope, ids), scope)
       if (claimed.size === 0) {
         tx.beforeCommit(lockClaims(scope, ids))
-        return { newIds: claimed, outgoing: undefined }
+        return claimed
       }
       const prepared = prepareOutboxWrite(serviceContext, await handler(tx, claimed))
       if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
-      return { newIds: claimed, outgoing: prepared }
+      tx.afterCommit(() => prepared.afterCommit())
+      return claimed
     },
   )
-  outgoing?.afterCommit()
-  return newIds
 }
 
 /**
@@ -143,18 +141,17 @@ export async function executeTransaction<T>(
   timeoutMs: number,
   work: (tx: Transaction, context: HandlerScope['context']) => Promise<T>,
 ): Promise<T> {
-  const { result, outgoing } = await serviceContext.database.transaction(
+  return serviceContext.database.transaction(
     buildTransactionOptions(serviceContext, timeoutMs),
     async (tx) => {
       const scope = openHandlerScope(serviceContext, tx)
       const value = await work(tx, scope.context)
       const prepared = prepareOutboxWrite(serviceContext, await scope.collect())
       if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
-      return { result: value, outgoing: prepared }
+      tx.afterCommit(() => prepared.afterCommit())
+      return value
     },
   )
-  outgoing.afterCommit()
-  return result
 }
 
 function buildTransactionOptions(

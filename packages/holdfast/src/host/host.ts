@@ -22,7 +22,7 @@ import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
 import { edgeOperations, type Service, type System } from '../model/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import { guardListener, type TelemetryListener } from '../telemetry/index.ts'
 import {
   type ConnectionPool,
   migrate,
@@ -97,7 +97,8 @@ export interface HostStats {
 
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
-  const { service, system, world, connections, migrations, resolve, onTelemetry } = options
+  const { service, system, world, connections, migrations, resolve } = options
+  const onTelemetry = guardListener(options.onTelemetry, service.name)
   const database = openDatabase(connections, world)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'

@@ -23,6 +23,8 @@ export interface SagaSummary {
   /** True if the saga, or all sagas with its name, are paused. */
   readonly isPaused: boolean
   readonly unconsumedEvents: number
+  /** The number of further events that were not kept, because no step could consume them. */
+  readonly droppedEvents: number
   readonly startedAtMs: number
   readonly updatedAtMs: number
   /** When the saga is due, or `null` if it has finished, is running or waits for an operator. */
@@ -75,13 +77,14 @@ const TIMEOUT = { timeoutMs: 30_000 }
 
 const SOURCE = 'hf.saga as saga left join hf.saga_control as control using (name)'
 const IS_PAUSED = `(saga.expires_at is null and (saga.is_paused or coalesce(control.is_paused, false)))`
-const IS_OVERDUE = `(wake_at < now() - interval '5 minutes' and not ${IS_PAUSED})`
+const IS_OVERDUE = `(wake_at < now() - interval '5 minutes' and updated_at < now() - interval '5 minutes'
+  and not ${IS_PAUSED})`
 const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it waits for a concurrency limit.`
 
 const SUMMARY = `name, id, status, key, ${IS_PAUSED} as "isPaused",
   coalesce(stuck_reason, case when ${IS_OVERDUE} then '${OVERDUE}' end) as "stuckReason",
   jsonb_path_query_array(progress, '$.steps[*] ? (@.status == "running" || @.status == "compensating").path') as steps,
-  jsonb_array_length(signals) as "unconsumedEvents",
+  jsonb_array_length(signals) as "unconsumedEvents", dropped_signals::float8 as "droppedEvents",
   ${epochMs('started_at')} as "startedAtMs", ${epochMs('updated_at')} as "updatedAtMs",
   case when owner is null then ${epochMs('wake_at')} end as "wakeAtMs"`
 

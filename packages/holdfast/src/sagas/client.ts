@@ -1,5 +1,5 @@
 /**
- * Starts, reads, signals and cancels sagas in a transaction that somebody else has opened.
+ * Starts, reads and cancels sagas in a transaction that somebody else has opened.
  *
  * Invariants:
  *   C1. A saga exists if and only if the transaction that started it commits.
@@ -23,9 +23,9 @@ import {
 } from '../model/index.ts'
 import { canonicalJson, unstorable } from '../serialization/index.ts'
 import { currentContext, currentPrincipal, formatTraceparent } from '../telemetry/index.ts'
-import type { Progress, StoredSignal } from './progress.ts'
+import type { Progress } from './progress.ts'
 import { definitionOf } from './releases.ts'
-import { inMs, type StoredContext, WAKE_SQL } from './store.ts'
+import { type StoredContext, WAKE_SQL } from './store.ts'
 import {
   checkIdentifier,
   decodeState,
@@ -34,10 +34,6 @@ import {
   toStoredJson,
   toStoredText,
 } from './values.ts'
-
-/** Bounds the unconsumed events of one saga. */
-const SIGNALS_MAX = 100
-const SIGNAL_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * Starts a saga in the transaction of `executor`, for code that does not run in a Holdfast handler.
@@ -178,32 +174,4 @@ export async function cancelSaga(
     [name, id, toStoredText(reason)],
   )
   return row.pivot === 'started' ? 'pending' : 'canceled'
-}
-
-/**
- * Stores an event for a saga and returns the saga's status.
- *
- * @throws HF_SAGA_SIGNALS_FULL if the saga has too many unconsumed events.
- */
-export async function signalSaga(
-  executor: Executor,
-  saga: Saga,
-  id: string,
-  signal: StoredSignal,
-): Promise<SagaStatus | 'unmatched'> {
-  const { rows } = await executor.query<{ status: SagaStatus | 'unmatched' }>(
-    `insert into hf.saga as saga (name, id, status, signals, expires_at)
-     values ($1, $2, 'unmatched', $3::jsonb, ${inMs('$4')})
-     on conflict (name, id) do update set signals = saga.signals || excluded.signals, ${WAKE_SQL},
-       expires_at = case when saga.status = 'unmatched' then excluded.expires_at else saga.expires_at end
-     where jsonb_array_length(saga.signals) < ${SIGNALS_MAX}
-       and octet_length(saga.signals::text) < ${SIGNAL_BYTES_MAX}
-     returning status`,
-    [saga.name, id, JSON.stringify([signal]), saga.retentionMs],
-  )
-  const [row] = rows
-  if (row !== undefined) return row.status
-  throw new HoldfastError('HF_SAGA_SIGNALS_FULL', {
-    detail: `'${saga.name}' with the ID '${toStoredText(id)}' already holds ${SIGNALS_MAX} events, or 4 MiB of events, that no step has consumed`,
-  })
 }

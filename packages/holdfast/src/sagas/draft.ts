@@ -49,6 +49,8 @@ export interface FailedAttempt {
 }
 
 const FIRST_RETRY_MS = 1_000
+const CONFLICT_RETRY_MS_FIRST = 100
+const CONFLICT_RETRY_MS_MAX = 5_000
 
 const abort = (code: string): SagaAbort => ({ '~abort': code })
 
@@ -170,6 +172,18 @@ export class Draft {
     this.bugs.push({ step: record.path, error })
     const isPermanent = isHoldfastError(error, 'HF_SAGA_INVALID')
     this.recordFailure(record, { error: describeError(error), retry, isPermanent })
+  }
+
+  /** Schedules another attempt after a conflict, which says nothing about the step itself. */
+  recordConflict(record: StepRecord, retry: RetryPolicy): void {
+    const earlier = record.conflicts?.count ?? 0
+    const limitMs = Math.min(
+      retry.maxDelayMs,
+      CONFLICT_RETRY_MS_MAX,
+      CONFLICT_RETRY_MS_FIRST * 2 ** earlier,
+    )
+    const delayMs = (limitMs * (1 + this.#source.random())) / 2
+    record.conflicts = { count: earlier + 1, retryAtMs: Math.ceil(this.now.latestMs + delayMs) }
   }
 
   /** Records a failed attempt, and schedules the next one or gives up. */

@@ -2,7 +2,9 @@
  * Records the outcome of a step's attempt in a saga's progress. It does no I/O.
  */
 import { assert, type Code, type HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { copyForAttempt } from '../execution/index.ts'
 import { type CallStep, type LocalStep, type SagaFailure, unchecked } from '../model/index.ts'
+import { isPlainObject } from '../serialization/index.ts'
 import { type Draft, isAbort } from './draft.ts'
 import { type Action, stepOf } from './planner.ts'
 import type { StepRecord } from './progress.ts'
@@ -32,7 +34,6 @@ const PERMANENT_CODES: ReadonlySet<Code> = new Set([
 
 /** Errors of a local transaction that do not indicate a bug in its handler. */
 const TRANSIENT_CODES: ReadonlySet<Code> = new Set([
-  'HF_DB_CONFLICT',
   'HF_DB_FULL',
   'HF_DB_LOCK_TIMEOUT',
   'HF_DB_READ_ONLY',
@@ -129,14 +130,26 @@ async function recordSuccess(
 ): Promise<void> {
   const { compensation, save } = step
   if (step.phase === 'pivot') draft.progress.pivot = 'passed'
-  await draft.applyUpdate(record, save && draft.evaluate(save, item, { output }))
+  let update: unknown
+  let bug: { readonly error: unknown } | undefined
+  try {
+    update = save && draft.evaluate(save, item, { output })
+    await draft.applyUpdate(record, update)
+  } catch (error) {
+    // The call has taken effect, so it must be possible to compensate it even if `save` never works.
+    if (compensation?.input === undefined) throw error
+    bug = { error }
+  }
   if (compensation?.input !== undefined) {
-    const input = draft.evaluate(compensation.input, item, { output })
+    const unsaved = bug !== undefined && isPlainObject(update) ? update : {}
+    const state = copyForAttempt({ ...draft.state.value, ...unsaved })
+    const input = draft.evaluate(compensation.input, item, { output, state })
     const schema = compensation.operation.operation.input
     record.compensationInput = {
       json: await toStoredJson(schema, input, "the compensation's input"),
     }
   }
+  if (bug !== undefined) throw bug.error
   draft.end(record, 'done')
 }
 
@@ -169,6 +182,7 @@ export async function recordLocal(
   result: unknown,
 ): Promise<void> {
   const record = settle(draft, action)
+  delete record.conflicts
   if (action.isCompensation) return markCompensated(draft, record)
   // The result of `onCompensated` has no meaning.
   if (draft.progress.failure === undefined) await draft.applyUpdate(record, result)
@@ -182,6 +196,11 @@ export async function recordLocal(
 export function recordRollback(draft: Draft, action: Action<LocalStep>, error: unknown): void {
   const record = settle(draft, action)
   const { retry } = action.step
+  if (isHoldfastError(error, 'HF_DB_CONFLICT')) {
+    draft.recordConflict(record, retry)
+    return
+  }
+  delete record.conflicts
   if (isHoldfastError(error) && TRANSIENT_CODES.has(error.code))
     draft.recordFailure(record, { error: describeError(error), retry })
   else draft.recordBug(record, retry, error)

@@ -150,7 +150,8 @@ class Planner {
     return false
   }
 
-  #mayAttempt({ failures }: StepRecord): boolean {
+  #mayAttempt({ failures, conflicts }: StepRecord): boolean {
+    if (conflicts !== undefined && !this.#isDue(conflicts.retryAtMs)) return false
     return failures === undefined || this.#isDue(failures.retryAtMs ?? Infinity)
   }
 

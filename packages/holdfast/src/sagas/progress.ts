@@ -19,6 +19,8 @@ export interface StepRecord {
   isEntered?: true
   /** The failed attempts since the step, or its compensation, began. */
   failures?: Failures
+  /** The consecutive attempts of a local step that lost a conflict. They are not failures. */
+  conflicts?: { readonly count: number; readonly retryAtMs: number }
   /** True from before an attempt is sent until its outcome is recorded. */
   isInFlight?: true
   /** True if a call succeeded or had an unknown outcome, or if a local step committed. */
@@ -81,6 +83,8 @@ export interface StoredSignal {
   readonly eventId: string
   readonly version: number
   readonly payload: unknown
+  /** The names of the waits that selected the event when it was delivered. */
+  readonly waits?: readonly string[]
 }
 
 /** The path and name under which `onCompensated` is recorded. No step can have this name. */
@@ -94,10 +98,15 @@ export function isActive({ status }: StepRecord): boolean {
 /** The number of failed attempts, about 3 minutes' worth, after which a saga is listed as stuck. */
 const STUCK_AFTER_ATTEMPTS = 8
 
+/** The same for attempts that lost a conflict, which are repeated sooner. */
+const STUCK_AFTER_CONFLICTS = 50
+
 /** Explains why a saga is stuck, or returns `undefined` if it is not. */
 export function findStuckReason({ steps }: Progress): string | undefined {
   for (const record of steps) {
-    const { failures, path, status } = record
+    const { failures, conflicts, path, status } = record
+    if (conflicts !== undefined && conflicts.count >= STUCK_AFTER_CONFLICTS && isActive(record))
+      return `Step '${path}' keeps conflicting with other transactions and is being retried`
     if (failures === undefined || !isActive(record)) continue
     const { count, error, retryAtMs, isPermanent } = failures
     if (retryAtMs !== undefined && count < STUCK_AFTER_ATTEMPTS && isPermanent !== true) continue

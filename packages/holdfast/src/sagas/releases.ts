@@ -6,8 +6,9 @@
  *
  * Invariants:
  *   V1. A release never runs a saga that has started a step which the release lacks or has changed.
- *   V2. A release refuses to start if V1 would strand a saga that is not paused. The exception is
- *       an older release that restarts while the newer one is live.
+ *   V2. A release refuses to start if V1 would strand a saga that is not paused. The exceptions are
+ *       a release that is live or ran more recently than the saga's own, and an older release that
+ *       starts while the newer one is live.
  *   V3. While a release is live, its sagas are taken over only by newer releases that have all of
  *       its steps.
  */
@@ -15,8 +16,9 @@ import { createHash } from 'node:crypto'
 import type { Database } from '../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { childrenOf, type EdgeOperation, type Saga, type SagaStep } from '../model/index.ts'
+import { describeShape } from '../serialization/index.ts'
 import type { Progress } from './progress.ts'
-import { decodeState } from './values.ts'
+import { loadState } from './values.ts'
 
 /** The parts of a saga's declaration that its stored progress depends on. */
 interface Outline {
@@ -33,10 +35,14 @@ export interface Definition {
 }
 
 /** A definition that some release has registered. */
-interface Registered extends Definition {
+export interface Registered extends Definition {
   readonly firstSeenMs: number
+  readonly lastRanMs: number
   readonly isLive: boolean
 }
+
+/** Begins the stuck reason of a saga that V1 or its state keeps a release from running. */
+export const CANNOT_CONTINUE = 'This release cannot continue the saga: '
 
 /** How often a release confirms that it is live. */
 export const HEARTBEAT_MS = 10_000
@@ -58,7 +64,8 @@ export function definitionOf(saga: Saga): Definition {
   if (known !== undefined) return known
   const signatures = signaturesOf(saga.steps, undefined)
   const outline = { version: saga.version, steps: Object.fromEntries(signatures) }
-  const definition = { name: saga.name, hash: hashOf([outline, describeSchema(saga)]), outline }
+  const schema = describeSchema(saga) ?? describeShape(saga.state)
+  const definition = { name: saga.name, hash: hashOf([outline, schema]), outline }
   definitions.set(saga, definition)
   return definition
 }
@@ -83,7 +90,7 @@ export function isPivotSignature(signature: string | undefined): boolean {
 
 /**
  * Returns the state's JSON Schema if its library provides one. With it in the hash, an older
- * release does not take over a saga and drop the fields that it does not know (V3).
+ * release does not claim a saga with fields that it does not know (V3).
  */
 function describeSchema({ state }: Saga): unknown {
   const converter: unknown = Reflect.get(state['~standard'], 'jsonSchema')
@@ -163,13 +170,19 @@ export class Release {
     this.#own = [...sagas.map(definitionOf), { name: '', hash, outline: { version: 0, steps: {} } }]
   }
 
+  /** The sagas' definitions in other releases, as of the last `load`. */
+  get others(): readonly Registered[] {
+    return this.#registered.filter(
+      (other) => other.name !== '' && !this.#own.some((own) => isSame(own, other)),
+    )
+  }
+
   /** Checks V2 and registers this release. @throws HF_SAGA_RELEASE_REFUSED */
   async register(): Promise<void> {
-    await this.#load()
+    await this.load()
     const problems: string[] = []
-    for (const other of this.#registered) {
-      if (other.name === '' || this.#own.some((own) => isSame(own, other))) continue
-      if (other.isLive && this.#firstSeenMs(other.name) < other.firstSeenMs) continue
+    for (const other of this.others) {
+      if (this.#isExempt(other)) continue
       // oxlint-disable-next-line no-await-in-loop -- Each check can be a long scan.
       problems.push(...(await this.#findStranded(other)))
     }
@@ -188,7 +201,7 @@ export class Release {
        insert into hf.saga_definition (name, hash, outline)
        select name, hash, outline::jsonb
        from unnest($1::text[], $2::text[], $3::text[]) as own(name, hash, outline) order by name
-       on conflict (name, hash) do update set last_seen_at = clock_timestamp()`,
+       on conflict (name, hash) do update set last_seen_at = clock_timestamp(), last_ran_at = clock_timestamp()`,
       [
         this.#own.map(({ name }) => name),
         this.#own.map(({ hash }) => hash),
@@ -203,7 +216,8 @@ export class Release {
    */
   async retire(): Promise<void> {
     await this.#database.query(
-      `update hf.saga_definition set last_seen_at = least(last_seen_at, now() - interval '15 seconds')
+      `update hf.saga_definition set last_seen_at = least(last_seen_at, now() - interval '15 seconds'),
+         last_ran_at = clock_timestamp()
        where (name, hash) in (select * from unnest($1::text[], $2::text[]))`,
       [this.#own.map(({ name }) => name), this.#own.map(({ hash }) => hash)],
     )
@@ -227,7 +241,7 @@ export class Release {
     if (hash === ownHash || steps.length === 0) return NO_CHANGE
     const find = (): Definition | undefined =>
       this.#registered.find((other) => isSame(other, { name: saga.name, hash }))
-    if (find() === undefined) await this.#load()
+    if (find() === undefined) await this.load()
     const stored = find()?.outline
     if (stored === undefined)
       return { ...NO_CHANGE, problem: `its definition ${hash} is not in hf.saga_definition` }
@@ -241,16 +255,30 @@ export class Release {
     }
   }
 
-  /** When this release first ran, as far as the named saga is concerned. */
-  #firstSeenMs(name: string): number {
-    const own = this.#own.find((each) => each.name === name) ?? this.#own.at(-1)
-    return this.#registered.find((other) => own && isSame(own, other))?.firstSeenMs ?? Infinity
+  /** True if V2 does not apply to the sagas of another definition. Refusing a restart helps none of them. */
+  #isExempt(other: Registered): boolean {
+    const own = this.#findOwn(other.name)
+    if (own === undefined) return false
+    const isRunning = own.isLive || own.lastRanMs > other.lastRanMs
+    return isRunning || (other.isLive && own.firstSeenMs < other.firstSeenMs)
   }
 
-  async #load(): Promise<void> {
+  /** The record of this release, as far as the named saga is concerned. */
+  #findOwn(name: string): Registered | undefined {
+    const own = this.#own.find((each) => each.name === name) ?? this.#own.at(-1)
+    return this.#registered.find((other) => own && isSame(own, other))
+  }
+
+  #firstSeenMs(name: string): number {
+    return this.#findOwn(name)?.firstSeenMs ?? Infinity
+  }
+
+  /** Reads the definitions of all releases. */
+  async load(): Promise<void> {
     const { rows } = await this.#database.query<Registered>(
       `select name, hash, outline, ${DEFINITION_LIVE_SQL} as "isLive",
-         (extract(epoch from first_seen_at) * 1000)::float8 as "firstSeenMs"
+         (extract(epoch from first_seen_at) * 1000)::float8 as "firstSeenMs",
+         (extract(epoch from last_ran_at) * 1000)::float8 as "lastRanMs"
        from hf.saga_definition`,
     )
     this.#registered = rows
@@ -291,7 +319,7 @@ export class Release {
     for (const row of rows) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- The first invalid state ends the check.
-        await decodeState(saga, row)
+        await loadState(saga, row)
       } catch (error) {
         if (!isHoldfastError(error)) throw error
         return [`saga '${saga.name}', ID '${row.id}': ${error.detail}`]

@@ -40,7 +40,7 @@ import {
 } from './outcomes.ts'
 import { type Action, type Plan, plan } from './planner.ts'
 import { findStuckReason, type Progress } from './progress.ts'
-import { definitionOf, type Release } from './releases.ts'
+import { CANNOT_CONTINUE, definitionOf, type Release } from './releases.ts'
 import {
   type Checkpoint,
   CLAIM_MS,
@@ -51,7 +51,7 @@ import {
   type Requests,
   saveOrAbort,
 } from './store.ts'
-import { decodeState, type State } from './values.ts'
+import { loadState, type State } from './values.ts'
 
 /** What a run needs from its worker. */
 export interface RunOptions {
@@ -64,6 +64,8 @@ export interface RunOptions {
   readonly claimedBetweenMs: readonly [number, number]
   /** Returns true if the run must release the saga at its next checkpoint. */
   readonly shouldYield: () => boolean
+  /** Returns true if sagas that may have another key are waiting for a slot. */
+  readonly isSlotWanted: () => boolean
 }
 
 /** A checkpoint that is ready to be saved, with what follows from it. */
@@ -78,6 +80,9 @@ type Change = (draft: Draft) => Promise<void> | void
 /** After this many rounds a saga goes to the back of the queue, so that others get a turn. */
 const ROUNDS_MAX = 32
 
+/** How long a saga keeps a slot that is wanted. Faster steps share the cost of one claim. */
+const TURN_MS = 100
+
 /** How often a checkpoint is planned again because the saga changed in the meantime. */
 const CONFLICTS_MAX = 20
 
@@ -86,6 +91,9 @@ const CLAIM_MARGIN_MS = 2_000
 
 /** How soon a saga that this release cannot run is examined again, perhaps by another release. */
 const RECHECK_MS = 60_000
+
+/** Releases whose schemas differ in a way that the hash misses claim each other's sagas. */
+const RECHECK_OWN_MS = 5_000
 
 /** Rolls back a local step that returned `abort(code)`. */
 class Aborted extends Error {
@@ -120,12 +128,15 @@ class SagaRun {
   #stuckReason: string | undefined
   #addedSteps: ReadonlySet<string> = new Set()
   #rounds = 0
+  /** The token that the row has after the checkpoints that this run knows to be saved (R5). */
+  #token: number
   #saved: Checkpoint | undefined
 
   constructor(claimed: ClaimedSaga, options: RunOptions) {
     this.#claimed = claimed
     this.#options = options
     this.#requests = claimed
+    this.#token = claimed.token
     this.#progress = claimed.progress
     this.#stuckReason = claimed.stuckReason ?? undefined
     const parent = parseTraceparent(claimed.context.traceparent)
@@ -154,7 +165,7 @@ class SagaRun {
     if (problem !== undefined) return problem
     this.#addedSteps = addedSteps
     try {
-      this.#state = await decodeState(saga, progress)
+      this.#state = await loadState(saga, progress)
       return undefined
     } catch (error) {
       if (isHoldfastError(error, 'HF_SAGA_INVALID')) return error.detail
@@ -165,8 +176,10 @@ class SagaRun {
   /** Releases the saga unchanged, and marks it as stuck. */
   async #park(problem: string): Promise<void> {
     const { status, definition, progress, isPaused } = this.#claimed
-    const stuckReason = `This release cannot continue the saga: ${problem}`
-    const wakeAtMs = isPaused ? undefined : this.#now().latestMs + RECHECK_MS
+    const stuckReason = CANNOT_CONTINUE + problem
+    const isOwn = definition === definitionOf(this.#options.saga).hash
+    const delayMs = isOwn ? RECHECK_OWN_MS : RECHECK_MS
+    const wakeAtMs = isPaused ? undefined : this.#now().latestMs + delayMs
     const next = { kind: 'release', wakeAtMs } as const
     const checkpoint = { status, definition, progress, signals: undefined, stuckReason, next }
     await this.#options.checkpoints.save(this.#guard(), checkpoint)
@@ -203,12 +216,15 @@ class SagaRun {
     const { isPaused, cancelReason, signals } = this.#requests
     const draft = this.#draft()
     await change(draft)
+    const isTurnOver = this.#isTurnOver()
     const planned = await plan(draft, {
       startedAtMs: this.#claimed.startedAtMs,
       cancelReason: cancelReason ?? undefined,
-      canAct: !isPaused && this.#rounds < ROUNDS_MAX && !shouldYield(),
+      canAct: !isPaused && this.#rounds < ROUNDS_MAX && !isTurnOver && !shouldYield(),
       addedSteps: this.#addedSteps,
     })
+    // It resumes ahead of its key's backlog, or no saga would finish until all of them had started.
+    const keepsPlace = isTurnOver && planned.wakeAtMs <= draft.now.earliestMs
     const progress = { ...draft.progress, state: draft.state.json, version: saga.version }
     const checkpoint = {
       status: statusOf(progress, planned),
@@ -216,9 +232,16 @@ class SagaRun {
       progress,
       signals: draft.signals === signals ? undefined : draft.signals,
       stuckReason: findStuckReason(progress),
-      next: this.#nextOf(planned),
+      next: this.#nextOf(
+        keepsPlace ? { ...planned, wakeAtMs: this.#claimed.startedAtMs } : planned,
+      ),
     }
     return { draft, checkpoint, actions: planned.actions }
+  }
+
+  #isTurnOver(): boolean {
+    const heldMs = this.#now().earliestMs - this.#claimed.nowMs
+    return this.#rounds > 0 && heldMs >= TURN_MS && this.#options.isSlotWanted()
   }
 
   #nextOf({ isFinished, actions, wakeAtMs }: Plan): Checkpoint['next'] {
@@ -236,7 +259,8 @@ class SagaRun {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const prepared = await this.#prepare(change)
       if (this.#canSkip(prepared)) return this.#accept(prepared)
-      if (await checkpoints.save(this.#guard(), prepared.checkpoint)) return this.#accept(prepared)
+      if (await checkpoints.save(this.#guard(), prepared.checkpoint))
+        return this.#acceptSaved(prepared)
       if (!(await this.#refresh())) break
     }
     /* oxlint-enable no-await-in-loop */
@@ -256,19 +280,24 @@ class SagaRun {
   }
 
   #guard(): Guard {
-    const { name, id, token, owner } = this.#claimed
-    return { name, id, token, owner, changes: this.#requests.changes }
+    const { name, id, owner } = this.#claimed
+    return { name, id, token: this.#token, owner, changes: this.#requests.changes }
   }
 
   /** Reads the latest requests. Returns false if the claim has been lost. */
   async #refresh(): Promise<boolean> {
-    const requests = await readRequests(this.#options.serviceContext.database, this.#claimed)
+    const requests = await readRequests(this.#options.serviceContext.database, this.#guard())
     if (requests === undefined) this.#report({ change: 'claim-lost' })
     else this.#requests = requests
     return requests !== undefined
   }
 
-  /** Adopts a checkpoint that has been saved, and reports what changed. */
+  #acceptSaved(prepared: Prepared): readonly Action[] {
+    this.#token += 1
+    return this.#accept(prepared)
+  }
+
+  /** Adopts a checkpoint that has been saved or skipped, and reports what changed. */
   #accept({ draft, checkpoint, actions }: Prepared): readonly Action[] {
     const { status, progress, stuckReason } = checkpoint
     this.#saved = checkpoint
@@ -350,7 +379,7 @@ class SagaRun {
     } catch (error) {
       return this.#handleRollback(action, findDatabaseError(error) ?? error)
     }
-    return this.#accept(prepared)
+    return this.#acceptSaved(prepared)
   }
 
   async #handleRollback(action: Action<LocalStep>, error: unknown): Promise<readonly Action[]> {

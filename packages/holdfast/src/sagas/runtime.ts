@@ -7,9 +7,10 @@ import type { Executor, Transaction } from '../db/index.ts'
 import { assert } from '../errors/index.ts'
 import {
   assertKnownOptions,
+  flattenSteps,
   type Saga,
   type SagaReference,
-  sagaSignals,
+  type sagaSignals,
   type SagaSnapshot,
   type SagaStatus,
   type SagaWaiter,
@@ -18,7 +19,8 @@ import {
 import { currentContext, currentPrincipal, type SagaChange } from '../telemetry/index.ts'
 import { Deadline, type Duration, durationMs } from '../time/index.ts'
 import { Wakeup } from '../messaging/index.ts'
-import { cancelSaga, getSaga, signalSaga, startSaga } from './client.ts'
+import { cancelSaga, getSaga, startSaga } from './client.ts'
+import { type SignalResult, signalSaga } from './signals.ts'
 import { checkIdentifier, invalidValue } from './values.ts'
 
 /** A saga that finishes in another process is noticed by polling, at intervals up to this. */
@@ -78,16 +80,17 @@ export class SagaRuntime implements SagaAccess {
   async signal(tx: Transaction, { declared, parsed, tenant, ...signal }: SagaEvent): Promise<void> {
     const event = `${declared.contract}.${declared.name}`
     for (const saga of this.#context.service.sagas) {
-      const ids = sagaSignals(saga)
-        .filter((each) => `${each.event.contract}.${each.event.name}` === event)
-        .flatMap((each) => findAddressee(each, parsed, tenant) ?? [])
-      for (const id of new Set(ids)) {
+      const addressees = flattenSteps(saga.steps).flatMap((step) =>
+        (step.kind === 'wait' ? step.signals : [])
+          .filter((each) => `${each.event.contract}.${each.event.name}` === event)
+          .flatMap((each) => findAddressee(each, parsed, tenant) ?? [])
+          .map((id) => ({ id, wait: step.name })),
+      )
+      for (const [id, selecting] of Map.groupBy(addressees, (each) => each.id)) {
+        const stored = { ...signal, event, waits: selecting.map(({ wait }) => wait) }
         // oxlint-disable-next-line no-await-in-loop -- A transaction runs one statement at a time.
-        const status = await signalSaga(frameworkExecutor(tx), saga, id, { ...signal, event })
-        const problem = UNMATCHED[status]
-        const detail = problem && `${event} arrived, but the saga ${problem}. The event is kept`
-        const change = problem === undefined ? 'signaled' : 'signal-unmatched'
-        tx.afterCommit(this.#announce(saga, id, change, detail ?? event))
+        const result = await signalSaga(frameworkExecutor(tx), saga, id, stored)
+        tx.afterCommit(this.#announce(saga, id, ...describeSignal(stored, result)))
       }
     }
   }
@@ -151,6 +154,17 @@ const UNMATCHED: Readonly<Partial<Record<SagaStatus | 'unmatched', string>>> = {
   compensating: 'is being compensated',
   completed: 'has completed',
   compensated: 'has been compensated',
+}
+
+function describeSignal(
+  { event, eventId }: { readonly event: string; readonly eventId: string },
+  { status, isKept }: SignalResult,
+): [SagaChange, string] {
+  if (!isKept)
+    return ['signal-dropped', `${event} ${eventId} is not kept, because no step can consume it`]
+  const problem = UNMATCHED[status]
+  if (problem === undefined) return ['signaled', event]
+  return ['signal-unmatched', `${event} arrived, but the saga ${problem}. The event is kept`]
 }
 
 function toStoredId(id: string): string {

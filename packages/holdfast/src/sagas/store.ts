@@ -12,6 +12,8 @@
  *   R3. A checkpoint is saved only if no event, cancellation or pause has arrived since the worker
  *       read the row. So no wakeup is lost, and a race with a timeout has exactly one winner.
  *   R4. Claims for a limited saga are serialized by a row lock, so the limit holds across instances.
+ *   R5. Every checkpoint increases the token, so a worker that missed the commit of its own
+ *       checkpoint has lost its claim and cannot overwrite it.
  */
 import type { Database, Statement } from '../db/index.ts'
 import type { Principal, Saga, SagaStatus } from '../model/index.ts'
@@ -306,7 +308,7 @@ const RECORD_COLUMNS = `status text, definition text, progress jsonb, signals js
   stuck_reason text, keep_ms float8, wake_ms float8, retain_ms float8`
 
 const SAVED_COLUMNS = `(status, definition, progress, signals, stuck_reason, owner, is_ready,
-  wake_at, expires_at, updated_at)`
+  wake_at, expires_at, updated_at, token)`
 
 // `greatest` usually leaves wake_at unchanged, so that the update does not touch any index.
 const SAVED_VALUES = `next.status, next.definition, next.progress,
@@ -315,7 +317,7 @@ const SAVED_VALUES = `next.status, next.definition, next.progress,
   coalesce(to_timestamp(wake_ms / 1000) <= clock_timestamp(), false),
   case when keep_ms is null then to_timestamp(wake_ms / 1000)
        else greatest(saga.wake_at, ${inMs('keep_ms')}) end,
-  ${inMs('retain_ms')}, clock_timestamp()`
+  ${inMs('retain_ms')}, clock_timestamp(), saga.token + 1`
 
 const SET_IF_GUARDED = `set ${SAVED_COLUMNS} = (
     select ${SAVED_VALUES} from jsonb_to_record($6::jsonb) as next(${RECORD_COLUMNS}))

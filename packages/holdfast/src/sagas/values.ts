@@ -84,6 +84,35 @@ export async function decodeState(
   return encodeState(saga, value)
 }
 
+/**
+ * Decodes a state that will be written back. Only a new version may remove fields, because the ones
+ * that the schema does not know can belong to another release.
+ *
+ * @throws HF_SAGA_INVALID
+ */
+export async function loadState(
+  saga: Saga,
+  stored: { readonly state: unknown; readonly version: number },
+): Promise<State> {
+  const state = await decodeState(saga, stored)
+  const lost = stored.version === saga.version ? findLostPath(stored.state, state.json) : undefined
+  if (lost === undefined) return state
+  throw invalidValue(
+    `the stored state of '${saga.name}' has the field '${toStoredText(lost.join('.'))}', which the schema would drop. To remove a field, increase \`version\` and add an \`upcast\` function`,
+  )
+}
+
+/** Returns the path of a field or an item that `before` has and `after` lacks. Both are JSON. */
+function findLostPath(before: unknown, after: unknown): readonly string[] | undefined {
+  if (typeof before !== 'object' || before === null) return undefined
+  for (const [key, value] of Object.entries(before)) {
+    if (typeof after !== 'object' || after === null || !Object.hasOwn(after, key)) return [key]
+    const path = findLostPath(value, Reflect.get(after, key))
+    if (path !== undefined) return [key, ...path]
+  }
+  return undefined
+}
+
 /** Upcasts a stored value to the current version and parses it. @throws HF_SAGA_INVALID */
 export async function parseStored(
   schema: Schema,

@@ -7,6 +7,7 @@
  * Invariants:
  *   W1. An instance runs at most SLOTS sagas of each name, so a slow saga cannot delay other names.
  *   W2. Keys take turns: each claim continues after the key that was served last.
+ *   W3. While sagas with a key wait for a slot, a running one gives up its slot after its current step.
  */
 import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
 import { isHoldfastError } from '../errors/index.ts'
@@ -16,10 +17,11 @@ import type { CallFactory } from '../rpc/index.ts'
 import { Deadline } from '../time/index.ts'
 import { uuid } from '../world/index.ts'
 import { CheckpointWriter } from './checkpoint-writer.ts'
-import { HEARTBEAT_MS, Release } from './releases.ts'
+import { Release } from './releases.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
 import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, purgeExpired } from './store.ts'
+import { StrandedSagaMonitor } from './stranded.ts'
 
 const SLOTS = 32
 const POLL_MS = 1_000
@@ -38,6 +40,10 @@ interface Queue {
   running: number
   /** False if the last claim found nothing more to claim. */
   mayHaveReady: boolean
+  /** True if the last poll found a ready saga. */
+  hadReady: boolean
+  /** True if the last claim reached the limit across all instances. */
+  isFull: boolean
   /** False if every ready saga has the empty key. An earlier release may have declared keys. */
   mayHaveKeys: boolean
   isPaused: boolean
@@ -57,11 +63,17 @@ function isLimited({ saga, operatorLimit }: Queue): boolean {
   return (operatorLimit ?? saga.concurrency.max ?? saga.concurrency.maxPerKey) !== undefined
 }
 
+function isSlotWanted({ saga, running, isFull, mayHaveReady, hadReady }: Queue): boolean {
+  if (saga.concurrency.key === undefined) return false
+  return (running >= SLOTS || isFull) && (mayHaveReady || hadReady)
+}
+
 class SagaWorker implements BackgroundWorker {
   readonly #serviceContext: ServiceContext
   readonly #calls: CallFactory
   readonly #runtime: SagaRuntime
   readonly #release: Release
+  readonly #monitor: StrandedSagaMonitor
   readonly #queues: ReadonlyMap<string, Queue>
   readonly #wakeup = new Wakeup()
   readonly #runs = new Map<Promise<void>, AbortController>()
@@ -70,7 +82,6 @@ class SagaWorker implements BackgroundWorker {
   #loop: Promise<void> | undefined
   #isStopping = false
   #nextPoll: Deadline
-  #nextHeartbeat: Deadline
   #nextPurge: Deadline
 
   constructor(serviceContext: ServiceContext, calls: CallFactory) {
@@ -79,9 +90,14 @@ class SagaWorker implements BackgroundWorker {
     this.#calls = calls
     this.#runtime = sagaRuntimeOf(serviceContext)
     this.#release = new Release(database, service.sagas)
+    this.#monitor = new StrandedSagaMonitor(serviceContext, this.#release, (error) =>
+      this.#reportError(error),
+    )
     // Nothing is claimed until a poll has read the operator's settings.
     const idle = {
       mayHaveReady: false,
+      hadReady: false,
+      isFull: false,
       mayHaveKeys: true,
       isPaused: true,
       operatorLimit: undefined,
@@ -99,7 +115,6 @@ class SagaWorker implements BackgroundWorker {
       ]),
     )
     this.#nextPoll = Deadline.in(world.clock, 0)
-    this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
     this.#nextPurge = Deadline.in(world.clock, PURGE_MS)
   }
 
@@ -108,7 +123,9 @@ class SagaWorker implements BackgroundWorker {
   }
 
   start(): void {
-    if (this.#queues.size === 0 || this.#isStopping) return
+    if (this.#isStopping) return
+    if (this.#queues.size > 0 || this.#release.others.length > 0) this.#monitor.start()
+    if (this.#queues.size === 0) return
     const { random, clock } = this.#serviceContext.world
     this.#owner = uuid(random, clock.wallMs())
     this.#runtime.onReady = (name) => this.#wake(this.#queues.get(name))
@@ -117,13 +134,14 @@ class SagaWorker implements BackgroundWorker {
 
   async stop(): Promise<void> {
     this.#isStopping = true
-    if (this.#loop === undefined) return
+    if (!this.#monitor.hasStarted) return
+    const monitorStopped = this.#monitor.stop()
     this.#wakeup.signal()
     await this.#loop
     const cancel = this.#serviceContext.world.timers.after(STOP_GRACE_MS, () => {
       for (const controller of this.#runs.values()) controller.abort()
     })
-    await Promise.all(this.#runs.keys())
+    await Promise.all([...this.#runs.keys(), monitorStopped])
     cancel()
     await this.#release.retire().catch((error: unknown) => this.#reportError(error))
   }
@@ -151,14 +169,11 @@ class SagaWorker implements BackgroundWorker {
   async #poll(): Promise<void> {
     const { database, world } = this.#serviceContext
     this.#nextPoll = Deadline.in(world.clock, POLL_MS)
-    if (this.#nextHeartbeat.hasPassed()) {
-      this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
-      await this.#release.heartbeat()
-    }
     for (const state of await poll(database, [...this.#queues.keys()])) {
       const queue = this.#queues.get(state.name)
       if (queue === undefined) continue
       queue.mayHaveReady ||= state.hasReady
+      queue.hadReady = state.hasReady
       queue.mayHaveKeys = state.hasKeys || queue.saga.concurrency.key !== undefined
       queue.isPaused = state.isPaused
       queue.operatorLimit = state.maxConcurrency ?? undefined
@@ -215,6 +230,7 @@ class SagaWorker implements BackgroundWorker {
       definitions: this.#release.supersedes(saga),
     })
     const between = [sentMs, world.clock.monotonicMs()] as const
+    queue.isFull = isFull
     for (const each of claimed) this.#launch(queue, each, between)
     if (claimed.length === 0) return isFull
     // The empty key is the only one of a saga that declares no key, so nothing comes after it.
@@ -236,6 +252,7 @@ class SagaWorker implements BackgroundWorker {
       checkpoints: queue.checkpoints,
       claimedBetweenMs,
       shouldYield: () => this.#isStopping || queue.isPaused,
+      isSlotWanted: () => isSlotWanted(queue),
     })
       .then((result) => this.#afterRun(queue, claimed, result))
       .catch((error: unknown) => this.#reportError(error))

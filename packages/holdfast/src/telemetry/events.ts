@@ -17,6 +17,7 @@ export type SagaChange =
   | 'step-failed'
   | 'signaled'
   | 'signal-unmatched'
+  | 'signal-dropped'
   | 'compensating'
   | 'compensation-started'
   | 'step-compensated'
@@ -184,5 +185,8 @@ export type TelemetryEvent =
       readonly traceId: string | undefined
     }
 
-/** Receives each telemetry event synchronously. It must not throw or block. */
+/**
+ * Receives each telemetry event synchronously. It must not throw or block. If it does throw, a
+ * service continues its work and reports the first such error as an `error` event.
+ */
 export type TelemetryListener = (event: TelemetryEvent) => void

@@ -10,6 +10,7 @@ export {
   type OperationContext,
 } from './context.ts'
 export type { SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
+export { guardListener } from './guard-listener.ts'
 export { addFrameworkFolder, isFrameworkFrame, findUserLocation } from './source-location.ts'
 export {
   childTrace,

@@ -14,6 +14,7 @@ create table hf.saga (
   context       jsonb not null default '{}',
   progress      jsonb not null default '{}',
   signals       jsonb not null default '[]',
+  dropped_signals bigint not null default 0,
   cancel_reason text,
   is_paused     boolean not null default false,
   changes       int not null default 0,
@@ -42,8 +43,9 @@ comment on column hf.saga.fingerprint   is 'SHA-256 of the initial state. A star
 comment on column hf.saga.context       is 'Trace context and principal of the transaction that started the saga';
 comment on column hf.saga.progress      is 'The state, and a record of each step that was reached';
 comment on column hf.saga.signals       is 'Events that no step has consumed';
+comment on column hf.saga.dropped_signals is 'Counts the events that were not kept, because no step could consume them';
 comment on column hf.saga.changes       is 'Counts events, cancellations and pauses, so that a worker cannot overlook one';
-comment on column hf.saga.token         is 'Fencing token. Increases with every claim';
+comment on column hf.saga.token         is 'Fencing token. Increases with every claim and every checkpoint';
 comment on column hf.saga.owner         is 'ID of the process that has claimed the saga';
 comment on column hf.saga.is_ready      is 'True if the saga is due and waits for a worker';
 comment on column hf.saga.wake_at       is 'When the saga is due, or when its claim expires';
@@ -56,11 +58,13 @@ create table hf.saga_definition (
   outline       jsonb not null,
   first_seen_at timestamptz not null default clock_timestamp(),
   last_seen_at  timestamptz not null default clock_timestamp(),
+  last_ran_at   timestamptz not null default clock_timestamp(),
   primary key (name, hash)
 );
 comment on table  hf.saga_definition              is 'The definitions of each saga that releases have declared';
 comment on column hf.saga_definition.name         is 'Name of the saga. The empty name records the set of sagas that a release declares';
 comment on column hf.saga_definition.last_seen_at is 'Last heartbeat of an instance that runs this definition';
+comment on column hf.saga_definition.last_ran_at  is 'Last heartbeat or shutdown. Unlike last_seen_at, a shutdown does not move it back';
 
 create table hf.saga_control (
   name            text primary key,
