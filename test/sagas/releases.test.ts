@@ -61,6 +61,11 @@ function withState(state: Saga['state']): Saga {
   return { ...first, state }
 }
 
+/** The hash of a definition cannot see into a lazy schema. */
+function withLazyLines(fields: v.ObjectEntries): Saga {
+  return withState(v.object({ id: v.string(), lines: v.array(v.lazy(() => v.object(fields))) }))
+}
+
 const renamedState = {
   ...defaults,
   state: z.object({ id: z.string(), count: z.number() }),
@@ -162,10 +167,7 @@ describe('releases', { concurrency: 4 }, () => {
   })
 
   test('a release leaves a saga alone whose nested field it would drop', async () => {
-    // The hash cannot see into a lazy schema.
-    const declare = (fields: v.ObjectEntries): Saga =>
-      withState(v.object({ id: v.string(), lines: v.array(v.lazy(() => v.object(fields))) }))
-    const [older, newer] = [declare(line), declare(lineWithDiscount)]
+    const [older, newer] = [withLazyLines(line), withLazyLines(lineWithDiscount)]
     const state = { id: 't1', lines: [{ cents: 100, discount: 30 }] }
     await using rig = await SagaRig.open(postgres, older)
     await rig.insert(newer as Saga<unknown>, state)

@@ -106,13 +106,15 @@ describe('the saga worker', { concurrency: 3 }, () => {
       })
       await using rig = await SagaRig.open(postgres, declared)
       const firstSteps = Promise.withResolvers<void>()
+      const order: string[] = []
       let held = 0
       rig.intercept = async (operation, send) => {
         held += 1
         if (operation === 'reserve') await firstSteps.promise
+        // No saga frees its slot by finishing.
+        else await eventually(() => order.includes('small confirm'))
         return send()
       }
-      const order: string[] = []
       rig.onTelemetry = (each) => {
         if (each.type === 'saga' && each.change === 'step-started')
           order.push(`${tenantOf(each)} ${each.step}`)
@@ -152,9 +154,11 @@ describe('the saga worker', { concurrency: 3 }, () => {
       ...defaults,
       retry: { maxAttempts: 1 },
       steps: (steps) =>
-        steps.local('work', ({ tx }) =>
-          (runs += 1) <= 12 ? tx.query(conflict).then(() => {}) : log(tx, 'done'),
-        ),
+        steps.local('work', async ({ tx }) => {
+          runs += 1
+          if (runs <= 12) await tx.query(conflict)
+          await log(tx, 'done')
+        }),
     })
     await using rig = await SagaRig.open(postgres, declared)
     await rig.start(declared, { id: 't1' })
