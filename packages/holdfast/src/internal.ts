@@ -134,6 +134,10 @@ export {
   findSystem,
   subscribe,
   scheduleOperation,
+  type CallStep,
+  flattenSteps,
+  type LocalStep,
+  type Saga,
 } from './model/index.ts'
 export { declaredRoutes, type Partition, subtractRoutes } from './outbox/index.ts'
 export {
@@ -145,8 +149,14 @@ export {
   header,
   readRetryAfterMs,
   createClient,
+  createReply,
+  readProblem,
+  REFUSED_STATUS,
+  serializeRefusal,
 } from './rpc/index.ts'
 export { definitionOf, findIncompatibilities } from './sagas/index.ts'
+export { ON_COMPENSATED, WAKE_SQL } from './sagas/index.ts'
+export { validate } from './serialization/index.ts'
 export {
   addFrameworkFolder,
   currentContext,
@@ -174,6 +184,7 @@ export {
   nodeTimers,
   type OutgoingRequest,
   type Random,
+  type SagaAttempt,
   randomInteger,
   sleep,
   TimedSignal,

@@ -11,6 +11,8 @@
  *   D2. Calls without an incoming request, such as those of a client or a job, are not checked.
  *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
  *       edge's deadline.
+ *   D4. A saga's calls are not checked. They continue the trace of the request that started the saga,
+ *       but outlive that request by design.
  */
 import { header, type System, EVENTS_PATH } from 'holdfast/internal'
 import { findOperationByRoute } from '../shrink/operations.ts'
@@ -66,7 +68,7 @@ export class DeadlineMonitor implements Monitor {
     if (remainingMs === undefined || traceId === undefined || request.path === EVENTS_PATH)
       return undefined
     const deadlineMs = this.#deadlinesMs.get(from)?.get(traceId)
-    if (deadlineMs === undefined) return undefined
+    if (deadlineMs === undefined || request.sagaAttempt !== undefined) return undefined
     const callerRemainingMs = deadlineMs - nowMsOf(from)
     if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isCached(message)) return undefined
     return {
