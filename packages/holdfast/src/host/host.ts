@@ -127,12 +127,8 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   const workers = createWorkers(serviceContext, rpcServer.calls)
   const broker = (options.broker ?? httpPush)(serviceContext)
   const eventRelay = createRelay(serviceContext, broker)
-  const serviceHealth = createHealth(
-    database,
-    world,
-    () => phase,
-    () => eventRelay.health(),
-  )
+  const relayHealth = (): ReturnType<typeof eventRelay.health> => eventRelay.health()
+  const serviceHealth = createHealth(database, world, () => phase, relayHealth)
   const drain = async (): Promise<void> => {
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
