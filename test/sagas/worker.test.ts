@@ -3,11 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { setTimeout as delay } from 'node:timers/promises'
 import { type SagaConcurrency, saga, sql } from '../../packages/holdfast/src/model/index.ts'
 import { listSagas, setSagaPaused, showSaga } from '../../packages/holdfast/src/sagas/index.ts'
 import { purgeExpired } from '../../packages/holdfast/src/sagas/store.ts'
-import { nodeTimers, type Timers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeTimers, sleep, type Timers } from '../../packages/holdfast/src/world/index.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, eventually, hotel, log, rooms, SagaRig, trips } from './rig.ts'
 
@@ -123,7 +122,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
       await eventually(() => held === slots)
       await rig.start(declared, { id: 'small/1' })
       // The turns end, and a poll sees the waiting sagas.
-      await delay(1_500)
+      await sleep(nodeTimers, 1_500)
       firstSteps.resolve()
       await untilAllFinished(rig)
 
@@ -173,7 +172,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
     const step = async ({ tx }: { readonly tx: Parameters<typeof log>[0] }): Promise<void> => {
       runs += 1
       await log(tx, 'step')
-      await delay(10)
+      await sleep(nodeTimers, 10)
     }
     const declared = saga(trips, db, {
       ...defaults,
