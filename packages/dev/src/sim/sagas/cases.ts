@@ -21,7 +21,19 @@ export interface StepFault {
 }
 
 /** The faults that do not depend on the step. */
-export const FAULTS = {
+export const FAULTS: Readonly<
+  Record<
+    | 'cancel'
+    | 'holdCall'
+    | 'loseResponse'
+    | 'crashBefore'
+    | 'crashAfter'
+    | 'loseCompensationResponse'
+    | 'crashBeforeCompensation'
+    | 'crashAfterCompensation',
+    StepFault
+  >
+> = {
   cancel: { kind: 'saga-cancel', detail: '' },
   holdCall: { kind: 'saga-late-call', detail: '' },
   loseResponse: { kind: 'saga-response-loss', detail: '' },
@@ -30,7 +42,7 @@ export const FAULTS = {
   loseCompensationResponse: { kind: 'saga-response-loss', detail: ' compensation' },
   crashBeforeCompensation: { kind: 'saga-crash', detail: ' before compensation' },
   crashAfterCompensation: { kind: 'saga-crash', detail: ' after compensation' },
-} as const satisfies Record<string, StepFault>
+}
 
 /** Returns the fault that forces a business error. */
 export const refuseWith = (code: string): StepFault => ({

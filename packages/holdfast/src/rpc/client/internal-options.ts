@@ -12,7 +12,7 @@ export interface InternalOptions {
   readonly stored?: { readonly json?: unknown } | undefined
 }
 
-const INTERNAL = Symbol('internal call options')
+const INTERNAL: unique symbol = Symbol('internal call options')
 const NONE: InternalOptions = {}
 
 type ExtendedOptions = CallOptions & { readonly [INTERNAL]?: InternalOptions }
