@@ -119,22 +119,29 @@ export const scenario: SimulateOptions = {
       const [plum] = await sql('inventory')`select supplied from stock where sku = 'plum'`
       return plum?.['supplied'] === 100_007
     },
-    'an order is rejected only for a reason that applies to it': async ({ sql }) => {
-      // A long outage can make any reservation expire.
-      const unexplained = await sql('orders')`
+  },
+}
+
+/**
+ * The expected outcome of each order. These checks hold only without the faults `saga-refusal` and
+ * `saga-cancel`, with which the simulator rejects valid orders on purpose.
+ */
+export const expectedOutcomes: NonNullable<SimulateOptions['finally']> = {
+  'an order is rejected only for a reason that applies to it': async ({ sql }) => {
+    // A long outage can make any reservation expire.
+    const unexplained = await sql('orders')`
         select order_id from orders
         where status = 'rejected' and reason <> 'expired'
           and not (reason = 'soldOut' and sku = 'truffle')
           and not (reason = 'declined' and (sku = 'saffron' or quantity = 13))`
-      return unexplained.length === 0
-    },
-    'unless other reservations expired, 17 orders are paid': async ({ sql }) => {
-      const [counts] = await sql('orders')`
+    return unexplained.length === 0
+  },
+  'unless other reservations expired, 17 orders are paid': async ({ sql }) => {
+    const [counts] = await sql('orders')`
         select count(*) filter (where status = 'paid')::int as paid,
           count(*) filter (where reason = 'expired')::int as expired
         from orders where cents <> ${SLOW.cents}`
-      return counts?.['paid'] === 17 || counts?.['expired'] !== 0
-    },
+    return counts?.['paid'] === 17 || counts?.['expired'] !== 0
   },
 }
 

@@ -9,7 +9,7 @@ import { payments } from './payments/contract.ts'
 import { defaultBehavior } from './provider/provider.ts'
 import { ChargeLog } from './provider/charge-log.ts'
 import { simulatedProvider } from './provider/simulated.ts'
-import { scenario } from './market.sim.ts'
+import { expectedOutcomes, scenario } from './market.sim.ts'
 import { market } from './system.ts'
 
 test('the market invariants hold under injected faults', async () => {
@@ -17,6 +17,17 @@ test('the market invariants hold under injected faults', async () => {
 
   assert.deepEqual(result.violations, [])
   assert.ok(Object.keys(result.faultsFired).length > 3, 'several kinds of fault were injected')
+})
+
+test('crashes and lost messages do not change which orders are paid', async () => {
+  const { violations } = await simulate(market, {
+    ...scenario,
+    seeds: 1,
+    faults: ['crash', 'request-loss', 'response-loss', 'duplicate', 'saga-crash'],
+    finally: { ...scenario.finally, ...expectedOutcomes },
+  })
+
+  assert.deepEqual(violations, [])
 })
 
 test('the simulator finds a double charge if the provider ignores idempotency keys', async () => {
