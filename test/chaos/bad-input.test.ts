@@ -125,7 +125,7 @@ suite('over HTTP', () => {
   test('the response to an unsupported method lists the allowed method', async () => {
     const response = await fetch(new URL('/orders', market.origin), { method: 'DELETE' })
     assert.equal(response.status, 405)
-    assert.equal(response.headers.get('allow'), 'POST')
+    assert.equal(response.headers.get('allow'), 'POST, OPTIONS')
   })
 })
 

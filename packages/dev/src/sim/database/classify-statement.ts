@@ -109,7 +109,8 @@ const LOCKS =
  * Matches calls that acquire a lock or use a sequence. On replay, the result shows whether the call
  * had the same effect.
  */
-const LOCK_OR_SEQUENCE_CALL = /\b(?:pg_(?:try_)?advisory_xact|nextval|setval)\w*\s*\(/i
+const LOCK_OR_SEQUENCE_CALL =
+  /\b(?:pg_(?:try_)?advisory_xact|nextval|setval|hf\.fence|hf\.accept_token)\w*\s*\(/i
 
 /**
  * Matches DDL and what PostgreSQL cannot prepare, such as notifications and session-level locks.
