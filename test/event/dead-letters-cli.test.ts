@@ -136,7 +136,7 @@ describe('holdfast dead-letters', () => {
       out,
       /\n {4}HF_HANDLER_FAILED: RangeError; see the service log for details, under trace …\n {4}holdfast dead-letters show id-1\n/,
     )
-    assert.match(out, /\n {4}HF_EVENT_INVALID: orders\.placed: no total\n/)
+    assert.match(out, /\n {4}HF_EVENT_INVALID: orders\.paid: no total\n/)
     assert.match(
       out,
       /\n4 dead letters\. To deliver again, run: holdfast dead-letters redrive --yes\n$/,
