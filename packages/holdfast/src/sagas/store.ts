@@ -197,17 +197,18 @@ export async function claim(database: Database, request: ClaimRequest): Promise<
   })
 }
 
+// The update finds the locked rows by ctid. By ID, PostgreSQL 15 scans all sagas with the name.
 const claimSql = (limitPerKey: string): string => `
   with chosen as (
-    select oldest.id from unnest($3::text[]) with ordinality as wanted(key, position), lateral (
-      select id from hf.saga
+    select oldest.ctid as location from unnest($3::text[]) with ordinality as wanted(key, position), lateral (
+      select ctid from hf.saga
       where name = $1 and is_ready and key = wanted.key and definition not in (
         select hash from hf.saga_definition
         where name = $1 and hash <> all($6::text[]) and ${DEFINITION_LIVE_SQL})
       order by wake_at limit ${limitPerKey} for no key update skip locked) as oldest
     order by position limit $5)
   update hf.saga set is_ready = false, owner = $2, token = token + 1, wake_at = ${inMs(`${CLAIM_MS}`)}
-  where name = $1 and id = any(array(select id from chosen))
+  where ctid = any(array(select location from chosen))
   returning name, id, key, token, owner, status, definition, context, progress, ${REQUESTS},
     stuck_reason as "stuckReason", ${epochMs('started_at')} as "startedAtMs",
     ${epochMs('clock_timestamp()')} as "nowMs"`

@@ -231,7 +231,9 @@ class SagaWorker implements BackgroundWorker {
     })
     const between = [sentMs, world.clock.monotonicMs()] as const
     queue.isFull = isFull
-    for (const each of claimed) this.#launch(queue, each, between)
+    // The rows arrive in physical order, on which a simulation must not depend.
+    const ordered = claimed.toSorted((a, b) => (a.id < b.id ? -1 : 1))
+    for (const each of ordered) this.#launch(queue, each, between)
     if (claimed.length === 0) return isFull
     // The empty key is the only one of a saga that declares no key, so nothing comes after it.
     const last = keys.findLast((key) => claimed.some((each) => each.key === key))
