@@ -9,6 +9,7 @@ import { berlin, lima, type Message, tokyo } from './contract.ts'
 
 const USERS = 9
 const MESSAGES = 3
+const PAUSE_MS_MAX = 500
 
 /**
  * The acknowledged message IDs and the last ordering error that a user saw. Reset at the start of
@@ -68,6 +69,8 @@ async function reply(w: WorkloadContext, n: number, id: string): Promise<void> {
   }
   const { kind } = await w.retryUntilResolved(() => clientFor(w, n).write.outcome(message))
   if (kind === 'ok') observed.acknowledged.add(id)
+  // Without a pause, a user could finish before any message from another site arrives.
+  await w.sleep(`${w.random.integer(PAUSE_MS_MAX)}ms`)
   await read(w, n)
 }
 
