@@ -24,11 +24,11 @@ const shape = { input: z.object({}), output: z.unknown() }
 const back = contract('back', { who: query(shape) }, { principal })
 const toBack = edge(back, { deadline: '5s' })
 const backService = service(back, noDatabase, {
-  handlers: { who: ({ principal: user }) => user?.id ?? 'nobody' },
+  handlers: { who: ({ principal: user }) => user?.id ?? 'anonymous' },
 })
 const authenticate = apiKey({ toPrincipal: ({ credential }) => ({ id: credential }) })
 
-const observe = (): string => currentPrincipal()?.id ?? 'nobody'
+const observe = (): string => currentPrincipal()?.id ?? 'anonymous'
 
 /** Each function returns the user for whom the saga runtime would act, instead of its result. */
 const report = async (): Promise<never> => observe() as never
@@ -123,5 +123,5 @@ test('createClient and wrap use a principal only if the call passes one', async 
     await wrapped.who({}, options),
   ])
 
-  assert.deepEqual(users, ['nobody', 'nobody', 'ada', 'ada'])
+  assert.deepEqual(users, ['anonymous', 'anonymous', 'ada', 'ada'])
 })

@@ -1,5 +1,5 @@
 /**
- * A multi-tenant system with a saga, on real servers. `desk` has `tenancy` and runs the saga,
+ * A multi-tenant system with a saga, on real servers. `sales` has `tenancy` and runs the saga,
  * `stock` declares a principal, and `mail` does not.
  */
 import assert from 'node:assert/strict'
@@ -38,8 +38,8 @@ const User = z.object({ id: z.string(), tenant: z.string().optional() })
 const Order = z.object({ id: z.string() })
 const Decision = Order.extend({ tenant: z.string().optional(), isApproved: z.boolean() })
 
-const desk = contract(
-  'desk',
+const sales = contract(
+  'sales',
   {
     run: command({
       input: z.object({ work: z.int() }),
@@ -72,7 +72,7 @@ const stock = contract(
 
 const database = sql({ migrations: new URL('./tenants/', import.meta.url) })
 const items = edge(stock, { deadline: '20s', only: ['reserve', 'release'] })
-const self = edge(desk, { deadline: '20s', only: ['sweep'] })
+const self = edge(sales, { deadline: '20s', only: ['sweep'] })
 
 /** Records what ran, and for whom. */
 const recorder = dependency('recorder', () => (what: string, user: Principal | undefined): void => {
@@ -81,7 +81,7 @@ const recorder = dependency('recorder', () => (what: string, user: Principal | u
 const seen = new Set<string>()
 
 function nameOf(user: Principal | undefined): string {
-  return user === undefined ? 'nobody' : `${user.id}@${user.tenant ?? ''}`
+  return user === undefined ? 'anonymous' : `${user.id}@${user.tenant ?? ''}`
 }
 
 async function readNotes(tx: SqlExecutor): Promise<string> {
@@ -90,7 +90,7 @@ async function readNotes(tx: SqlExecutor): Promise<string> {
 }
 
 /** Reserves, and waits for a decision. */
-export const order = saga(desk, database, {
+export const order = saga(sales, database, {
   name: 'order',
   state: Order.extend({ savedFor: z.string().optional() }),
   id: ({ id }) => id,
@@ -121,12 +121,12 @@ export const order = saga(desk, database, {
   onCompensated: ({ use, principal }) => use(recorder)('compensated', principal),
 })
 
-/** The two phases of one request to `desk`. */
+/** The two phases of one request to `sales`. */
 export interface Work {
   readonly prepare?: (sagas: SagaWaiter) => unknown
   readonly run?: (context: {
     sagas: SagaWriter
-    emit: Emit<typeof desk>
+    emit: Emit<typeof sales>
     tx: SqlExecutor
   }) => unknown
 }
@@ -134,8 +134,8 @@ export interface Work {
 const listTenants = async (tx: SqlExecutor) =>
   (await tx.query<{ tenant: string }>('select tenants_with_notes() as tenant')).rows
 
-function declareDesk(works: readonly Work[], hasJobs: boolean) {
-  return service(desk, database, {
+function declareSales(works: readonly Work[], hasJobs: boolean) {
+  return service(sales, database, {
     authenticate: authenticate(),
     authorize: { run: 'anyone' },
     tenancy: { role: 'notes_tenant' },
@@ -209,7 +209,7 @@ const stockService = service(stock, database, {
     decide: ({ emit, input }) => emit.decided(input),
   },
   subscriptions: [
-    subscribe(desk.noted, ({ use, event: { id }, principal }) =>
+    subscribe(sales.noted, ({ use, event: { id }, principal }) =>
       use(recorder)(`stock got ${id}`, principal),
     ),
   ],
@@ -219,7 +219,7 @@ const mailService = service(contract('mail', {}), database, {
   dependencies: [recorder],
   handlers: {},
   subscriptions: [
-    subscribe(desk.noted, ({ use, event: { id }, principal }) =>
+    subscribe(sales.noted, ({ use, event: { id }, principal }) =>
       use(recorder)(`mail got ${id}`, principal),
     ),
   ],
@@ -230,7 +230,7 @@ export async function startTenants({ settings = {}, hasJobs = false } = {}) {
   seen.clear()
   const works: Work[] = []
   const shop = system('shop', {
-    services: [declareDesk(works, hasJobs), stockService, mailService],
+    services: [declareSales(works, hasJobs), stockService, mailService],
   })
   const issuer = createTestIssuer({ system: shop })
   const url = await freshPostgresUrl()
@@ -238,7 +238,7 @@ export async function startTenants({ settings = {}, hasJobs = false } = {}) {
     ...issuer.environment,
     ...settings,
     PORT: '0',
-    DATABASE_URL_DESK: url,
+    DATABASE_URL_SALES: url,
     DATABASE_URL_STOCK: await freshPostgresUrl(),
     DATABASE_URL_MAIL: await freshPostgresUrl(),
     HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',

@@ -32,7 +32,7 @@ test('N1: no two pairs of a tenant and an ID are stored alike', () => {
 test("a saga's steps, calls, compensations and events run for the user who started it", async () => {
   await using shop = await startTenants()
   await start(shop, 'ada@acme')
-  await shop.until('reserve o1 as ada@acme', 'stock got o1 as ada@acme', 'mail got o1 as nobody')
+  await shop.until('reserve o1 as ada@acme', 'stock got o1 as ada@acme', 'mail got o1 as anonymous')
 
   await shop.decide('ben@acme', { id: 'o1', isApproved: false })
   await untilStatus(shop, 'acme', 'compensated')
@@ -52,7 +52,7 @@ test("a saga's steps, calls, compensations and events run for the user who start
     assert.ok(!rows[0]?.text.includes(part))
 })
 
-test("C3, N2: nobody can read, await, cancel, signal or occupy another tenant's saga", async () => {
+test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's saga", async () => {
   await using shop = await startTenants()
   await start(shop, 'ada@acme')
 
@@ -119,7 +119,7 @@ test('startSaga takes a principal, and stores only what the schema keeps', async
   })
 })
 
-test("nobody can cancel another tenant's delayed event", async () => {
+test("a user cannot cancel another tenant's delayed event", async () => {
   await using shop = await startTenants()
   for (const user of ['ada@acme', 'eve@evil'])
     await shop.as(user, ({ emit }) => emit.noted({ id: 'o1' }, { delay: '1h', cancelId: 'c' }))
@@ -138,7 +138,7 @@ test('schedules and leaders see no rows, and reach each tenant by calling with a
     await shop.as(`ada@${tenant}`, ({ tx }) => tx.query('insert into note values ($1)', [tenant]))
 
   const jobs = ['schedule read', 'schedule', 'leader read', 'leader']
-  await shop.until(...jobs.map((job) => `${job} [] of 2 as nobody`))
+  await shop.until(...jobs.map((job) => `${job} [] of 2 as anonymous`))
   await shop.until('sweep [a] as job@a', 'sweep [b] as job@b')
 })
 
@@ -146,7 +146,7 @@ async function assertPrincipalTravels(settings: Readonly<Record<string, string>>
   await using shop = await startTenants({ settings })
   await start(shop, 'ada@acme')
   await shop.decide('ben@acme', { id: 'o1', isApproved: true })
-  await shop.until('stock got o1 as ada@acme', 'mail got o1 as nobody')
+  await shop.until('stock got o1 as ada@acme', 'mail got o1 as anonymous')
   await untilStatus(shop, 'acme', 'completed')
 }
 
@@ -157,8 +157,8 @@ function assertWithheld(messages: readonly string[]): void {
     const encoded = new Set(onEdge.map((each) => /"holdfastprincipal":"(.*?)"/.exec(each)?.[1]))
     return [...encoded].map((each) => each && decodePrincipal(each))
   }
-  assert.deepEqual(principalsOf('desk>stock'), [{ id: 'ada', tenant: 'acme' }])
-  assert.deepEqual(principalsOf('desk>mail'), [undefined])
+  assert.deepEqual(principalsOf('sales>stock'), [{ id: 'ada', tenant: 'acme' }])
+  assert.deepEqual(principalsOf('sales>mail'), [undefined])
 }
 
 test('over NATS, the principal reaches only the subscribers that declare one', async (t) => {

@@ -66,7 +66,7 @@ export class PlannedSaga {
   }
 
   /** Ends the planned actions, and skips to the next wake time if it is within a minute. */
-  async answer(...outcomes: readonly Outcome[]): Promise<readonly string[]> {
+  async completeWith(...outcomes: readonly Outcome[]): Promise<readonly string[]> {
     const { actions } = this.plan
     assert.equal(outcomes.length, actions.length, `planned: ${this.actions.join(', ')}`)
     await this.#checkpoint(async (draft) => {
@@ -86,7 +86,7 @@ export class PlannedSaga {
     const performed: string[] = []
     while (this.actions.length > 0) {
       performed.push(...this.actions)
-      await this.answer(...this.actions.map((): Outcome => 'ok'))
+      await this.completeWith(...this.actions.map((): Outcome => 'ok'))
     }
     return performed
   }

@@ -34,14 +34,14 @@ const twoAndPivot: Options['steps'] = (steps) =>
 
 async function beginAtPivot(options?: Partial<Options>): Promise<PlannedSaga> {
   const run = await begin(twoAndPivot, options)
-  await run.answer('ok')
-  assert.deepEqual(await run.answer('ok'), ['pivot'])
+  await run.completeWith('ok')
+  assert.deepEqual(await run.completeWith('ok'), ['pivot'])
   return run
 }
 
 test('P3: steps are compensated in reverse order', async () => {
   const run = await beginAtPivot()
-  await run.answer('refused')
+  await run.completeWith('refused')
 
   assert.deepEqual(await run.succeed(), ['undo b', 'undo a'])
   assert.ok(run.plan.isFinished)
@@ -54,27 +54,27 @@ test('P3: the order of compensation follows the effects, not when each step was 
       (branch) => branch.call('early', rooms.reserve, reserve),
     ]),
   )
-  await run.answer('failed', 'ok')
+  await run.completeWith('failed', 'ok')
   run.cancelReason = 'canceled'
-  await run.answer('ok')
+  await run.completeWith('ok')
 
   assert.deepEqual(await run.succeed(), ['undo late', 'undo early'])
 })
 
 test('P3: a crash during compensation repeats only the interrupted compensation', async () => {
   const run = await beginAtPivot()
-  await run.answer('refused')
+  await run.completeWith('refused')
 
   assert.deepEqual(await run.claim(), ['undo b'])
-  assert.deepEqual(await run.answer('ok'), ['undo a'])
+  assert.deepEqual(await run.completeWith('ok'), ['undo a'])
   assert.deepEqual(await run.claim(), ['undo a'])
 })
 
 test('P3: a call with an unknown outcome is compensated', async () => {
   const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
-  await run.answer('ok')
-  await run.answer('unknown')
-  await run.answer('failed')
+  await run.completeWith('ok')
+  await run.completeWith('unknown')
+  await run.completeWith('failed')
 
   assert.deepEqual(await run.succeed(), ['undo b', 'undo a'])
   assert.deepEqual([run.progress.failure?.reason, run.progress.failure?.step], ['failed', 'b'])
@@ -93,7 +93,7 @@ test('P6: a refused call is compensated, but not one that had no effect', async 
     [['failed', 'failed'], ['undo a']],
   ] as const) {
     const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
-    for (const outcome of ['ok', ...outcomes] as const) await run.answer(outcome)
+    for (const outcome of ['ok', ...outcomes] as const) await run.completeWith(outcome)
 
     assert.deepEqual(await run.succeed(), expected)
   }
@@ -107,11 +107,11 @@ test('P6: after onRefused, the compensation is retried before the next step', as
       .pivot('pivot', rooms.charge, { input }),
   )
 
-  assert.deepEqual(await run.answer('refused'), ['undo a'])
+  assert.deepEqual(await run.completeWith('refused'), ['undo a'])
   assert.deepEqual(await run.claim(), ['undo a'])
-  assert.deepEqual(await run.answer('unknown'), ['undo a'])
-  assert.deepEqual(await run.answer('ok'), ['pivot'])
-  assert.deepEqual(await run.answer('refused'), [])
+  assert.deepEqual(await run.completeWith('unknown'), ['undo a'])
+  assert.deepEqual(await run.completeWith('ok'), ['pivot'])
+  assert.deepEqual(await run.completeWith('refused'), [])
   assert.deepEqual([run.plan.isFinished, refusals], [true, 1])
 })
 
@@ -120,7 +120,7 @@ test('P6: a saga that is canceled after onRefused still sends the compensation',
     steps.call('a', rooms.reserve, { ...reserve, onRefused: () => undefined }),
   )
   run.cancelReason = 'canceled'
-  await run.answer('refused')
+  await run.completeWith('refused')
 
   assert.deepEqual(await run.succeed(), ['undo a'])
 })
@@ -133,9 +133,9 @@ test('a separate compensation waits until the outcome of its call is known', asy
     const run = await begin((steps) => steps.call('c', rooms.charge, charge))
     run.cancelReason = 'canceled'
 
-    assert.deepEqual(await run.answer('unknown'), ['c'])
-    assert.deepEqual(await run.answer('failed'), ['c'])
-    assert.deepEqual(await run.answer(outcome), expected)
+    assert.deepEqual(await run.completeWith('unknown'), ['c'])
+    assert.deepEqual(await run.completeWith('failed'), ['c'])
+    assert.deepEqual(await run.completeWith(outcome), expected)
   }
 })
 
@@ -157,8 +157,8 @@ for (const [problem, save, item] of [
       { retry: { maxAttempts: 2 } },
     )
 
-    assert.deepEqual(await run.answer('ok'), ['c'])
-    assert.deepEqual(await run.answer('ok'), ['undo c'])
+    assert.deepEqual(await run.completeWith('ok'), ['c'])
+    assert.deepEqual(await run.completeWith('ok'), ['undo c'])
     assert.deepEqual(run.progress.steps[0]?.compensationInput?.json, { item })
   })
 }
@@ -169,12 +169,12 @@ test('P4: an unknown pivot is repeated after a timeout and a cancellation', asyn
     ['refused', ['undo b', 'undo a']],
   ] as const) {
     const run = await beginAtPivot({ retry: { maxAttempts: 1 } })
-    await run.answer('unknown')
+    await run.completeWith('unknown')
     run.cancelReason = 'canceled'
     run.nowMs = 25 * HOUR_MS
 
-    assert.deepEqual(await run.answer('failed'), ['pivot'])
-    await run.answer(outcome)
+    assert.deepEqual(await run.completeWith('failed'), ['pivot'])
+    await run.completeWith(outcome)
     assert.deepEqual(await run.succeed(), expected)
   }
 })
@@ -183,13 +183,13 @@ test('a pivot that had no effect can still be canceled', async () => {
   const run = await beginAtPivot()
   run.cancelReason = 'canceled'
 
-  assert.deepEqual(await run.answer('failed'), ['undo b'])
+  assert.deepEqual(await run.completeWith('failed'), ['undo b'])
 })
 
 test('P4: a business error after the pivot needs an operator', async () => {
   const run = await beginAtPivot()
-  await run.answer('ok')
-  await run.answer('refused')
+  await run.completeWith('ok')
+  await run.completeWith('refused')
 
   assert.deepEqual(await run.claim(100 * HOUR_MS), [])
   assert.match(run.stuckReason, /'after' has failed once and needs an operator: .* refused: full/)
@@ -205,14 +205,14 @@ test('P4: a step that a release moves ahead of an unknown pivot waits for its ou
   )
 
   assert.deepEqual(await run.claim(), ['pivot'])
-  assert.deepEqual(await run.answer('ok'), ['moved'])
+  assert.deepEqual(await run.completeWith('ok'), ['moved'])
 })
 
 test('the retry delay doubles from 1 second to maxDelay', async () => {
   const run = await begin(twoAndPivot, { retry: { maxDelay: '5s' } })
   const times: number[] = []
   for (let attempt = 0; attempt < 5; attempt += 1) {
-    await run.answer('failed')
+    await run.completeWith('failed')
     times.push(run.nowMs)
   }
 
@@ -221,12 +221,12 @@ test('the retry delay doubles from 1 second to maxDelay', async () => {
 
 test('a compensation that always fails is reported, and after maxDuration needs an operator', async () => {
   const run = await beginAtPivot({ retry: { maxAttempts: 1, maxDelay: '1s' } })
-  await run.answer('refused')
-  for (let attempt = 0; attempt < 8; attempt += 1) await run.answer('failed')
+  await run.completeWith('refused')
+  for (let attempt = 0; attempt < 8; attempt += 1) await run.completeWith('failed')
   assert.match(run.stuckReason, /compensation of step 'b' has failed 8 times and is being retried/)
 
   run.nowMs += 7 * 24 * HOUR_MS
-  assert.deepEqual(await run.answer('failed'), [])
+  assert.deepEqual(await run.completeWith('failed'), [])
   assert.match(run.stuckReason, /needs an operator: HF_CONNECTION_LOST/)
   assert.equal(run.plan.isFinished, false)
 })
@@ -236,7 +236,7 @@ test('no call is repeated once the callee may have forgotten its key', async () 
   const declared = await begin((steps) => steps.call('a', rooms.reserve, reserve))
   const separate = await begin((steps) => steps.call('c', rooms.charge, charge))
   separate.cancelReason = 'canceled'
-  assert.deepEqual(await separate.answer('ok'), ['undo c'])
+  assert.deepEqual(await separate.completeWith('ok'), ['undo c'])
 
   for (const run of [forward, declared, separate]) {
     assert.deepEqual(await run.claim(367 * 24 * HOUR_MS), [])
@@ -249,7 +249,7 @@ test('every attempt repeats the stored input', async () => {
   const run = await begin((steps) =>
     steps.call('a', rooms.reserve, { ...reserve, input: () => ({ item: `${(count += 1)}` }) }),
   )
-  await run.answer('unknown')
+  await run.completeWith('unknown')
   await run.claim(HOUR_MS)
 
   assert.deepEqual(run.progress.steps[0]?.input, { json: { item: '1' } })
@@ -265,7 +265,7 @@ test('a call is repeated with the same input if onRefused throws', async () => {
     }),
   )
 
-  assert.deepEqual(await run.answer('refused'), ['a'])
+  assert.deepEqual(await run.completeWith('refused'), ['a'])
   assert.deepEqual(run.progress.steps[0]?.input, { json: { item: '1' } })
 })
 
@@ -274,7 +274,7 @@ test('a sleeping saga wakes for its timeout, and is compensated', async () => {
     (steps) => steps.call('a', rooms.reserve, reserve).sleep('rest', () => new Date(48 * HOUR_MS)),
     { onCompensated: nothing },
   )
-  await run.answer('ok')
+  await run.completeWith('ok')
   assert.equal(run.plan.wakeAtMs, 24 * HOUR_MS)
   await run.claim(24 * HOUR_MS)
 
@@ -338,7 +338,7 @@ test("a wait does not consume an event that only another wait's id selects", asy
 
   run.signal('approved', 'manager')
   assert.deepEqual(await run.claim(), ['pay'])
-  await run.answer('ok')
+  await run.completeWith('ok')
   assert.ok(run.plan.isFinished)
 })
 
@@ -349,7 +349,7 @@ test('parallel calls are sent together, and one refusal compensates the others',
       ['a', 'b', 'c'].map((name) => (branch) => branch.call(name, rooms.reserve, reserve)),
     ),
   )
-  await run.answer('ok', 'refused', 'unknown')
+  await run.completeWith('ok', 'refused', 'unknown')
 
   assert.deepEqual(await run.succeed(), ['undo c', 'undo b', 'undo a'])
 })
@@ -366,7 +366,7 @@ test('conditions skip steps and groups, and onRefused continues', async () => {
       )
       .group('yes', { if: () => true }, (group) => group.local('y', nothing)),
   )
-  await run.answer('refused')
+  await run.completeWith('refused')
 
   assert.deepEqual(await run.succeed(), ['undo a', 'y'])
 })
@@ -379,11 +379,11 @@ test('the compensation of a step in nested loops receives its item', async () =>
       ),
     ),
   )
-  await run.answer('ok')
+  await run.completeWith('ok')
   run.cancelReason = 'canceled'
 
-  assert.deepEqual([await run.answer('ok'), run.plan.actions[0]?.item], [['undo a[1][0]'], 'y'])
-  assert.deepEqual([await run.answer('ok'), run.plan.actions[0]?.item], [['undo a[0][0]'], 'x'])
+  assert.deepEqual([await run.completeWith('ok'), run.plan.actions[0]?.item], [['undo a[1][0]'], 'y'])
+  assert.deepEqual([await run.completeWith('ok'), run.plan.actions[0]?.item], [['undo a[0][0]'], 'x'])
 })
 
 test('a loop that exceeds its max fails the saga', async () => {
@@ -412,13 +412,13 @@ for (const [result, reason] of [
 ] as const) {
   test(`an invalid result is reported (${reason.source}), and corrected code continues`, async () => {
     const run = await begin(saving(result))
-    assert.deepEqual(await run.answer('ok'), ['a'])
+    assert.deepEqual(await run.completeWith('ok'), ['a'])
     assert.match(run.stuckReason, reason)
 
     run.saga = declare(saving({ n: 1 }))
     await run.claim()
     await run.claim(run.plan.wakeAtMs)
-    await run.answer('ok')
+    await run.completeWith('ok')
     assert.deepEqual([run.plan.isFinished, run.progress.state], [true, { id: 't1', n: 1 }])
   })
 }
@@ -431,7 +431,7 @@ const inOrder =
 
 test('P1: after steps are reordered, the remaining ones run in the new order', async () => {
   const run = await begin(inOrder('a', 'b', 'c'))
-  await run.answer('ok')
+  await run.completeWith('ok')
   run.saga = declare(inOrder('c', 'b', 'a'))
   await run.claim()
 
@@ -471,7 +471,7 @@ async function runWithFaults(run: PlannedSaga, random: (below: number) => number
       if (!isCrash && outcome === (isCompensation ? 'ok' : 'refused')) effects.delete(path)
       return outcome
     })
-    await (isCrash ? run.claim(Math.max(run.nowMs, run.plan.wakeAtMs)) : run.answer(...outcomes))
+    await (isCrash ? run.claim(Math.max(run.nowMs, run.plan.wakeAtMs)) : run.completeWith(...outcomes))
   }
   return [...effects].toSorted()
 }

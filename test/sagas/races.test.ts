@@ -91,9 +91,9 @@ describe('a stale worker', { concurrency: 4 }, () => {
     await using rig = await SagaRig.open(postgres, booking)
     using response = new Gate()
     rig.intercept = async (_operation, send) => {
-      const answer = await send()
+      const result = await send()
       await response.pass()
-      return answer
+      return result
     }
     using release = rig.hold('release')
     await rig.start(booking, { id: 't1' })
@@ -214,9 +214,9 @@ describe('an event', { concurrency: 4 }, () => {
       run: ({ sagas }) => sagas.start(declared, { id: 't1' }).then(() => commit.pass()),
     })
     await commit.reached
-    let isAnswered = false
-    const delivery = rig.deliver('approved', 't1').finally(() => (isAnswered = true))
-    await eventually(async () => isAnswered || (await rig.trips.query(blocked)).rowCount > 0)
+    let hasResponded = false
+    const delivery = rig.deliver('approved', 't1').finally(() => (hasResponded = true))
+    await eventually(async () => hasResponded || (await rig.trips.query(blocked)).rowCount > 0)
     commit.open()
     await started
     // On a slow machine the delivery gives up waiting for the lock, and its producer repeats it.

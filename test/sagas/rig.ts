@@ -124,7 +124,7 @@ const hotelService = service(hotel, database, {
 })
 
 /** The caller of `trips.run`. It is declared, but never started. */
-const desk = service(contract('desk', {}), database, {
+const gateway = service(contract('gateway', {}), database, {
   uses: [edge(trips, { only: 'all', preset: 'no-retry', deadline: '20s' })],
   handlers: {},
 })
@@ -216,7 +216,7 @@ export class SagaRig implements AsyncDisposable {
         ),
       },
     })
-    return this.#start(declared, [declared, hotelService, desk], this.#pools[0], options)
+    return this.#start(declared, [declared, hotelService, gateway], this.#pools[0], options)
   }
 
   async #start(
@@ -251,7 +251,7 @@ export class SagaRig implements AsyncDisposable {
       method: 'POST',
       path: '/trips/run',
       headers: { 'content-type': 'application/json', [header.deadline]: '50000' },
-      caller: 'desk',
+      caller: 'gateway',
       signal: new AbortController().signal,
       readBody: () => body,
     })

@@ -255,12 +255,12 @@ describe('the saga worker', { concurrency: 3 }, () => {
         .pivot('confirm', rooms.confirm, { input }),
   })
 
-  for (const isAnswered of [true, false]) {
-    test(`shutdown releases a saga whose call ${isAnswered ? 'ends in time' : 'hangs'}`, async () => {
+  for (const endsInTime of [true, false]) {
+    test(`shutdown releases a saga whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
       await using rig = await SagaRig.open(postgres)
       using call = rig.hold('reserve')
       let isDraining = false
-      const graceMs = isAnswered ? 60_000 : 0
+      const graceMs = endsInTime ? 60_000 : 0
       const timers: Timers = {
         after: (ms, run) => nodeTimers.after(isDraining && ms === 5_000 ? graceMs : ms, run),
       }
@@ -269,7 +269,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
       await call.reached
       isDraining = true
       const drained = instance.drain()
-      if (isAnswered) call.open()
+      if (endsInTime) call.open()
       await drained
 
       const { progress, wakeAtMs } = await showSaga(rig.trips, 'trip', 't1')
@@ -277,7 +277,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
       assert.notEqual(wakeAtMs, null, 'the claim is released')
       assert.deepEqual(
         [reserve?.status, reserve?.mayHaveEffect],
-        [isAnswered ? 'done' : 'running', true],
+        [endsInTime ? 'done' : 'running', true],
       )
       await rig.addInstance([twoCalls])
       await rig.until(twoCalls, 't1')
