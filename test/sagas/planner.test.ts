@@ -382,8 +382,14 @@ test('the compensation of a step in nested loops receives its item', async () =>
   await run.completeWith('ok')
   run.cancelReason = 'canceled'
 
-  assert.deepEqual([await run.completeWith('ok'), run.plan.actions[0]?.item], [['undo a[1][0]'], 'y'])
-  assert.deepEqual([await run.completeWith('ok'), run.plan.actions[0]?.item], [['undo a[0][0]'], 'x'])
+  assert.deepEqual(
+    [await run.completeWith('ok'), run.plan.actions[0]?.item],
+    [['undo a[1][0]'], 'y'],
+  )
+  assert.deepEqual(
+    [await run.completeWith('ok'), run.plan.actions[0]?.item],
+    [['undo a[0][0]'], 'x'],
+  )
 })
 
 test('a loop that exceeds its max fails the saga', async () => {
@@ -471,7 +477,9 @@ async function runWithFaults(run: PlannedSaga, random: (below: number) => number
       if (!isCrash && outcome === (isCompensation ? 'ok' : 'refused')) effects.delete(path)
       return outcome
     })
-    await (isCrash ? run.claim(Math.max(run.nowMs, run.plan.wakeAtMs)) : run.completeWith(...outcomes))
+    await (isCrash
+      ? run.claim(Math.max(run.nowMs, run.plan.wakeAtMs))
+      : run.completeWith(...outcomes))
   }
   return [...effects].toSorted()
 }
