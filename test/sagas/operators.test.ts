@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict'
 import { userInfo } from 'node:os'
 import { describe, test } from 'node:test'
+import { stripVTControlCharacters } from 'node:util'
+import { formatDetails } from '../../packages/holdfast/src/cli/format-saga.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
 import { retrySaga, setSagaPaused, showSaga } from '../../packages/holdfast/src/sagas/index.ts'
@@ -46,6 +48,11 @@ async function untilStuck(rig: SagaRig, id: string): Promise<void> {
   await rig.until(booking, id, ({ stuckReason }) => stuckReason !== undefined)
 }
 
+async function show(rig: SagaRig, id: string): Promise<string> {
+  const details = await showSaga(rig.trips, 'trip', id)
+  return stripVTControlCharacters(formatDetails({ service: 'trips', ...details }))
+}
+
 function cli(rig: SagaRig, ...args: string[]) {
   return runCli(['sagas', ...args, 'test/sagas/release'], { DATABASE_URL_TRIPS: rig.url ?? '' })
 }
@@ -71,11 +78,60 @@ describe('holdfast sagas', { concurrency: 3 }, () => {
     const { out } = await cli(rig, 'show', 'trip', id)
     assert.match(
       out,
-      /started +reserve\n.*skipped +review\n.*failed +charge .*\n.*compensated +reserve/,
+      /done +reserve\n.*skipped +review\n.*failed +charge .*\n.*compensated +reserve/,
     )
     assert.ok(out.includes(`${userInfo().username}  retry  hotel\\nis back`), out)
     for (const unsafe of ['\u001B', '\u009B', '\u202E', '\nforged'])
       assert.ok(!out.includes(unsafe))
+  })
+
+  test('list prints the error and the number of attempts from the first failure', async () => {
+    const declared = saga(trips, database, {
+      ...defaults,
+      steps: (steps) => steps.pivot('charge', rooms.charge, { input }),
+    })
+    await using rig = await SagaRig.open(postgres, declared)
+    loseRequests(rig, 'charge')
+    using first = rig.hold('charge')
+    await rig.start(declared, { id: 't1' })
+    await first.reached
+    assert.deepEqual((await showSaga(rig.trips, 'trip', 't1')).failingSteps, [])
+    // The pause prevents a second attempt.
+    await setSagaPaused(rig.trips, target, { isPaused: true }, operator)
+    first.open()
+    await rig.untilWaiting('t1', 'charge')
+
+    const { code, out } = await cli(rig, 'list')
+    assert.equal(code, 0)
+    assert.match(out, /\n {4}failing {2}Step 'charge' has failed once: .*no response/)
+    assert.partialDeepStrictEqual(JSON.parse((await cli(rig, 'list', '--json')).out).sagas, [
+      { stuckReason: null, failingSteps: [{ path: 'charge', isCompensation: false, attempts: 1 }] },
+    ])
+  })
+
+  test('show and --assume distinguish a compensation from its step', async () => {
+    await using rig = await SagaRig.open(postgres, booking)
+    loseRequests(rig, 'release')
+    await rig.start(booking, { id: 't1', note: 'full' })
+    await untilStuck(rig, 't1')
+    const assume = (outcome: string) =>
+      cli(rig, 'retry', 'trip', 't1', '--assume', outcome, '--reason=checked')
+
+    const before = await show(rig, 't1')
+    assert.match(before, /done +reserve\n[^]*compensating +reserve {2}\(\d+ failed attempt/)
+    assert.doesNotMatch(before, /failing {2}/, 'the stuck reason is not repeated')
+    assert.match((await assume('failed')).errors, /is compensating step 'reserve'[^]*undo the step/)
+    assert.match(
+      (await assume('succeeded')).out,
+      /compensation of reserve is recorded as succeeded/,
+    )
+    await rig.until(booking, 't1')
+
+    const out = await show(rig, 't1')
+    assert.match(out, /done +reserve\n[^]*compensated +reserve {2}\(An operator .* was undone\)/)
+    assert.match(out, /assume that the compensation of 'reserve' succeeded/)
+    const help = await runCli(['sagas', 'retry', '--help'])
+    assert.match(help.out.replaceAll(/\s+/g, ' '), /being compensated, .* has been undone/)
   })
 
   test('list pages, and finds events that no saga has consumed', async () => {
@@ -151,6 +207,56 @@ describe('an operator', { concurrency: 4 }, () => {
       assert.equal(progress?.pivot, assume === 'succeeded' ? 'passed' : undefined)
     })
   }
+
+  test('sees the outcome of each step that was compensated', async () => {
+    const declared = saga(trips, database, {
+      ...defaults,
+      retry: { maxAttempts: 1 },
+      steps: (steps) =>
+        steps
+          .local('note', () => {}, { compensate: () => {} })
+          .call('reserve', rooms.reserve, { input, compensate: rooms.release }),
+    })
+    await using rig = await SagaRig.open(postgres, declared)
+    await rig.start(declared, { id: 'full' })
+    await rig.until(declared, 'full')
+    loseRequests(rig, 'reserve')
+    await rig.start(declared, { id: 'lost' })
+    await rig.until(declared, 'lost')
+
+    assert.match(await show(rig, 'full'), /done +note\n[^]*failed +reserve[^]*compensated +reserve/)
+    assert.match(await show(rig, 'lost'), /unknown +reserve[^]*compensated +reserve/)
+  })
+
+  test('can record that the compensation after a handled business error succeeded', async () => {
+    const declared = saga(trips, database, {
+      ...defaults,
+      steps: (steps) =>
+        steps
+          .call('reserve', rooms.reserve, {
+            input,
+            compensate: rooms.release,
+            onRefused: () => ({ n: 1 }),
+          })
+          .pivot('confirm', rooms.confirm, { input: () => ({ item: 'trip' }) }),
+    })
+    await using rig = await SagaRig.open(postgres, declared)
+    loseRequests(rig, 'release')
+    using release = rig.hold('release')
+    await rig.start(declared, { id: 'full' })
+    await release.reached
+    const full = { name: 'trip', id: 'full' }
+    await setSagaPaused(rig.trips, full, { isPaused: true }, operator)
+    release.open()
+    await rig.untilWaiting('full', 'reserve')
+    assert.match(await show(rig, 'full'), /failed +reserve.*\n.*compensating +reserve/)
+
+    await retrySaga(rig.trips, { ...full, assume: 'succeeded' }, operator)
+    await setSagaPaused(rig.trips, full, { isPaused: false }, operator)
+
+    assert.equal((await rig.until(declared, 'full')).status, 'completed')
+    assert.match(await show(rig, 'full'), /failed +reserve.*\n.*compensated +reserve/)
+  })
 
   test('cannot fail a step after the pivot, but can retry its business error', async () => {
     let item = 'full'

@@ -9,6 +9,7 @@ import { type Database, migrate, openDatabase } from '../../packages/holdfast/sr
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { type Saga, saga } from '../../packages/holdfast/src/model/index.ts'
 import { CheckpointWriter } from '../../packages/holdfast/src/sagas/checkpoint-writer.ts'
+import { purgeExpired } from '../../packages/holdfast/src/sagas/retention.ts'
 import {
   BATCH_ROWS,
   type Checkpoint,
@@ -16,7 +17,6 @@ import {
   type ClaimedSaga,
   findReadyKeys,
   poll,
-  purgeExpired,
   readRequests,
   save,
   saveOrAbort,

@@ -3,7 +3,14 @@
  * and error messages can come from a system's users.
  */
 import { escapeText } from '../errors/index.ts'
-import type { SagaControl, SagaDetails, SagaSummary, StepRecord } from '../sagas/index.ts'
+import {
+  describeFailingStep,
+  isCompensating,
+  type SagaControl,
+  type SagaDetails,
+  type SagaSummary,
+  type StepRecord,
+} from '../sagas/index.ts'
 import { formatTimestamp } from '../world/index.ts'
 import { plural } from './format.ts'
 import { paint } from './output.ts'
@@ -23,7 +30,7 @@ export function formatControl(control: InService<SagaControl>): string {
   return `${formatTitle(control)}  all sagas are ${isPaused ? 'paused' : `resumed${limit}`}`
 }
 
-/** Formats one saga of a list, with a second line if it is stuck. */
+/** Formats one saga of a list, with further lines if it is stuck or has failing steps. */
 export function formatSummary(saga: InService<SagaSummary>): string {
   const { status, steps, isPaused, unconsumedEvents, stuckReason, wakeAtMs } = saga
   const parts = [formatTitle(saga), status]
@@ -33,9 +40,14 @@ export function formatSummary(saga: InService<SagaSummary>): string {
   if (saga.droppedEvents > 0) parts.push(plural(saga.droppedEvents, 'dropped event'))
   parts.push(paint('dim', `since ${formatTime(saga.startedAtMs)}`))
   if (wakeAtMs !== null && !isPaused) parts.push(paint('dim', `due ${formatTime(wakeAtMs)}`))
-  const stuck =
-    stuckReason === null ? '' : `\n    ${paint('red', 'stuck')}  ${escapeText(stuckReason)}`
-  return parts.join('  ') + stuck
+  const lines = [parts.join('  ')]
+  if (stuckReason !== null) lines.push(`${paint('red', 'stuck')}  ${escapeText(stuckReason)}`)
+  for (const step of saga.failingSteps) {
+    const description = describeFailingStep(step)
+    if (stuckReason?.startsWith(description)) continue
+    lines.push(`${paint('yellow', 'failing')}  ${escapeText(`${description}: ${step.lastError}`)}`)
+  }
+  return lines.join('\n    ')
 }
 
 /** Formats everything that is stored about a saga. */
@@ -84,24 +96,31 @@ function section(title: string, lines: readonly string[]): readonly string[] {
 /** Returns a line for the step, and another for its compensation. */
 function timelineOf(record: StepRecord): { readonly atMs: number; readonly text: string }[] {
   const { path, status, startedAtMs, endedAtMs = startedAtMs, note, failures } = record
-  const isUndone = status === 'compensating' || status === 'compensated'
   const line = (atMs: number, state: string, detail: string | undefined) => ({
     atMs,
     text: `${state.padEnd(12)}  ${path}${detail === undefined ? '' : `  (${detail})`}`,
   })
-  if (!isUndone) {
+  if (status !== 'compensated' && !isCompensating(record)) {
     const detail = status === 'running' ? describeProgress(record) : note
     return [line(startedAtMs, status, detail)]
   }
   const undoneAtMs = record.compensatedAtMs ?? failures?.sinceMs ?? record.compensationSentAtMs
-  return [
-    line(startedAtMs, 'started', note),
-    line(
-      undoneAtMs ?? endedAtMs,
-      status,
-      status === 'compensating' ? describeProgress(record) : undefined,
-    ),
-  ]
+  const step = line(startedAtMs, outcomeBeforeCompensation(record), note)
+  if (status !== 'compensated')
+    return [step, line(undoneAtMs ?? endedAtMs, 'compensating', describeProgress(record))]
+  const detail = record.isCompensationAssumed
+    ? 'An operator recorded that it was undone'
+    : undefined
+  return [step, line(undoneAtMs ?? endedAtMs, status, detail)]
+}
+
+/** Returns how the step itself ended, because its status now describes the compensation. */
+function outcomeBeforeCompensation(record: StepRecord): 'done' | 'failed' | 'unknown' {
+  const { hasSucceeded, assumedOutcome, wasRefused, firstSentAtMs } = record
+  if (hasSucceeded || assumedOutcome === 'succeeded') return 'done'
+  if (wasRefused || assumedOutcome === 'failed') return 'failed'
+  // A local step is never sent, and has an effect only if it has committed.
+  return firstSentAtMs === undefined ? 'done' : 'unknown'
 }
 
 function describeProgress({ failures, dueAtMs, isInFlight }: StepRecord): string | undefined {

@@ -49,11 +49,11 @@ export function addSagaCommands(parent: Command): void {
     .option(...JSON_OPTION)
     .action(async (name, id, folder, options) => (await sagas()).runShow(name, id, folder, options))
   addChange(parent, 'retry', '<id>')
-    .description('retry the failing steps of a saga now')
+    .description('retry the failing steps or compensations of a saga now')
     .addOption(
       new Option(
         '--assume <outcome>',
-        'record this outcome for the failing step and do not repeat it; needs --reason',
+        "record an outcome instead of retrying; needs --reason. For a step, 'succeeded' continues the saga and 'failed' compensates it. For a step that is being compensated, only 'succeeded' is allowed, and it means that the step has been undone",
       ).choices(['succeeded', 'failed']),
     )
     .action(async (name, id, folder, options) =>

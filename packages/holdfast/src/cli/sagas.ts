@@ -108,9 +108,15 @@ export async function runRetry(
   if (assume !== undefined && reason.trim() === '')
     throw usage('--assume needs --reason, which says how you established the outcome')
   await withSaga(folder, given, async (saga, database) => {
-    const steps = await retrySaga(database, { name: saga.name, id, assume }, operatorOf(options))
-    if (options.json) return printJson({ ...saga, id, steps, assumed: assume ?? null })
-    const subject = escapeText(steps.join(', ')) || 'the saga'
+    const failing = await retrySaga(database, { name: saga.name, id, assume }, operatorOf(options))
+    const steps = failing.map(({ path }) => path)
+    const compensations = failing.filter((each) => each.isCompensation).map(({ path }) => path)
+    if (options.json)
+      return printJson({ ...saga, id, steps, compensations, assumed: assume ?? null })
+    const subjects = failing.map(({ path, isCompensation }) =>
+      isCompensation ? `the compensation of ${path}` : path,
+    )
+    const subject = escapeText(subjects.join(', ')) || 'the saga'
     const change = assume === undefined ? 'is due now' : `is recorded as ${assume}`
     return print(`${formatTitle({ ...saga, id })}  ${subject} ${change}`)
   })

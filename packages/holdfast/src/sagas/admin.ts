@@ -5,7 +5,16 @@ import type { Database, Executor } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { CancelSagaResult, SagaStatus } from '../model/index.ts'
 import { cancelSaga } from './client.ts'
-import { isActive, type Progress, type StepRecord, type StoredSignal } from './progress.ts'
+import {
+  type AssumedOutcome,
+  type FailingStep,
+  findFailingSteps,
+  isActive,
+  isCompensating,
+  type Progress,
+  type StepRecord,
+  type StoredSignal,
+} from './progress.ts'
 import { isPivotSignature } from './releases.ts'
 import { epochMs, WAKE_SQL } from './store.ts'
 import { toStoredText } from './values.ts'
@@ -19,6 +28,8 @@ export interface SagaSummary {
   readonly key: string
   /** The steps in progress. */
   readonly steps: readonly string[]
+  /** The steps in progress whose last attempt has failed, even if the saga is not yet stuck. */
+  readonly failingSteps: readonly FailingStep[]
   readonly stuckReason: string | null
   /** True if the saga, or all sagas with its name, are paused. */
   readonly isPaused: boolean
@@ -83,15 +94,23 @@ const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it 
 
 const SUMMARY = `name, id, status, key, ${IS_PAUSED} as "isPaused",
   coalesce(stuck_reason, case when ${IS_OVERDUE} then '${OVERDUE}' end) as "stuckReason",
-  jsonb_path_query_array(progress, '$.steps[*] ? (@.status == "running" || @.status == "compensating").path') as steps,
+  jsonb_path_query_array(progress, '$.steps[*] ? (@.status == "running" || @.status == "compensating")') as "activeSteps",
   jsonb_array_length(signals) as "unconsumedEvents", dropped_signals::float8 as "droppedEvents",
   ${epochMs('started_at')} as "startedAtMs", ${epochMs('updated_at')} as "updatedAtMs",
   case when owner is null then ${epochMs('wake_at')} end as "wakeAtMs"`
 
+/** A row with the columns of `SUMMARY`. */
+type RowOf<T> = Omit<T, 'steps' | 'failingSteps'> & { readonly activeSteps: readonly StepRecord[] }
+
+function summarizeSteps<Row extends RowOf<SagaSummary>>({ activeSteps, ...row }: Row) {
+  const steps = activeSteps.map(({ path }) => path)
+  return { ...row, steps, failingSteps: findFailingSteps(activeSteps) }
+}
+
 /** Lists sagas. */
 export async function listSagas(database: Database, filter: SagaFilter): Promise<SagaSummary[]> {
   const { name = null, status = null, key = null, after, limit } = filter
-  const { rows } = await database.query<SagaSummary>(
+  const { rows } = await database.query<RowOf<SagaSummary>>(
     `select ${SUMMARY} from ${SOURCE}
      where ($1::text is null or name = $1) and ($3::text is null or key = $3) and (name, id) > ($4, $5)
        and case $2::text when 'unfinished' then expires_at is null when 'paused' then ${IS_PAUSED}
@@ -102,7 +121,7 @@ export async function listSagas(database: Database, filter: SagaFilter): Promise
     [name, status, key, after?.name ?? '', after?.id ?? '', limit],
     TIMEOUT,
   )
-  return rows
+  return rows.map(summarizeSteps)
 }
 
 /** The operator's settings for all sagas with one name. */
@@ -123,14 +142,14 @@ export async function listSagaControls(database: Database): Promise<SagaControl[
 
 /** Returns one saga. @throws HF_USAGE if it does not exist. */
 export async function showSaga(database: Database, name: string, id: string): Promise<SagaDetails> {
-  const { rows } = await database.query<Omit<SagaDetails, 'audit'>>(
+  const { rows } = await database.query<RowOf<Omit<SagaDetails, 'audit'>>>(
     `select ${SUMMARY}, nullif(progress, '{}') as progress, signals, cancel_reason as "cancelReason"
      from ${SOURCE} where name = $1 and id = $2`,
     [name, id],
   )
   const [row] = rows
   if (row === undefined) throw notFound(name, id)
-  return { ...row, audit: await readSagaAudit(database, { name, id }) }
+  return { ...summarizeSteps(row), audit: await readSagaAudit(database, { name, id }) }
 }
 
 /** Returns the latest 100 changes to a saga and to all sagas with its name, oldest first. */
@@ -196,12 +215,10 @@ export async function setSagaPaused(
   })
 }
 
-/** The outcome that an operator has established for a failing step, outside of Holdfast. */
-export type AssumedOutcome = 'succeeded' | 'failed'
-
 /**
- * Retries the failing steps of a saga now, and returns their paths. With `assume`, the one failing
- * step is not repeated but recorded with that outcome.
+ * Retries the failing steps of a saga now, and returns them. With `assume`, the one failing step is
+ * not repeated but recorded with that outcome. If the step is being compensated, the outcome is that
+ * of its compensation.
  *
  * @throws HF_USAGE if the saga does not exist, has finished or has no failing step.
  */
@@ -209,12 +226,13 @@ export async function retrySaga(
   database: Database,
   { name, id, assume }: { name: string; id: string; assume?: AssumedOutcome | undefined },
   operator: Operator,
-): Promise<readonly string[]> {
+): Promise<readonly FailingStep[]> {
   return database.transaction(TIMEOUT, async (tx) => {
     const stored = await lockUnfinished(tx, name, id)
     const { progress, isStuck } = stored
     const failing = progress.steps.filter((each) => isActive(each) && each.failures !== undefined)
     const [only] = failing
+    const steps = findFailingSteps(failing)
     if (only === undefined && (!isStuck || assume !== undefined))
       throw refuse(
         name,
@@ -232,10 +250,10 @@ export async function retrySaga(
        where name = $1 and id = $2`,
       [name, id, JSON.stringify(progress)],
     )
-    const paths = failing.map(({ path }) => path)
-    const action = assume === undefined ? 'retry' : `assume that '${only?.path}' ${assume}`
+    const subject = `${steps[0]?.isCompensation ? 'the compensation of ' : ''}'${only?.path}'`
+    const action = assume === undefined ? 'retry' : `assume that ${subject} ${assume}`
     await audit(tx, { name, id }, action, operator)
-    return paths
+    return steps
   })
 }
 
@@ -249,7 +267,7 @@ function resetFailures(record: StepRecord): void {
 }
 
 function assumeOutcome(
-  { name, id, progress, signatures }: UnfinishedSaga,
+  { name, id, progress, signatures, nowMs }: UnfinishedSaga,
   record: StepRecord,
   outcome: AssumedOutcome,
 ): void {
@@ -260,16 +278,29 @@ function assumeOutcome(
       'has an attempt in flight',
       'Pause it, wait for the attempt, and try again.',
     )
+  if (isCompensating(record)) {
+    if (outcome === 'failed') {
+      const problem = `is compensating step '${record.path}', and a compensation cannot be recorded as failed`
+      const fix = 'Fix the cause and retry, or undo the step by hand and use `--assume succeeded`.'
+      throw refuse(name, id, problem, fix)
+    }
+    record.status = 'compensated'
+    record.compensatedAtMs = nowMs
+    record.isCompensationAssumed = true
+    return
+  }
+  record.assumedOutcome = outcome
   record.note = `An operator recorded that it ${outcome}`
   if (outcome === 'succeeded') {
-    if (record.status === 'running') record.mayHaveEffect = true
+    record.mayHaveEffect = true
     if (isPivotSignature(signatures?.[record.name])) progress.pivot = 'passed'
-    record.status = record.status === 'running' ? 'done' : 'compensated'
+    record.status = 'done'
     return
   }
   if (progress.pivot === 'passed' || progress.failure !== undefined) {
-    const fix = 'Do the work by hand, and use `--assume succeeded`.'
-    throw refuse(name, id, 'has passed its pivot or is already being compensated', fix)
+    const problem =
+      progress.pivot === 'passed' ? 'has passed its pivot' : 'is already being compensated'
+    throw refuse(name, id, problem, 'Do the work by hand, and use `--assume succeeded`.')
   }
   record.status = 'failed'
   delete progress.pivot
@@ -281,6 +312,7 @@ interface UnfinishedSaga {
   readonly id: string
   readonly progress: Progress
   readonly isStuck: boolean
+  readonly nowMs: number
   /** The steps of the release that last ran the saga. The operator's copy of the code can differ. */
   readonly signatures: Readonly<Record<string, string>> | null
 }
@@ -288,6 +320,7 @@ interface UnfinishedSaga {
 async function lockUnfinished(tx: Executor, name: string, id: string): Promise<UnfinishedSaga> {
   const { rows } = await tx.query<UnfinishedSaga & { status: string }>(
     `select name, id, status, progress, stuck_reason is not null as "isStuck",
+       ${epochMs('clock_timestamp()')} as "nowMs",
        (select outline->'steps' from hf.saga_definition
         where name = $1 and hash = saga.definition) as signatures
      from hf.saga

@@ -6,12 +6,11 @@
  */
 export { getSaga, startSaga } from './client.ts'
 export { definitionOf, findIncompatibilities } from './releases.ts'
-export { ON_COMPENSATED } from './progress.ts'
+export { describeFailingStep, isCompensating, ON_COMPENSATED } from './progress.ts'
 export { WAKE_SQL } from './store.ts'
 export { SagaRuntime } from './runtime.ts'
 export { createSagaWorker } from './worker.ts'
 export {
-  type AssumedOutcome,
   cancelSagaAsOperator,
   listSagaControls,
   listSagas,
@@ -25,4 +24,4 @@ export {
   setSagaPaused,
   showSaga,
 } from './admin.ts'
-export type { Progress, StepRecord } from './progress.ts'
+export type { AssumedOutcome, FailingStep, Progress, StepRecord } from './progress.ts'

@@ -51,7 +51,14 @@ export interface StepRecord {
   iterations?: number
   /** How the step ended, if not simply with success. */
   note?: string
+  /** The outcome that an operator has recorded for the step itself. */
+  assumedOutcome?: AssumedOutcome
+  /** True if an operator has recorded that the compensation succeeded. */
+  isCompensationAssumed?: true
 }
+
+/** The outcome that an operator has established for a failing step, outside of Holdfast. */
+export type AssumedOutcome = 'succeeded' | 'failed'
 
 /** The consecutive failed attempts of a step. */
 export interface Failures {
@@ -99,6 +106,37 @@ export function isActive({ status }: StepRecord): boolean {
   return status === 'running' || status === 'compensating'
 }
 
+/** Returns true if the step's compensation is in progress, which `onRefused` also causes. */
+export function isCompensating({ status, isRefusalHandled }: StepRecord): boolean {
+  return status === 'compensating' || (status === 'running' && isRefusalHandled === true)
+}
+
+/** A step, or its compensation, whose last attempt has failed. */
+export interface FailingStep {
+  readonly path: string
+  readonly isCompensation: boolean
+  /** The number of consecutive failed attempts. An operator's `retry` resets it. */
+  readonly attempts: number
+  readonly lastError: string
+}
+
+/** Returns the steps in progress that have failed at least once. */
+export function findFailingSteps(records: readonly StepRecord[]): FailingStep[] {
+  return records.flatMap((record) => {
+    const { path, failures } = record
+    if (failures === undefined || !isActive(record)) return []
+    const { count: attempts, error: lastError } = failures
+    return { path, isCompensation: isCompensating(record), attempts, lastError }
+  })
+}
+
+/** Describes a failing step, such as `Step 'charge' has failed 3 times`. */
+export function describeFailingStep(step: Omit<FailingStep, 'lastError'>): string {
+  const { path, isCompensation, attempts } = step
+  const subject = `${isCompensation ? 'The compensation of step' : 'Step'} '${path}'`
+  return `${subject} has failed ${attempts === 1 ? 'once' : `${attempts} times`}`
+}
+
 /** The number of failed attempts, about 3 minutes' worth, after which a saga is listed as stuck. */
 const STUCK_AFTER_ATTEMPTS = 8
 
@@ -108,16 +146,15 @@ const STUCK_AFTER_CONFLICTS = 50
 /** Explains why a saga is stuck, or returns `undefined` if it is not. */
 export function findStuckReason({ steps }: Progress): string | undefined {
   for (const record of steps) {
-    const { failures, conflicts, path, status } = record
+    const { failures, conflicts, path } = record
     if (conflicts !== undefined && conflicts.count >= STUCK_AFTER_CONFLICTS && isActive(record))
       return `Step '${path}' keeps conflicting with other transactions and is being retried`
     if (failures === undefined || !isActive(record)) continue
     const { count, error, retryAtMs, isPermanent } = failures
     if (retryAtMs !== undefined && count < STUCK_AFTER_ATTEMPTS && isPermanent !== true) continue
-    const isCompensation = status === 'compensating' || record.isRefusalHandled === true
-    const subject = `${isCompensation ? 'The compensation of step' : 'Step'} '${path}'`
+    const step = { path, isCompensation: isCompensating(record), attempts: count }
     const next = retryAtMs === undefined ? 'needs an operator' : 'is being retried'
-    return `${subject} has failed ${count === 1 ? 'once' : `${count} times`} and ${next}: ${error}`
+    return `${describeFailingStep(step)} and ${next}: ${error}`
   }
   return undefined
 }

@@ -346,18 +346,6 @@ const SAVE_UNLOCKED_SQL = `
       for no key update skip locked) as locked
   where saga.ctid = locked.ctid returning next.index`
 
-/** Deletes a batch of sagas whose retention has ended, and returns their number. */
-export async function purgeExpired(database: Database): Promise<number> {
-  const { rowCount } = await queryByIndex(database, {
-    text: `delete from hf.saga using (
-       select name, id from hf.saga where expires_at <= now()
-       order by expires_at limit ${BATCH_ROWS} for update skip locked) as expired
-     where saga.name = expired.name and saga.id = expired.id`,
-    params: [],
-  })
-  return rowCount
-}
-
 function firstReadyKey(condition: string): string {
   return `(select saga.key from hf.saga where name = $1 and is_ready and ${condition} order by 1 limit 1)`
 }

@@ -18,9 +18,10 @@ import { Deadline } from '../time/index.ts'
 import { uuid } from '../world/index.ts'
 import { CheckpointWriter } from './checkpoint-writer.ts'
 import { Release } from './releases.ts'
+import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
-import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, purgeExpired } from './store.ts'
+import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll } from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
 
 const SLOTS = 32
