@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { type SagaConcurrency, saga, sql } from '../../packages/holdfast/src/model/index.ts'
 import { listSagas, setSagaPaused, showSaga } from '../../packages/holdfast/src/sagas/index.ts'
-import { purgeExpired } from '../../packages/holdfast/src/sagas/store.ts'
+import { purgeExpired } from '../../packages/holdfast/src/sagas/retention.ts'
 import { nodeTimers, sleep, type Timers } from '../../packages/holdfast/src/world/index.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, eventually, hotel, log, rooms, SagaRig, trips } from './rig.ts'
@@ -255,12 +255,12 @@ describe('the saga worker', { concurrency: 3 }, () => {
         .pivot('confirm', rooms.confirm, { input }),
   })
 
-  for (const isAnswered of [true, false]) {
-    test(`shutdown releases a saga whose call ${isAnswered ? 'ends in time' : 'hangs'}`, async () => {
+  for (const endsInTime of [true, false]) {
+    test(`shutdown releases a saga whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
       await using rig = await SagaRig.open(postgres)
       using call = rig.hold('reserve')
       let isDraining = false
-      const graceMs = isAnswered ? 60_000 : 0
+      const graceMs = endsInTime ? 60_000 : 0
       const timers: Timers = {
         after: (ms, run) => nodeTimers.after(isDraining && ms === 5_000 ? graceMs : ms, run),
       }
@@ -269,7 +269,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
       await call.reached
       isDraining = true
       const drained = instance.drain()
-      if (isAnswered) call.open()
+      if (endsInTime) call.open()
       await drained
 
       const { progress, wakeAtMs } = await showSaga(rig.trips, 'trip', 't1')
@@ -277,7 +277,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
       assert.notEqual(wakeAtMs, null, 'the claim is released')
       assert.deepEqual(
         [reserve?.status, reserve?.mayHaveEffect],
-        [isAnswered ? 'done' : 'running', true],
+        [endsInTime ? 'done' : 'running', true],
       )
       await rig.addInstance([twoCalls])
       await rig.until(twoCalls, 't1')
