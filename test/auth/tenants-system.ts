@@ -138,7 +138,10 @@ function declareDesk(works: readonly Work[], hasJobs: boolean) {
   return service(desk, database, {
     authenticate: authenticate(),
     authorize: { run: 'anyone' },
-    tenancy: { role: 'notes_tenant' },
+    tenancy: {
+      role: 'notes_tenant',
+      withoutTenant: ['run', 'saga:order', ...(hasJobs ? ['schedule:sweep', 'leader:watch'] : [])],
+    },
     dependencies: [recorder],
     uses: [items, self],
     sagas: [order],

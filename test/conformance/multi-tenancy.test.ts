@@ -10,6 +10,7 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { confineToTenant, verifyTenancy } from '../../packages/holdfast/src/auth/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { newTrace, runInContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { notesSystem } from '../auth/notes-system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
@@ -116,7 +117,13 @@ test('T1, T2: savepoints, role changes and a missing tenant do not widen access'
     assert.deepEqual(await Promise.all([count(tx), count(), count(tx), count()]), [2, 1, 2, 1])
     await confined.query('set local role none')
     assert.equal(await count(), 1)
-    assert.equal(await count(confineToTenant(service, tx, undefined)), 0)
+    await assert.rejects(count(confineToTenant(service, tx, undefined)), /without a tenant/)
+    const listed = { tenancy: { ...service.tenancy, withoutTenant: ['list'] } }
+    const context = { trace: newTrace(nodeRandom), deadline: undefined, operation: 'notes.list' }
+    assert.equal(
+      await count(runInContext(context, () => confineToTenant(listed, tx, undefined))),
+      0,
+    )
   })
 
   const { rows } = await database.query(

@@ -124,6 +124,8 @@ test('a real service gives ok, refused and failed outcomes, and a query sends it
   assert.deepEqual(done, { kind: 'ok', value: { authId: 'a1' } })
   assert.deepEqual(again, done)
   assert.deepEqual(refused?.refusal, { code: 'declined', data: { reason: 'over the limit' } })
+  for (const each of [refused, failed?.failure])
+    assert.match(String(Reflect.get(Object(each), 'traceId')), /^[\da-f]{32}$/)
   assert.deepEqual([failed?.kind, failed?.failure?.code], ['failed', 'HF_INPUT_INVALID'])
   assert.deepEqual(read, { kind: 'ok', value: { cents: 500 } })
   assert.equal(client['pay'], undefined, 'L1: an operation without a route is not public')

@@ -301,6 +301,7 @@ test('success, refusal and error responses of a real service match the OpenAPI d
     const shape = toZodSchema(document, at(content, headers['content-type'] ?? ''))
     assert.deepEqual(shape.safeParse(json).error?.issues ?? [], [], `${status}`)
     assert.ok(!shape.safeParse({}).success)
+    if (status >= 400) assert.ok(!shape.safeParse({ ...json, code: undefined }).success)
   }
 })
 

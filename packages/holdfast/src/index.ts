@@ -35,6 +35,7 @@ export {
   type SecurityScheme,
   type Tenancy,
   type ToPrincipal,
+  type WebhookPrincipalContext,
 } from './model/index.ts'
 export { acceptToken } from './coordination/index.ts'
 export type { Duration } from './time/index.ts'

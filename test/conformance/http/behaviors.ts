@@ -107,6 +107,28 @@ export const behaviors: Readonly<Record<string, (target: Target) => Promise<void
     }
   },
 
+  'a business error has the fields of other errors, and its replay is identical': async ({
+    send,
+    id,
+  }) => {
+    const create = (): Promise<Response> =>
+      send('/notes', json('POST', { id, text: 'rude' }, { 'idempotency-key': id }))
+
+    const first = await create()
+    const text = await first.text()
+
+    assert.equal(first.headers.get('content-type'), 'application/problem+json')
+    assert.partialDeepStrictEqual(JSON.parse(text), {
+      status: 422,
+      code: 'rude',
+      detail: "the request was refused with the business error 'rude'",
+      effect: 'none',
+      traceId: first.headers.get('traceparent')?.split('-')[1],
+      refusal: 'rude',
+    })
+    assert.equal(await (await create()).text(), text)
+  },
+
   'the query string is decoded on every method': async ({ send }) => {
     const listed = await send('/notes?limit=5&pinned=false&tags=a&since=2026-01-02')
     const edited = await send('/notes/7?dryRun=true', json('PATCH', { text: 'x' }))

@@ -20,7 +20,7 @@
 export const clientRuntime: string = String.raw`/** The outcome of a call. */
 export type Outcome<Output, Refusal> =
   | { readonly kind: 'ok'; readonly value: Output }
-  | { readonly kind: 'refused'; readonly refusal: Refusal }
+  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string }
   /** The call definitely had no effect. */
   | { readonly kind: 'failed'; readonly failure: Failure; readonly idempotencyKey: string | undefined }
   /** The call may have taken effect. */
@@ -33,6 +33,8 @@ export interface Failure {
   readonly code: string | undefined
   /** The HTTP status, if a response was received. */
   readonly status: number | undefined
+  /** Identifies the request in the service's log, if the response names a trace. */
+  readonly traceId?: string
 }
 
 /** Options for all calls of a client. */
@@ -249,9 +251,11 @@ function readResponse(response: Response, text: string, key: string | undefined)
     return { outcome: failed('unknown', 'the response is not JSON', key, status), mayRetry: true, retryAfterMs }
   }
   const problem = new Map<string, unknown>(Object.entries(document?.value ?? {}))
+  const traceId = problem.get('traceId')
+  const trace = typeof traceId === 'string' ? { traceId } : {}
   const refusal = problem.get('refusal')
   if (typeof refusal === 'string')
-    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') } }, mayRetry: false, retryAfterMs }
+    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') }, ...trace }, mayRetry: false, retryAfterMs }
   const effect = problem.get('effect')
   // A proxy can return 503 after it has forwarded the request, and 409 can mean that an earlier attempt is
   // still running. Without an explicit effect, neither status proves that nothing happened.
@@ -260,7 +264,8 @@ function readResponse(response: Response, text: string, key: string | undefined)
   const detail = String(problem.get('detail') ?? problem.get('title') ?? 'no detail')
   const code = problem.get('code')
   const mayRetry = (status >= 500 || status === 429 || status === 409) && headers.get('holdfast-retry') !== 'never'
-  return { outcome: failed(kind, detail, key, status, typeof code === 'string' ? code : undefined), mayRetry, retryAfterMs }
+  const failure = { detail, code: typeof code === 'string' ? code : undefined, status, ...trace }
+  return { outcome: { kind, failure, idempotencyKey: key }, mayRetry, retryAfterMs }
 }
 
 function tryParseJson(text: string): { readonly value: unknown } | undefined {

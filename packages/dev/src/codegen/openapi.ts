@@ -323,12 +323,10 @@ function buildResponses(service: Service, operation: CallableOperation, name: st
     ...Map.groupBy(Object.entries(operation.refuses), ([code]) => statusOf(code)),
   ].map(([refusalStatus, group]) => {
     const schemas = group.map(([code, schema]) =>
-      refusalSchema(
-        name,
-        code,
-        toEmbeddedSchema(schema, side, { name: `${name}:${code}` }),
-        refusalStatus,
-      ),
+      refusalSchema(name, code, toEmbeddedSchema(schema, side, { name: `${name}:${code}` }), {
+        status: refusalStatus,
+        isPublic: operation.http !== undefined,
+      }),
     )
     const description = `The request was refused (${group.map(([code]) => code).join(', ')}), which is final, or it failed.`
     return [

@@ -13,7 +13,8 @@ export const failureSchema: JsonObject = {
   type: 'object',
   required: ['type', 'title', 'status', 'code', 'effect', 'detail'],
   properties: {
-    type: { type: 'string' },
+    // A refusal has the same fields, so `type` makes the two mutually exclusive.
+    type: { type: 'string', pattern: '^urn:holdfast:error:' },
     title: { type: 'string' },
     status: { type: 'integer', minimum: 400, maximum: 599 },
     code: { type: 'string', description: 'A stable error code, such as `HF_CALL_TIMEOUT`.' },
@@ -29,20 +30,27 @@ export const failureSchema: JsonObject = {
   },
 }
 
-/** Returns the JSON Schema of one of an operation's refusals. */
+/** Returns the JSON Schema of one of an operation's refusals, on its public or internal route. */
 export function refusalSchema(
   operation: string,
   code: string,
   data: JsonObject,
-  status: number,
+  { status, isPublic }: { readonly status: number; readonly isPublic: boolean },
 ): JsonObject {
+  const publicFields = {
+    code: { const: code },
+    detail: { type: 'string' },
+    traceId: { type: 'string', description: 'The trace of the request in which the handler ran.' },
+  }
+  const added = isPublic ? publicFields : {}
   return {
     type: 'object',
-    required: ['type', 'title', 'status', 'effect', 'refusal', 'data'],
+    required: ['type', 'title', 'status', 'effect', 'refusal', 'data', ...Object.keys(added)],
     properties: {
       type: { const: `urn:holdfast:refusal:${operation}:${code}` },
       title: { type: 'string' },
       status: { const: status },
+      ...added,
       effect: { const: 'none' },
       refusal: { const: code },
       data,

@@ -83,7 +83,8 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
   const { environment = process.env, onTelemetry = () => undefined } = options
   const access = options.access ?? environment['HOLDFAST_ACCESS']
   const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
-  assertPortsAreProtected(config, environment['NODE_ENV'] ?? process.env['NODE_ENV'])
+  const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
+  assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
@@ -97,6 +98,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       world,
       networks: await openServiceNetworks(config, networks, onTelemetry),
       config: { ...config, etcd: options.etcd ?? config.etcd },
+      isDevelopment: nodeEnv === 'development',
       environment,
       overrides: options.overrides,
       connect: async (service) => connectService(config, service),

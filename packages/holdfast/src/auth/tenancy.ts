@@ -10,10 +10,19 @@
  *   T1. Every statement of a handler runs as the tenant role, with its principal's tenant.
  *   T2. Both settings are local to the transaction, so a pooled connection keeps neither.
  *   T3. A service does not start if its tenant role is exempt from row-level security.
+ *   T4. A statement runs without a tenant only for an entry point that is in `withoutTenant`.
  */
 import type { Database, Statement, Transaction } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
-import type { Principal, RowMode, Rows, Service, SqlExecutor } from '../model/index.ts'
+import {
+  entryPointOf,
+  type Principal,
+  type RowMode,
+  type Rows,
+  type Service,
+  type SqlExecutor,
+} from '../model/index.ts'
+import { currentContext } from '../telemetry/index.ts'
 
 const ENTER = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
 const LEAVE: Statement = { text: `select set_config('role', null, true)`, params: [] }
@@ -28,6 +37,10 @@ export function confineToTenant(
   principal: Principal | undefined,
 ): SqlExecutor {
   if (tenancy === undefined) return tx
+  if (principal?.tenant === undefined) {
+    const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown')
+    if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
+  }
   const enter = { text: ENTER, params: [tenancy.role, principal?.tenant ?? ''] }
   return {
     query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
@@ -39,6 +52,18 @@ export function confineToTenant(
       // The commit reports a failed statement that was not awaited.
       result.catch(() => undefined)
       return result
+    },
+  }
+}
+
+/** Throws synchronously, so that a statement that is not awaited also fails its handler (T4). */
+function refuseStatements(entryPoint: string): SqlExecutor {
+  return {
+    query: () => {
+      throw new HoldfastError('HF_HANDLER_FAILED', {
+        detail: `'${entryPoint}' ran a statement without a tenant, which would match no rows`,
+        fix: `Start the work on behalf of a principal that has a tenant. If it needs no tenant's rows, add '${entryPoint}' to tenancy.withoutTenant.`,
+      })
     },
   }
 }

@@ -66,3 +66,15 @@ test('a literal path segment takes precedence over a parameter in another servic
   assert.equal(await send('POST', '/orders/newest'), 'orders (public)')
   assert.equal(await send('DELETE', '/orders/newest'), 'orders (public)')
 })
+
+test('G3: the root and a 404 list the routes only in development', async () => {
+  const shop = { http: { basePath: '', cors: undefined }, name: 'shop', services: [orders] }
+  const read = async (path: string, options?: { isDevelopment: boolean }): Promise<string> => {
+    const request = { method: 'GET', path, headers: {} } as unknown as IncomingRequest
+    return Buffer.from((await createGateway(shop, new Map(), options)(request)).body).toString()
+  }
+
+  assert.doesNotMatch((await read('/')) + (await read('/nothing')), /orders/)
+  assert.match(await read('/', { isDevelopment: true }), /GET \/orders\/:orderId/)
+  assert.match(await read('/nothing', { isDevelopment: true }), /GET \/orders\/:orderId/)
+})

@@ -7,6 +7,7 @@
  *   G2. Events, and operations without an `http` route, are not public. The gateway always uses a
  *       service's public handler, because the same path can mean something else to internal
  *       callers.
+ *   G3. The gateway lists the routes only in development.
  */
 import { type Router, createRouter, withCors } from '../rpc/index.ts'
 import { type Service, type System, withBasePath } from '../model/index.ts'
@@ -17,8 +18,9 @@ import type { ServiceHost } from './host.ts'
 export function createGateway(
   system: Pick<System, 'name' | 'services' | 'http'>,
   hosts: ReadonlyMap<string, ServiceHost>,
+  { isDevelopment = false } = {},
 ): WireHandler {
-  const routes = publicRoutes(system)
+  const routes = isDevelopment ? publicRoutes(system) : undefined
   const routers = system.services.map((service) => ({
     service,
     find: createRouter(service, 'public', system.http.basePath),
@@ -87,7 +89,16 @@ async function readiness(
 const NO_ROUTES_FIX =
   "No operation has a public route yet. Add one in the contract, for example `http: { route: 'POST /orders' }`."
 
-function notFoundResponse(method: string, path: string, routes: readonly string[]): WireResponse {
+function describeRoutes(routes: readonly string[] | undefined): string {
+  if (routes === undefined) return "Check the method and the path against the API's documentation."
+  return routes.length === 0 ? NO_ROUTES_FIX : `Public routes: ${routes.join(', ')}.`
+}
+
+function notFoundResponse(
+  method: string,
+  path: string,
+  routes: readonly string[] | undefined,
+): WireResponse {
   const problem = {
     type: 'urn:holdfast:error:HF_OPERATION_UNKNOWN',
     title: 'no such operation',
@@ -95,7 +106,7 @@ function notFoundResponse(method: string, path: string, routes: readonly string[
     code: 'HF_OPERATION_UNKNOWN',
     effect: 'none',
     detail: `${method} ${path.slice(0, 200)} is not a public route`,
-    fix: routes.length === 0 ? NO_ROUTES_FIX : `Public routes: ${routes.join(', ')}.`,
+    fix: describeRoutes(routes),
   }
   return { ...json(404, problem), headers: { 'content-type': 'application/problem+json' } }
 }

@@ -33,6 +33,8 @@ export interface SystemOptions extends DependencySources {
   /** The network of each service that has an identity. @defaultValue `world.network` for all */
   readonly networks?: ReadonlyMap<string, Network>
   readonly config: Config
+  /** Makes the public port list its routes, at `/` and in a 404. @defaultValue false */
+  readonly isDevelopment?: boolean
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
@@ -65,7 +67,7 @@ export interface RunningSystem {
  * @throws HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none)
  */
 export async function runSystem(options: SystemOptions): Promise<RunningSystem> {
-  const { system, world, config } = options
+  const { system, world, config, isDevelopment = false } = options
   const localServices = system.services.filter(({ name }) => config.services.includes(name))
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
@@ -91,7 +93,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     await drainAll(hosts, listeners)
   }
   try {
-    const gateway = createGateway({ ...system, services: localServices }, hosts)
+    const gateway = createGateway({ ...system, services: localServices }, hosts, { isDevelopment })
     const origin = await listen(0, gateway)
     if (config.healthPort !== undefined) {
       const address = { host: config.internalHost, port: config.healthPort, isPublic: true }

@@ -7,7 +7,7 @@
  *   U2. A public command whose idempotency keys are shared by all users has a rule that examines
  *       the request, because the key alone no longer separates them.
  *   U6. With `tenancy`, no idempotency key is shared by tenants, because a replay bypasses row-level
- *       security.
+ *       security. A webhook's event ID is exempt, because only its sender receives the response.
  */
 import type { Authenticator } from './authenticator.ts'
 import type { Contract, HandlerInput } from './contract.ts'
@@ -15,6 +15,12 @@ import type { SqlExecutor } from './executor.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { PrincipalOf } from './principal.ts'
 import type { Subscription } from './subscription.ts'
+import {
+  type BackgroundWork,
+  findTenantProblems,
+  type ServiceTenancy,
+  type Tenancy,
+} from './tenancy.ts'
 
 /** The context of an authorization rule. */
 export interface AuthorizationContext<P, Input> {
@@ -57,14 +63,8 @@ export type AuthorizeOption<C extends Contract> = [PublicName<C>] extends [never
       readonly authorize: AuthorizationRules<C>
     }
 
-/** Confines every statement of a service's handlers to the principal's tenant. */
-export interface Tenancy {
-  /** The PostgreSQL role that the statements run as. Row-level security must apply to it. */
-  readonly role: string
-}
-
 /** The service options that concern end users, apart from `authorize`. */
-export interface AuthenticationOptions {
+export interface AuthenticationOptions<C extends Contract = Contract> {
   /**
    * How public requests are authenticated. With several authenticators, the first one that accepts
    * a credential decides, unless the request also has a token or key that none accepts.
@@ -74,11 +74,11 @@ export interface AuthenticationOptions {
   readonly authenticate?: Authenticator | readonly Authenticator[]
   /**
    * Runs the handlers' statements as `role`, with the setting `holdfast.tenant` set to
-   * `principal.tenant`, or to the empty string if there is none (`docs/multi-tenancy.md`).
+   * `principal.tenant`. Work that has no tenant must be declared (`docs/multi-tenancy.md`).
    *
    * @defaultValue none
    */
-  readonly tenancy?: Tenancy
+  readonly tenancy?: Tenancy<NoInfer<C>>
 }
 
 /** The resolved end-user options of a service. */
@@ -86,25 +86,28 @@ export interface ServiceAuth {
   readonly authenticators: readonly Authenticator[]
   /** The rule of each operation that has a public route, by operation name. */
   readonly authorize: Readonly<Record<string, AuthorizationRule>>
-  readonly tenancy: Tenancy | undefined
+  readonly tenancy: ServiceTenancy | undefined
 }
 
-/** Checks the end-user options of a service (U1, U2). @throws HF_DECLARATION_INVALID */
+/** Checks the end-user options of a service (U1, U2, U7). @throws HF_DECLARATION_INVALID */
 export function resolveAuth(
   contract: Contract,
-  options: AuthenticationOptions & {
-    readonly authorize?: object
-    readonly subscriptions?: readonly Subscription[]
-  },
+  options: Pick<AuthenticationOptions, 'authenticate'> &
+    BackgroundWork & {
+      readonly tenancy?: ServiceTenancy
+      readonly authorize?: object
+      readonly subscriptions?: readonly Subscription[]
+    },
 ): ServiceAuth {
   const where = `service '${contract['~contract'].name}'`
   const { authenticate = [], tenancy, subscriptions = [] } = options
-  assertKnownOptions(`${where}: tenancy`, tenancy ?? {}, ['role'])
+  assertKnownOptions(`${where}: tenancy`, tenancy ?? {}, ['role', 'webhooks', 'withoutTenant'])
   const authorize = Object.fromEntries(Object.entries(options.authorize ?? {}))
   const auth: ServiceAuth = { authenticators: [authenticate].flat(), authorize, tenancy }
   const problems = [
     ...findRuleProblems(contract, auth),
     ...findSetupProblems(contract, auth, subscriptions),
+    ...(tenancy === undefined ? [] : findTenantProblems(contract, tenancy, authorize, options)),
   ]
   if (problems.length > 0) throw invalidDeclaration(where, problems.join('; '))
   return auth
@@ -125,7 +128,7 @@ function findRuleProblems(contract: Contract, auth: ServiceAuth): readonly strin
     if (!isFunction && rule !== 'anyone' && rule !== 'authenticated')
       return `'${name}' has a public route, so set authorize.${name} to 'anyone', 'authenticated' or a function`
     if (rule !== 'anyone' && operation.kind === 'command' && operation.http?.webhook !== undefined)
-      return `'${name}' is a webhook, which its signature authenticates and which has no principal, so set authorize.${name} to 'anyone'`
+      return `'${name}' is a webhook, which its signature authenticates, so set authorize.${name} to 'anyone'`
     if (rule !== 'anyone' && auth.authenticators.length === 0)
       return `authorize.${name} needs a principal, but the service has no \`authenticate\``
     if (operation.kind === 'command' && operation.idempotencyScope === 'service' && !isFunction)

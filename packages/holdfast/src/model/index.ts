@@ -17,8 +17,8 @@ export type {
   AuthorizationContext,
   AuthorizationRule,
   AuthorizationRules,
-  Tenancy,
 } from './authorization.ts'
+export { entryPointOf, type Tenancy, type WebhookPrincipalContext } from './tenancy.ts'
 export {
   type AnyPrincipal,
   IDEMPOTENCY_SCOPES,

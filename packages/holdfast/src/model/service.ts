@@ -31,7 +31,7 @@ import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */
-export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions {
+export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions<C> {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
   /**
@@ -114,7 +114,8 @@ export interface Service extends ServiceAuth {
  * and `subscribe` (ADR 0014).
  *
  * @throws HF_DECLARATION_INVALID if a handler is missing or matches no command or query (S2), or if
- *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`.
+ *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`,
+ *   or if `tenancy` does not cover a webhook, an `'anyone'` route, a schedule or a leader.
  */
 export function service<C extends Contract, Tx>(
   contract: C,

@@ -66,15 +66,17 @@ export function explainServer({
   serverTiming,
   authenticators = [],
   contract,
+  tenancy,
 }: Pick<Service, 'quota' | 'declared' | 'serverTiming'> &
-  Partial<Pick<Service, 'authenticators' | 'contract'>>): readonly ExplainedStage[] {
+  Partial<Pick<Service, 'authenticators' | 'contract' | 'tenancy'>>): readonly ExplainedStage[] {
   const from = (name: string) =>
     declaredPaths.includes(name) ? ('service' as const) : ('default' as const)
   const declared = numbersAt('quota', quota).map((each) => ({ ...each, from: from(each.name) }))
   const inactive = [
     ...(quota === undefined ? ['quota'] : []),
     ...(quota === undefined && !serverTiming ? ['response headers'] : []),
-    ...(authenticators.length === 0 ? ['credentials', 'authorize'] : []),
+    ...(authenticators.length === 0 ? ['credentials'] : []),
+    ...(authenticators.length === 0 && tenancy?.webhooks === undefined ? ['authorize'] : []),
     ...(authenticators.length === 0 || quota === undefined ? ['deferred quota'] : []),
     ...(contract?.['~contract'].principal === undefined ? ['authenticate'] : []),
     ...(quota?.scope === 'global' ? [] : ['shared quota']),

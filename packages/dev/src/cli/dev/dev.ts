@@ -56,7 +56,13 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
   const stubs = await startStubs(system, config, onTelemetry)
   try {
     const issuer = devIssuerVariables(system, config.directory)
-    const environment = { ...process.env, ...certificates.variables, ...stubs.variables, ...issuer }
+    const environment = {
+      NODE_ENV: 'development',
+      ...process.env,
+      ...certificates.variables,
+      ...stubs.variables,
+      ...issuer,
+    }
     const running = await serve(system, { environment, onTelemetry, guardPgPools: true })
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,

@@ -5,7 +5,8 @@
  * Invariants:
  *   P1. A response never contains a stack trace, SQL, a statement parameter or the message of an
  *       unknown exception. Operators find these in the service's log by trace ID.
- *   P2. A failure has `code` and `effect`. A business error has `refusal` and `data`, and no code.
+ *   P2. A failure has `code` and `effect`. A business error has `refusal` and `data`. On a public
+ *       route it also has the fields of a failure, with its name as the `code`.
  *   P3. Public clients receive no details of a dependency's response, such as its name or address.
  *
  * @see RFC 9457
@@ -103,19 +104,21 @@ export function isOperatorOnly(code: Code): boolean {
 }
 
 /**
- * Serializes a business error. The body is stored for replays, so it contains nothing that is
- * specific to one request.
+ * Serializes a business error, for a public route if `route` is given. The body is stored for
+ * replays, so its `traceId` is that of the request in which the handler ran.
  */
 export function serializeRefusal(
   operation: string,
   refusal: string,
   data: unknown,
-  status: number = REFUSED_STATUS,
+  route?: { readonly status: number; readonly traceId: string },
 ): string {
+  const detail = `the request was refused with the business error '${refusal}'`
   return JSON.stringify({
     type: `urn:holdfast:refusal:${operation}:${refusal}`,
     title: `${operation} refused: ${refusal}`,
-    status,
+    status: route?.status ?? REFUSED_STATUS,
+    ...(route === undefined ? {} : { detail, code: refusal, traceId: route.traceId }),
     effect: 'none',
     refusal,
     data,

@@ -5,7 +5,8 @@
  * an operation's internal route comes from a service, which states the principal that it acts for.
  *
  * Invariants:
- *   U3. On a declared route, the principal comes only from an authenticator.
+ *   U3. On a declared route, the principal comes only from an authenticator, or from the verified
+ *       payload of a webhook.
  *   U4. A denied request has no effect, claims no idempotency key and receives no stored response.
  *   U5. A request that needs a credential and has none is rejected before admission, without I/O.
  */
@@ -31,6 +32,7 @@ import {
   type PresentedCredentials,
 } from './authentication.ts'
 import { addToList } from './http/response-head.ts'
+import { deriveWebhookPrincipal } from './http/webhook-principal.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
 
 /** Finds the credentials of a request, and rejects it if that needs no verification. */
@@ -59,7 +61,7 @@ export function credentials(server: ServerContext): Interceptor | undefined {
   })
   return {
     onRequest: (incoming) => {
-      // A webhook is authenticated by its signature, and acts for no user.
+      // A webhook is authenticated by its signature, not by a user's credential.
       if (!isOnDeclaredRoute(incoming) || operationOf(incoming).http?.webhook !== undefined)
         return undefined
       const request = incoming.unrestricted
@@ -127,10 +129,11 @@ export function authenticate(server: ServerContext): Interceptor | undefined {
   }
 }
 
-/** Applies the rule of a public route. */
+/** Applies the rule of a public route, or determines the tenant that a webhook may act in. */
 export function authorize(server: ServerContext): Interceptor | undefined {
   const { service } = server.serviceContext
-  if (service.authenticators.length === 0) return undefined
+  const hasTenantWebhooks = service.tenancy?.webhooks !== undefined
+  if (service.authenticators.length === 0 && !hasTenantWebhooks) return undefined
   const rejectAnonymous = prebuildAnonymousRejection(service)
   const reject = prebuildRejection('HF_FORBIDDEN', {
     detail: 'the authorization rule of this operation denied the request',
@@ -150,8 +153,14 @@ export function authorize(server: ServerContext): Interceptor | undefined {
       throw findDatabaseError(cause) ?? new HoldfastError('HF_HANDLER_FAILED', { detail, cause })
     }
   }
+  const actForTenant = async (incoming: RequestContext): Promise<undefined> => {
+    const db = createReader(server, incoming, undefined)
+    const context = { input: copyForAttempt(incoming.input), db }
+    incoming.principal = await deriveWebhookPrincipal(service, operationOf(incoming).name, context)
+  }
   return {
     onRequest: (incoming) => {
+      if (hasTenantWebhooks && incoming.webhook !== undefined) return actForTenant(incoming)
       const isRequested = incoming.request.headers[header.authorize] !== undefined
       const hasRule = operationOf(incoming).http !== undefined
       if (!isOnDeclaredRoute(incoming) && !(isRequested && hasRule)) return undefined

@@ -207,7 +207,11 @@ async function runCommandHandler(
 ): Promise<HandlerResult> {
   const { input, key } = incoming
   const scope = openHandlerScope(serviceContext, tx)
-  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
+  const encoder = new ResultEncoder(
+    operationOf(incoming),
+    isPublic(incoming),
+    incoming.trace.traceId,
+  )
   const { refuse } = encoder
   const context = {
     ...scope.context,
@@ -253,7 +257,11 @@ async function runQueryHandler(
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
 ): Promise<EncodedResult> {
-  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
+  const encoder = new ResultEncoder(
+    operationOf(incoming),
+    isPublic(incoming),
+    incoming.trace.traceId,
+  )
   const { refuse } = encoder
   const context = {
     tx: serviceContext.service.db.wrapExecutor(

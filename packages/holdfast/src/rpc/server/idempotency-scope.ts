@@ -37,6 +37,10 @@ export function inboxScopeOf(
   const isGenerated = isInternal && incoming.request?.headers[header.keyGenerated] === 'true'
   if (isGenerated && command.idempotencyKey === 'from-caller')
     return [...parts, GENERATED, caller].join(':')
+  // An event ID is the same through whichever port or proxy the webhook arrives, and whichever
+  // tenant is derived from a redelivery.
+  if (incoming.webhook !== undefined && command.idempotencyKey === 'from-caller')
+    return [...parts, WEBHOOK_SENDER].join(':')
   if (principal !== undefined && command.idempotencyScope !== 'service') {
     const { tenant } = principal
     const isPerTenant = command.idempotencyScope === 'tenant' && tenant !== undefined
@@ -45,8 +49,6 @@ export function inboxScopeOf(
   // The scope omits a public client's address, because a client that retries from another network
   // must get the stored response.
   const sender = publicAddress === undefined ? caller : `public:${caller}`
-  // An event ID is the same through whichever port or proxy the webhook arrives.
-  if (command.idempotencyKey === 'from-caller')
-    parts.push(incoming.webhook === undefined ? sender : WEBHOOK_SENDER)
+  if (command.idempotencyKey === 'from-caller') parts.push(sender)
   return parts.join(':')
 }

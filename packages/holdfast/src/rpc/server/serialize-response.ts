@@ -42,6 +42,7 @@ export class ResultEncoder {
   readonly response: ResponseHeadBuilder = new ResponseHeadBuilder()
   readonly #operation: CallableOperation
   readonly #isPublic: boolean
+  readonly #traceId: string
   /**
    * The business errors that `refuse` has created. It is `undefined` for the many operations that
    * declare none.
@@ -49,8 +50,9 @@ export class ResultEncoder {
   readonly #created: Set<unknown> | undefined
 
   /** `isPublic` is true if the request used the contract's `http.route`. */
-  constructor(operation: CallableOperation, isPublic: boolean) {
+  constructor(operation: CallableOperation, isPublic: boolean, traceId: string) {
     this.#isPublic = isPublic
+    this.#traceId = traceId
     this.#operation = operation
     this.#created = isEmpty(operation.refuses) ? undefined : new Set()
     this.refuse = this.#created === undefined ? NO_REFUSALS : createRefuse(operation, this.#created)
@@ -71,7 +73,11 @@ export class ResultEncoder {
       if (value.issues !== undefined) throw contractViolationError(operation, code, value)
       const status = internalStatus(operation, code)
       const head = this.#buildHead(status, publicStatus(operation, code))
-      const body = buildStoredBody(operation, code, value, { isPublic: this.#isPublic, head })
+      const body = buildStoredBody(operation, code, value, {
+        isPublic: this.#isPublic,
+        head,
+        traceId: this.#traceId,
+      })
       return { status, body, isRefused: code !== undefined }
     })
   }
@@ -147,12 +153,20 @@ function buildStoredBody(
   operation: CallableOperation,
   code: string | undefined,
   value: Serialized,
-  { isPublic, head }: { readonly isPublic: boolean; readonly head: ResponseHead | undefined },
+  {
+    isPublic,
+    head,
+    traceId,
+  }: {
+    readonly isPublic: boolean
+    readonly head: ResponseHead | undefined
+    readonly traceId: string
+  },
 ): string {
   const needsBoth = operation.kind === 'command' && operation.keyed && operation.http !== undefined
   if (!needsBoth && !isPublic) return internalBody(operation, code, value)
   const internal = needsBoth ? internalBody(operation, code, value) : ''
-  const parsed = publicBody(operation, code, value)
+  const parsed = publicBody(operation, code, value, traceId)
   if (head !== undefined) return [internal, parsed, JSON.stringify(head)].join(SEPARATOR)
   return parsed === internal || !needsBoth ? parsed : `${internal}${SEPARATOR}${parsed}`
 }
@@ -176,21 +190,22 @@ function publicBody(
   operation: CallableOperation,
   code: string | undefined,
   value: Serialized,
+  traceId: string,
 ): string {
   const data = parsedAsData(value)
   if (data.issues !== undefined) throw contractViolationError(operation, code, data)
   return code === undefined
     ? JSON.stringify(data.json ?? null)
-    : errorBody(operation, code, data.json, publicStatus(operation, code))
+    : errorBody(operation, code, data.json, { status: publicStatus(operation, code), traceId })
 }
 
 function errorBody(
   operation: CallableOperation,
   code: string,
   data: unknown,
-  status?: number,
+  route?: Parameters<typeof serializeRefusal>[3],
 ): string {
-  return serializeRefusal(`${operation.contract}.${operation.name}`, code, data, status)
+  return serializeRefusal(`${operation.contract}.${operation.name}`, code, data, route)
 }
 
 function contractViolationError(
