@@ -18,7 +18,7 @@ import type { ServiceHost } from './host.ts'
 export function createGateway(
   system: Pick<System, 'name' | 'services' | 'http'>,
   hosts: ReadonlyMap<string, ServiceHost>,
-  { isDevelopment = false } = {},
+  { isDevelopment = false }: { readonly isDevelopment?: boolean } = {},
 ): WireHandler {
   const routes = isDevelopment ? publicRoutes(system) : undefined
   const routers = system.services.map((service) => ({

@@ -27,7 +27,7 @@ import { freshPostgresUrl } from '../support/databases.ts'
 
 const role = 'notes_tenant'
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
-const database = sql({ migrations: new URL('./invoices/', import.meta.url) })
+const database = sql({ migrations: new URL('../auth/invoices/', import.meta.url) })
 const billing = contract(
   'billing',
   {
