@@ -135,6 +135,10 @@ test('the configuration reference lists exactly the environment variables that a
   assert.deepEqual(described, [...new Set([...names].map(([, name = '']) => name))].toSorted())
 })
 
+test('the simulation guide needs nothing from this repository', () => {
+  assert.doesNotMatch(page('docs/simulation.md'), /npm run |`(packages|test)\/|this repository/i)
+})
+
 test('the README has at most 160 lines', () => {
   const lines = page('README.md').trimEnd().split('\n').length
 

@@ -13,7 +13,7 @@ for (const folder of ['packages/holdfast', 'packages/dev']) {
   const tsc = ['node_modules/typescript/bin/tsc', '-p', `${folder}/tsconfig.build.json`]
   for (const flags of [['--removeComments'], ['--emitDeclarationOnly']])
     execFileSync(process.execPath, [...tsc, ...flags], { stdio: 'inherit' })
-  for (const file of ['LICENSE', 'README.md']) cpSync(file, `${folder}/${file}`)
+  cpSync('LICENSE', `${folder}/LICENSE`)
 }
 rmSync('packages/dev/docs', { recursive: true, force: true })
 cpSync('docs', 'packages/dev/docs', { recursive: true })

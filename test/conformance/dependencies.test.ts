@@ -82,7 +82,7 @@ test('every kind of handler can use a dependency, which is closed on drain', asy
   assert.deepEqual(lines, ['prepare', 'command', 'read 1', 'subscription', 'closed'])
 })
 
-test('an invalid configuration fails the start and closes earlier dependencies', async () => {
+test('an invalid configuration fails the start before any dependency is created', async () => {
   const lines: string[] = []
 
   await assert.rejects(
@@ -90,5 +90,5 @@ test('an invalid configuration fails the start and closes earlier dependencies',
     { code: 'HF_CONFIG_INVALID', message: /FEE is invalid/ },
   )
 
-  assert.deepEqual(lines, ['closed'])
+  assert.deepEqual(lines, [])
 })

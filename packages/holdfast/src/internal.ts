@@ -62,6 +62,7 @@ export {
   type HostStats,
   checkOverrides,
   createServiceHost,
+  publicRoutes,
   readConfig,
   readMigrations,
   readSchema,

@@ -21,7 +21,8 @@ Environment:
   DATABASE_URL  PostgreSQL server, instead of embedded databases
   HOLDFAST_DIR  directory for databases, certificates and logs (default: .holdfast)
 
-All settings: docs/reference/configuration.md`
+Variables that are not set are read from .env, next to system.ts or in the working directory.
+All settings: node_modules/holdfast-dev/docs/reference/configuration.md`
 const HISTORY_FORMAT = `
 Before the first write, a register holds null and a kv key holds the empty string.
 

@@ -10,6 +10,7 @@ import {
   type System,
 } from 'holdfast/internal'
 import { openDevIssuer, type TestIssuer } from '../tokens/index.ts'
+import { loadEnvFile } from './dev/env-file.ts'
 import { ensureStateFolder } from './state-dir.ts'
 
 /** Prints a token for the user `sub`. `claims` is a JSON object. */
@@ -19,6 +20,7 @@ export async function token(
   options: { readonly claims?: string },
 ): Promise<void> {
   const claims = parseClaims(options.claims ?? '{}')
+  loadEnvFile(folder)
   const system = await loadSystem(folder)
   print(openIssuer(system, readConfig(process.env, system).directory).token({ ...claims, sub }))
 }

@@ -40,6 +40,14 @@ export interface ServeOptions {
    */
   readonly onTelemetry?: TelemetryListener
   /**
+   * Called for each request to the public port that matches no route. The path has no query and at
+   * most 200 characters. It is untrusted input, which is why it is not a telemetry event. The
+   * function must not throw or block.
+   *
+   * @defaultValue none
+   */
+  readonly onUnknownRoute?: (method: string, path: string) => void
+  /**
    * The broker that carries events, such as `nats(…)` from `holdfast/nats`.
    *
    * @defaultValue NATS if `HOLDFAST_NATS_URL` is set, Redis if `HOLDFAST_REDIS_URL` is set, and
@@ -101,6 +109,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       overrides: options.overrides,
       connect: async (service) => connectService(config, service),
       onTelemetry,
+      onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),
       ...resolvers,
     })

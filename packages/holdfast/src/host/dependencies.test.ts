@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
+import { type } from 'arktype'
+import * as v from 'valibot'
 import { z } from 'zod'
 import {
   configuration,
@@ -8,13 +10,19 @@ import {
   type Dependency,
   dependency,
   override,
+  type Schema,
   type Service,
   service,
   sql,
   system,
 } from '../model/index.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
-import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
+import {
+  checkConfigurations,
+  checkOverrides,
+  type DependencySources,
+  ServiceDependencies,
+} from './dependencies.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
@@ -125,4 +133,71 @@ test('a configuration error names every variable and shows no value', async () =
   assert.match(invalid, /TOKEN is invalid; FEE is not set/)
   assert.match(thrown, /HF_CONFIG_INVALID/)
   assert.doesNotMatch(invalid + thrown, /hunter2/)
+})
+
+const mail = configuration('mail', z.object({ SMTP_URL: z.url() }))
+const fees = configuration('fees', z.object({ FEE: z.coerce.number() }))
+const BOTH_PROBLEMS =
+  "configuration 'mail': SMTP_URL is not set, expected a URL; configuration 'fees': FEE is not set, expected a number"
+
+test('D4: a service reports all its configurations and closes earlier dependencies', async () => {
+  const closed: string[] = []
+  const first = dependency('first', () => 'first', { close: (name) => closed.push(name) })
+  const { running } = create([first, mail, dependency('later', () => assert.fail()), fees])
+
+  await assert.rejects(running.open(), { code: 'HF_CONFIG_INVALID', detail: BOTH_PROBLEMS })
+  await running.close()
+
+  assert.deepEqual(closed, ['first'])
+})
+
+test('D4: each configuration of a system is reported once, unless it is replaced', async () => {
+  const { services } = listing([mail], [mail, fees])
+  const { timers } = new ManualWorld()
+
+  await assert.rejects(checkConfigurations(services, timers, {}), { detail: BOTH_PROBLEMS })
+  await checkConfigurations(services, timers, {
+    environment: { FEE: '1' },
+    overrides: [override(mail, () => ({ SMTP_URL: '' }))],
+  })
+})
+
+test('D3: a schema that never finishes fails the check', async () => {
+  const world = new ManualWorld()
+  const slow = configuration('slow', z.object({}).refine(never))
+
+  const checking = checkConfigurations([declare([slow])], world.timers, {})
+
+  await Promise.all([assert.rejects(checking, /did not finish/), world.advance(30_000)])
+})
+
+test('a configuration error says what the schema expects', async () => {
+  const cases: readonly (readonly [Schema, string | undefined])[] = [
+    [z.object({ X: z.coerce.number().int().min(1) }), 'an integer, at least 1'],
+    [z.object({ X: z.enum(['live', 'test']).default('test') }), 'one of "live", "test"'],
+    [z.object({ X: z.string().min(32) }), 'a string, of length 32 or more'],
+    [z.object({ X: z.string().regex(/^sk_/) }), 'a match for /^sk_/'],
+    [z.object({ X: z.stringbool() }), 'true or false'],
+    [z.object({ X: z.url(), Y: z.coerce.bigint().optional() }), 'a URL'],
+    [z.object({ X: z.email() }).transform(({ X }) => X), 'an email address'],
+    [
+      z.object({
+        X: z
+          .string()
+          .refine(() => false)
+          .describe('a PEM key'),
+      }),
+      'a PEM key',
+    ],
+    [type({ X: 'string.email' }), 'an email address'],
+    [v.object({ X: v.pipe(v.string(), v.url()) }), undefined],
+  ]
+
+  await Promise.all(
+    cases.map(async ([schema, expected]) => {
+      const { running } = create([configuration('c', schema)], { environment: { X: 'hunter2' } })
+      const suffix = expected === undefined ? '' : `, expected ${expected}`
+      await assert.rejects(running.open(), { detail: `configuration 'c': X is invalid${suffix}` })
+    }),
+  )
 })

@@ -6,10 +6,19 @@
  *   D2. Every instance that was created is closed once, even if startup fails, if the service drains
  *       while it starts, or if another `close` fails.
  *   D3. Each `create` and `close` has a timeout.
+ *   D4. The error for an invalid configuration also lists all other invalid configurations.
  */
 import { throwUnlisted } from '../context/index.ts'
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
-import type { Dependency, Environment, Override, Service, System, Use } from '../model/index.ts'
+import {
+  type Dependency,
+  type Environment,
+  invalidConfiguration,
+  type Override,
+  type Service,
+  type System,
+  type Use,
+} from '../model/index.ts'
 import type { Timers } from '../world/index.ts'
 
 const CREATE_MS_MAX = 30_000
@@ -73,10 +82,8 @@ export class ServiceDependencies {
   }
 
   async #createAll(): Promise<void> {
-    const replacements = (this.#sources.overrides ?? []).map((each) => each['~override'])
     for (const dependency of this.#service.dependencies) {
-      // Overrides match by name, because each simulated process evaluates the declarations again.
-      const source = replacements.find(({ name }) => name === dependency.name) ?? dependency
+      const source = sourceOf(dependency, this.#sources)
       // oxlint-disable-next-line no-await-in-loop -- a dependency may use earlier ones (D1).
       this.#instances.set(dependency, await this.#createInstance(source))
     }
@@ -87,10 +94,13 @@ export class ServiceDependencies {
     const context = { env: this.#sources.environment ?? {}, use: this.use, service }
     const creating = (async () => ({ value: await source.create(context), source }))()
     try {
-      return await this.#withTimeout(creating, CREATE_MS_MAX)
+      return await withTimeout(this.#timers, creating, CREATE_MS_MAX)
     } catch (cause) {
       // An instance that arrives after the timeout is not used, but may hold resources (D2).
       creating.then(async (late) => this.#closeInstance(late)).catch(() => {})
+      // The configurations that come later may be invalid too (D4).
+      if (source['~check'] !== undefined && isHoldfastError(cause, 'HF_CONFIG_INVALID'))
+        await checkConfigurations([this.#service], this.#timers, this.#sources)
       if (
         isHoldfastError(cause, 'HF_CONFIG_INVALID') ||
         isHoldfastError(cause, 'HF_DECLARATION_INVALID')
@@ -106,20 +116,47 @@ export class ServiceDependencies {
   async #closeInstance({ value, source: { close } }: Instance): Promise<void> {
     // The same declaration created the value.
     if (close !== undefined)
-      await this.#withTimeout(Promise.resolve(close(value as never)), CLOSE_MS_MAX)
+      await withTimeout(this.#timers, Promise.resolve(close(value as never)), CLOSE_MS_MAX)
   }
+}
 
-  async #withTimeout<T>(work: Promise<T>, timeoutMs: number): Promise<T> {
-    const { promise: timeout, reject } = Promise.withResolvers<never>()
-    const cancel = this.#timers.after(timeoutMs, () =>
-      reject(new Error(`timed out after ${timeoutMs} ms`)),
-    )
-    try {
-      return await Promise.race([work, timeout])
-    } finally {
-      cancel()
-    }
+async function withTimeout<T>(timers: Timers, work: Promise<T>, timeoutMs: number): Promise<T> {
+  const { promise: timeout, reject } = Promise.withResolvers<never>()
+  const cancel = timers.after(timeoutMs, () => reject(new Error(`timed out after ${timeoutMs} ms`)))
+  try {
+    return await Promise.race([work, timeout])
+  } finally {
+    cancel()
   }
+}
+
+/** Returns the override of a dependency, or else the dependency itself. */
+function sourceOf(dependency: Dependency, { overrides = [] }: DependencySources): Dependency {
+  // Overrides match by name, because each simulated process evaluates the declarations again.
+  const replacements = overrides.map((each) => each['~override'])
+  return replacements.find(({ name }) => name === dependency.name) ?? dependency
+}
+
+/**
+ * Checks all configurations of the services, except replaced ones, without creating a dependency.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) with the problems of all of them (D4).
+ */
+export async function checkConfigurations(
+  services: readonly Service[],
+  timers: Timers,
+  sources: DependencySources,
+): Promise<void> {
+  const declared = new Set(services.flatMap(({ dependencies }) => dependencies))
+  const checks = [...declared].map(async (dependency) => {
+    const { name, '~check': check } = sourceOf(dependency, sources)
+    if (check === undefined) return undefined
+    return withTimeout(timers, check(sources.environment ?? {}), CREATE_MS_MAX).catch(
+      () => `configuration '${name}': its schema did not finish in ${CREATE_MS_MAX} ms`,
+    )
+  })
+  const problems = (await Promise.all(checks)).filter((each) => each !== undefined)
+  if (problems.length > 0) throw invalidConfiguration(problems)
 }
 
 /**

@@ -13,10 +13,17 @@ import { type Service, type System, withBasePath } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../world/index.ts'
 import type { ServiceHost } from './host.ts'
 
+/** Receives the method and the path, without the query, of a request that matches no route. */
+export type UnknownRouteListener = (method: string, path: string) => void
+
+/** The maximum length of an unknown path in a response or a log, in characters. */
+const PATH_CHARS_MAX = 200
+
 /** Creates the request handler of the public port. */
 export function createGateway(
   system: Pick<System, 'name' | 'services' | 'http'>,
   hosts: ReadonlyMap<string, ServiceHost>,
+  onUnknownRoute?: UnknownRouteListener,
 ): WireHandler {
   const routes = publicRoutes(system)
   const routers = system.services.map((service) => ({
@@ -29,7 +36,11 @@ export function createGateway(
     if (path === '/readyz') return readiness(system, hosts)
     if (path === '/') return json(200, { system: system.name, routes })
     const found = findService(routers, request.method, path)
-    if (found === undefined) return notFoundResponse(request.method, path, routes)
+    if (found === undefined) {
+      const shortPath = path.slice(0, PATH_CHARS_MAX)
+      onUnknownRoute?.(request.method, shortPath)
+      return notFoundResponse(request.method, shortPath, routes)
+    }
     return hosts.get(found.name)?.handlePublic(request) ?? json(503, { starting: true })
   })
 }
@@ -61,7 +72,7 @@ function findService(
 }
 
 /** Lists all public routes, such as `POST /orders`. */
-function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
+export function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
   return system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).flatMap((operation) =>
       operation.kind === 'event' || operation.http === undefined
@@ -94,7 +105,7 @@ function notFoundResponse(method: string, path: string, routes: readonly string[
     status: 404,
     code: 'HF_OPERATION_UNKNOWN',
     effect: 'none',
-    detail: `${method} ${path.slice(0, 200)} is not a public route`,
+    detail: `${method} ${path} is not a public route`,
     fix: routes.length === 0 ? NO_ROUTES_FIX : `Public routes: ${routes.join(', ')}.`,
   }
   return { ...json(404, problem), headers: { 'content-type': 'application/problem+json' } }

@@ -4,6 +4,7 @@
  */
 export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'
+export { publicRoutes } from './gateway.ts'
 export { type HostStats, createServiceHost, type HostOptions, type ServiceHost } from './host.ts'
 export { readMigrations } from './migrations.ts'
 export { readSchema } from './read-schema.ts'

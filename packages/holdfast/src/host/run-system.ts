@@ -10,6 +10,7 @@
  *   Y1. Ports are bound before any database is opened, so a port conflict fails fast.
  *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
  *   Y3. Draining closes the public port first and then the services, so accepted requests finish.
+ *   Y4. The configurations of all services are checked together, before anything is started.
  */
 import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
@@ -20,8 +21,8 @@ import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
-import type { DependencySources } from './dependencies.ts'
-import { createGateway } from './gateway.ts'
+import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
+import { createGateway, type UnknownRouteListener } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
 import { readMigrations } from './migrations.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
@@ -35,6 +36,7 @@ export interface SystemOptions extends DependencySources {
   readonly config: Config
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
+  readonly onUnknownRoute?: UnknownRouteListener | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
   /** Creates the service discovery lookup for the named service. */
@@ -62,11 +64,13 @@ export interface RunningSystem {
 /**
  * Starts the services that the configuration selects. If it throws, nothing is left running.
  *
- * @throws HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none)
+ * @throws HF_CONFIG_INVALID, HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none)
  */
 export async function runSystem(options: SystemOptions): Promise<RunningSystem> {
   const { system, world, config } = options
   const localServices = system.services.filter(({ name }) => config.services.includes(name))
+  checkOverrides(system, options.overrides)
+  await checkConfigurations(localServices, world.timers, options)
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
   const listeners: Listener[] = []
@@ -91,7 +95,11 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     await drainAll(hosts, listeners)
   }
   try {
-    const gateway = createGateway({ ...system, services: localServices }, hosts)
+    const gateway = createGateway(
+      { ...system, services: localServices },
+      hosts,
+      options.onUnknownRoute,
+    )
     const origin = await listen(0, gateway)
     if (config.healthPort !== undefined) {
       const address = { host: config.internalHost, port: config.healthPort, isPublic: true }

@@ -32,6 +32,8 @@ export interface Dependency<T = unknown> {
   readonly name: string
   readonly create: (context: DependencyContext) => T | Promise<T>
   readonly close: ((instance: never) => unknown) | undefined
+  /** Only a configuration has it. Describes what is wrong with the environment, if anything. */
+  readonly '~check'?: (env: Environment) => Promise<string | undefined>
 }
 
 /** The options of `dependency` and `override`. */

@@ -60,7 +60,7 @@ export {
   RETENTION_MS_DEFAULT,
 } from './contract.ts'
 export { compensation, type Compensation } from './compensation.ts'
-export { configuration } from './configuration.ts'
+export { configuration, invalidConfiguration } from './configuration.ts'
 export type { Criticality } from './criticality.ts'
 export {
   dependency,

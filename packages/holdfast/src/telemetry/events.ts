@@ -45,6 +45,8 @@ export type TelemetryEvent =
        * returned instead.
        */
       readonly code: Code | undefined
+      /** The name of the business error, if the outcome is `refused`. */
+      readonly refusal?: string
       /** Set if the response is degraded: `fallback`, or `stale;age=12` with the age in seconds. */
       readonly degraded: string | undefined
       readonly attempts: number
@@ -59,6 +61,8 @@ export type TelemetryEvent =
       readonly caller: string
       readonly status: number
       readonly code: string | undefined
+      /** The name of the business error, if the response is one. */
+      readonly refusal?: string
       readonly replayed: boolean
       readonly durationMs: number
       readonly traceId: string

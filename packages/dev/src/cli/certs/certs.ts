@@ -3,6 +3,7 @@
  * prints the environment variables that select them.
  */
 import { HoldfastError, loadSystem, print, printJson, readConfig } from 'holdfast/internal'
+import { loadEnvFile } from '../dev/env-file.ts'
 import { ensureCertificates } from './dev-certificates.ts'
 
 /** Issues the certificates that are missing or due for renewal. */
@@ -16,6 +17,7 @@ export async function certs(
       detail: `--client must be a name of up to 64 letters, digits, dots, hyphens and underscores, not '${invalid}'`,
     })
   }
+  loadEnvFile(folder)
   const system = await loadSystem(folder)
   const { directory } = readConfig(process.env, system)
   const names = new Set([

@@ -21,11 +21,14 @@ import {
   paint,
   print,
   printJson,
+  publicRoutes,
   toLogRecord,
 } from 'holdfast/internal'
 import type { UndeclaredEdge } from '../../map/index.ts'
 import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
-import { formatEvent } from './format-event.ts'
+import { loadEnvFile } from './env-file.ts'
+import { formatEvent, formatUnknownRoute } from './format-event.ts'
+import { formatRoutes } from './format-routes.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 import { openLogFiles } from './log-files.ts'
 import { type NetworkAccess, watchNetworkAccess } from './network-watch.ts'
@@ -36,6 +39,7 @@ import { devIssuerVariables } from '../token.ts'
 /** Runs the system until SIGINT or SIGTERM. */
 export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
+  const envFile = loadEnvFile(folder)
   // Start watching before the system is loaded, because a module that saved a reference to the
   // original `fetch` would bypass the watcher.
   const stopWatching = watchNetworkAccess((access) => reportNetwork(access, options.json === true))
@@ -57,10 +61,16 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
   try {
     const issuer = devIssuerVariables(system, config.directory)
     const environment = { ...process.env, ...certificates.variables, ...stubs.variables, ...issuer }
-    const running = await serve(system, { environment, onTelemetry, guardPgPools: true })
+    const running = await serve(system, {
+      environment,
+      onTelemetry,
+      onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
+      guardPgPools: true,
+    })
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,
       logs: logs.folder,
+      envFile,
       asJson: options.json === true,
     })
     await waitForSignal()
@@ -82,6 +92,11 @@ function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): Teleme
   }
 }
 
+function reportUnknownRoute(method: string, path: string, asJson: boolean): void {
+  if (asJson) return printJson({ unknownRoute: { method, path } })
+  print(formatUnknownRoute(method, path, nodeClock.wallMs()))
+}
+
 /** Reports an undeclared edge. The system keeps running, but the command will exit with 1. */
 function reportUndeclaredEdge({ name, count }: UndeclaredEdge, asJson: boolean): void {
   process.exitCode = 1
@@ -100,18 +115,30 @@ function reportNetwork(access: NetworkAccess, asJson: boolean): void {
   print(`${mark}  ${operation} used ${api}${where}. ${fix}`, process.stderr)
 }
 
+interface BannerOptions {
+  readonly durationMs: number
+  readonly logs: string
+  readonly envFile: string | undefined
+  readonly asJson: boolean
+}
+
 function printBanner(
   system: System,
   running: RunningSystem,
-  {
-    durationMs,
-    logs,
-    asJson,
-  }: { readonly durationMs: number; readonly logs: string; readonly asJson: boolean },
+  { durationMs, logs, envFile, asJson }: BannerOptions,
 ): void {
   const { origin, services } = running
+  const local = system.services.filter(({ name }) => services.some((each) => each.name === name))
+  const routes = publicRoutes({ services: local, http: system.http })
   if (asJson)
-    return printJson({ ready: true, origin, services, durationMs: Math.round(durationMs) })
+    return printJson({
+      ready: true,
+      origin,
+      services,
+      routes,
+      envFile,
+      durationMs: Math.round(durationMs),
+    })
   const events = system.eventEdges.length
   const calls = system.services.reduce((sum, each) => sum + each.uses.length, 0)
   const seconds = (durationMs / 1_000).toFixed(1)
@@ -121,7 +148,9 @@ function printBanner(
       `   ${paint('green', 'ready')} in ${seconds} s`,
   )
   print(`  ➜  public     ${origin}`)
+  for (const line of formatRoutes(routes, origin)) print(`${' '.repeat(18)}${line}`)
   for (const each of services) print(`     ${each.name.padEnd(10)} ${each.origin}`)
+  if (envFile !== undefined) print(`     ${paint('dim', `Loaded variables from ${envFile}`)}`)
   print(`     ${paint('dim', `Press Ctrl-C to stop. Logs are in ${logs}`)}`)
   print('')
 }

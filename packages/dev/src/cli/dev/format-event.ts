@@ -19,9 +19,18 @@ import {
  */
 export function formatEvent(event: TelemetryEvent, wallMs: number): string | undefined {
   const description = describeEvent(escapeFields(event))
-  if (description === undefined) return undefined
+  return description === undefined ? undefined : formatLine(event.service, description, wallMs)
+}
+
+/** Returns the line for a request to the public port that matches no route. */
+export function formatUnknownRoute(method: string, path: string, wallMs: number): string {
+  const request = escapeText(`${method} ${path}`).padEnd(30)
+  return formatLine('public', `← ${request} ${paint('yellow', '404')}  no such route`, wallMs)
+}
+
+function formatLine(source: string, description: string, wallMs: number): string {
   const time = formatTimestamp(wallMs).slice(11, 23)
-  return `${paint('dim', time)} ${paint('cyan', event.service.padEnd(10))} ${description}`
+  return `${paint('dim', time)} ${paint('cyan', source.padEnd(10))} ${description}`
 }
 
 /**
@@ -40,7 +49,7 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     case 'request.completed':
       return describeRequest(event)
     case 'call.completed':
-      return `→ ${event.edge.padEnd(30)} ${formatOutcome(event.outcome)} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}${formatCode(event.code)}${event.degraded === undefined ? '' : paint('yellow', `  ${event.degraded}`)}`
+      return `→ ${event.edge.padEnd(30)} ${formatOutcome(event.outcome)} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}${formatCode(event.refusal ?? event.code)}${event.degraded === undefined ? '' : paint('yellow', `  ${event.degraded}`)}`
     case 'event.emitted':
       return `⇢ ${event.event.padEnd(30)} ${paint('dim', `${shortenId(event.id)} to ${event.edges.length || 'no'} subscriber${event.edges.length === 1 ? '' : 's'}`)}`
     case 'event.consumed':
@@ -85,7 +94,7 @@ function describeRequest(
 ): string {
   const color = event.status < 400 ? 'green' : event.status < 500 ? 'yellow' : 'red'
   const note = event.replayed ? paint('dim', '  idempotent replay') : formatCode(event.code)
-  return `← ${event.operation.padEnd(30)} ${paint(color, String(event.status))} ${formatMs(event.durationMs)}${note}`
+  return `← ${event.operation.padEnd(30)} ${paint(color, String(event.status))} ${formatMs(event.durationMs)}${formatCode(event.refusal)}${note}`
 }
 
 function describeDeliveryFailure(

@@ -100,6 +100,7 @@ export function telemetryStage({ caller, name }: EdgeRuntime): Interceptor | und
         edge: name,
         outcome: result.kind,
         code: codeOf(result),
+        ...(result.kind === 'refused' ? { refusal: result.refusal.code } : undefined),
         degraded: result.kind === 'ok' ? result.degraded : undefined,
         attempts: result.attempts,
         durationMs: nowMs - call.beganMs,

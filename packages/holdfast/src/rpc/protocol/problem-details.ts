@@ -156,6 +156,14 @@ export function readProblem({ headers, body }: WireResponse): Problem | undefine
   }
 }
 
+/**
+ * Returns the name of the business error in a reply, if it is one. The name is read from the body,
+ * because a replayed response has nothing else.
+ */
+export function refusalOf(reply: Reply): string | undefined {
+  return reply.status >= 400 && reply.code === undefined ? readProblem(reply)?.refusal : undefined
+}
+
 function sanitizeText(value: unknown): string | undefined {
   return typeof value === 'string'
     ? escapeText(value.slice(0, DETAIL_CHARS_MAX)).slice(0, DETAIL_CHARS_MAX)

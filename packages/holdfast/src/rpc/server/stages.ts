@@ -24,7 +24,7 @@ import { INPUT_FAULT, shouldMarkAsInputFault } from '../protocol/input-fault.ts'
 import { publicClientId, readPublicClient } from '../protocol/public-client.ts'
 import { deriveKey, readEventId, readKey } from '../protocol/idempotency-key.ts'
 import { UPLOADS_MAX } from './load-shedding.ts'
-import { isOperatorOnly, problemReply, type Reply } from '../protocol/problem-details.ts'
+import { isOperatorOnly, problemReply, refusalOf, type Reply } from '../protocol/problem-details.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { PublicPolicy } from './public-request.ts'
 import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
@@ -61,6 +61,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
       if (reply === undefined) return
       const { trace, caller, startedMs } = incoming
       if (incoming.route.kind !== 'events') {
+        const refusal = refusalOf(reply)
         serviceContext.onTelemetry({
           type: 'request.completed',
           service: serviceContext.service.name,
@@ -68,6 +69,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
           caller,
           status: reply.status,
           code: reply.code,
+          ...(refusal === undefined ? undefined : { refusal }),
           replayed: reply.isReplayed,
           durationMs: nowMs - startedMs,
           traceId: trace.traceId,

@@ -1,0 +1,84 @@
+/**
+ * Tests what `holdfast dev` reads and prints: `.env`, configuration errors, the banner and the log.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { project } from '../support/sim-project.ts'
+
+const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
+const SYSTEM = `export * from '${import.meta.resolve('./system.ts')}'`
+
+test('holdfast dev loads .env, lists the routes, and logs business errors and 404s', async (t) => {
+  const { url } = await project(t, {
+    'system.ts': SYSTEM,
+    '.env': '\uFEFFSHOP_NAME="from file"\nSHOP_FEE=1\nCARDS_URL=https://cards.example\nPORT=0\n',
+  })
+  const dev = spawn(process.execPath, ['--conditions=holdfast-src', MAIN, 'dev'], {
+    cwd: url('.'),
+    env: { NO_COLOR: '1', SHOP_FEE: '2', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const closed = once(dev, 'close')
+  const ready = Promise.withResolvers<void>()
+  let output = ''
+  dev.stdout.setEncoding('utf8').on('data', (text: string) => {
+    output += text
+    if (output.includes('Press Ctrl-C')) ready.resolve()
+  })
+  try {
+    await Promise.race([ready.promise, closed])
+    const [, origin] = /public +(http\S+)/.exec(output) ?? assert.fail(output)
+    const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
+
+    assert.equal(await (await fetch(`${origin}/settings`)).json(), 'from file 2')
+    await (await fetch(`${origin}/buy`, post)).text()
+    await (await fetch(`${origin}/buy`, post)).text()
+    await (await fetch(`${origin}/missing?token=hunter2`)).text()
+  } finally {
+    dev.kill('SIGTERM')
+    await closed
+  }
+
+  assert.match(output, /POST +\/buy\n +GET +\/settings\n/)
+  assert.match(output, /Loaded variables from \.env\n/)
+  assert.match(output, /← cards\.charge +422 .* declined\n/)
+  assert.match(output, /→ shop>cards\.charge +refused .* declined\n/)
+  assert.match(output, /← shop\.buy +402 .* unpaid\n/)
+  assert.match(output, /← shop\.buy +402 .* unpaid +idempotent replay\n/)
+  assert.match(output, /← GET \/missing +404 +no such route\n/)
+  assert.doesNotMatch(output, /hunter2|cards\.example/)
+})
+
+test('holdfast dev reports the variables of all services before it opens a database', async (t) => {
+  const { holdfast, url } = await project(t, {
+    'app/system.ts': SYSTEM,
+    'app/.env': 'SHOP_FEE=hunter2',
+    '.env': 'SHOP_NAME=unused',
+  })
+
+  const { code, output } = await holdfast('dev', 'app')
+
+  assert.equal(code, 3)
+  assert.match(output, /SHOP_FEE is invalid, expected a number; SHOP_NAME is not set/)
+  assert.match(output, /'provider': CARDS_URL is not set, expected a URL/)
+  assert.doesNotMatch(output, /hunter2/)
+  assert.equal(existsSync(url('.holdfast/db')), false)
+})
+
+test('of the other commands, only token and certs load .env', async (t) => {
+  const { holdfast } = await project(t, {
+    'app/system.ts': `throw new Error('name=' + process.env.SHOP_NAME)`,
+    'app/app.sim.ts': `import './system.ts'`,
+    'app/.env/pyvenv.cfg': '',
+    '.env': 'SHOP_NAME=loaded',
+  })
+
+  assert.match((await holdfast('token', 'ada', 'app')).output, /name=loaded/)
+  assert.match((await holdfast('certs', 'app')).output, /name=loaded/)
+  assert.match((await holdfast('sim', 'app')).output, /name=undefined/)
+  assert.match((await holdfast('migrate', 'app')).output, /name=undefined/)
+})
