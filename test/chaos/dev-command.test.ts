@@ -10,15 +10,15 @@ import { fileURLToPath } from 'node:url'
 import { project } from '../support/sim-project.ts'
 
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
-const SYSTEM = `export * from '${import.meta.resolve('./system.ts')}'`
+const SYSTEM = `export * from '${import.meta.resolve('./dev-command-system.ts')}'`
 
 test('holdfast dev loads .env, lists the routes, and logs business errors and 404s', async (t) => {
-  const { url } = await project(t, {
+  const folder = await project(t, {
     'system.ts': SYSTEM,
     '.env': '\uFEFFSHOP_NAME="from file"\nSHOP_FEE=1\nCARDS_URL=https://cards.example\nPORT=0\n',
   })
   const dev = spawn(process.execPath, ['--conditions=holdfast-src', MAIN, 'dev'], {
-    cwd: url('.'),
+    cwd: folder.url('.'),
     env: { NO_COLOR: '1', SHOP_FEE: '2', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -54,31 +54,31 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
 })
 
 test('holdfast dev reports the variables of all services before it opens a database', async (t) => {
-  const { holdfast, url } = await project(t, {
+  const folder = await project(t, {
     'app/system.ts': SYSTEM,
     'app/.env': 'SHOP_FEE=hunter2',
     '.env': 'SHOP_NAME=unused',
   })
 
-  const { code, output } = await holdfast('dev', 'app')
+  const { code, output } = await folder.holdfast('dev', 'app')
 
   assert.equal(code, 3)
   assert.match(output, /SHOP_FEE is invalid, expected a number; SHOP_NAME is not set/)
   assert.match(output, /'provider': CARDS_URL is not set, expected a URL/)
   assert.doesNotMatch(output, /hunter2/)
-  assert.equal(existsSync(url('.holdfast/db')), false)
+  assert.equal(existsSync(folder.url('.holdfast/db')), false)
 })
 
 test('of the other commands, only token and certs load .env', async (t) => {
-  const { holdfast } = await project(t, {
+  const folder = await project(t, {
     'app/system.ts': `throw new Error('name=' + process.env.SHOP_NAME)`,
     'app/app.sim.ts': `import './system.ts'`,
     'app/.env/pyvenv.cfg': '',
     '.env': 'SHOP_NAME=loaded',
   })
 
-  assert.match((await holdfast('token', 'ada', 'app')).output, /name=loaded/)
-  assert.match((await holdfast('certs', 'app')).output, /name=loaded/)
-  assert.match((await holdfast('sim', 'app')).output, /name=undefined/)
-  assert.match((await holdfast('migrate', 'app')).output, /name=undefined/)
+  assert.match((await folder.holdfast('token', 'ada', 'app')).output, /name=loaded/)
+  assert.match((await folder.holdfast('certs', 'app')).output, /name=loaded/)
+  assert.match((await folder.holdfast('sim', 'app')).output, /name=undefined/)
+  assert.match((await folder.holdfast('migrate', 'app')).output, /name=undefined/)
 })
