@@ -14,11 +14,22 @@ import { type Service, type System, withBasePath } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../world/index.ts'
 import type { ServiceHost } from './host.ts'
 
+/** Receives the method and the path, without the query, of a request that matches no route. */
+export type UnknownRouteListener = (method: string, path: string) => void
+
+interface GatewayOptions {
+  readonly isDevelopment?: boolean
+  readonly onUnknownRoute?: UnknownRouteListener | undefined
+}
+
+/** The maximum length of an unknown path in a response or a log, in characters. */
+const PATH_CHARS_MAX = 200
+
 /** Creates the request handler of the public port. */
 export function createGateway(
   system: Pick<System, 'name' | 'services' | 'http'>,
   hosts: ReadonlyMap<string, ServiceHost>,
-  { isDevelopment = false }: { readonly isDevelopment?: boolean } = {},
+  { isDevelopment = false, onUnknownRoute }: GatewayOptions = {},
 ): WireHandler {
   const routes = isDevelopment ? publicRoutes(system) : undefined
   const routers = system.services.map((service) => ({
@@ -31,7 +42,11 @@ export function createGateway(
     if (path === '/readyz') return readiness(system, hosts)
     if (path === '/') return json(200, { system: system.name, routes })
     const found = findService(routers, request.method, path)
-    if (found === undefined) return notFoundResponse(request.method, path, routes)
+    if (found === undefined) {
+      const shortPath = path.slice(0, PATH_CHARS_MAX)
+      onUnknownRoute?.(request.method, shortPath)
+      return notFoundResponse(request.method, shortPath, routes)
+    }
     return hosts.get(found.name)?.handlePublic(request) ?? json(503, { starting: true })
   })
 }
@@ -63,7 +78,7 @@ function findService(
 }
 
 /** Lists all public routes, such as `POST /orders`. */
-function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
+export function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
   return system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).flatMap((operation) =>
       operation.kind === 'event' || operation.http === undefined
@@ -105,7 +120,7 @@ function notFoundResponse(
     status: 404,
     code: 'HF_OPERATION_UNKNOWN',
     effect: 'none',
-    detail: `${method} ${path.slice(0, 200)} is not a public route`,
+    detail: `${method} ${path} is not a public route`,
     fix: describeRoutes(routes),
   }
   return { ...json(404, problem), headers: { 'content-type': 'application/problem+json' } }
