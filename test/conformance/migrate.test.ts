@@ -69,8 +69,10 @@ testOnEachEngine(
       'hf.leader',
       'hf.lease',
       'hf.migration',
+      'hf.migration_progress',
       'hf.outbox',
       'hf.quota',
+      'hf.restore',
       'hf.saga',
       'hf.saga_audit',
       'hf.saga_control',
@@ -130,6 +132,7 @@ testOnEachEngine(
 
     assert.deepEqual(older, {
       applied: [],
+      adopted: [],
       newer: [
         { scope: 'hf', fileName: '9999_later.sql' },
         { scope: 'service', fileName: '0002_cents.sql' },

@@ -8,6 +8,8 @@ export {
   natsGuarantees,
   NETWORK_CONSTANTS,
   formatOrigin,
+  installExtensions,
+  librariesFor,
   pgliteManifest,
   pgliteVersion,
   REDIS_STREAMS,

@@ -17,7 +17,7 @@
  */
 import type { PGlite } from '@electric-sql/pglite'
 import pg from 'pg'
-import { type Rows, type RowMode, getArrayRowParser } from 'holdfast/internal'
+import { type Rows, type RowMode, getArrayRowParser, installExtensions } from 'holdfast/internal'
 import {
   type BackendResponse,
   type Field,
@@ -81,6 +81,7 @@ interface Column {
 export async function openPgliteMemory({
   isExact,
   isRepeatable = false,
+  libraries,
 }: {
   readonly isExact: boolean
   /**
@@ -88,9 +89,11 @@ export async function openPgliteMemory({
    * be used.
    */
   readonly isRepeatable?: boolean
+  /** The extension libraries to load. If it is `undefined`, no extension is available. */
+  readonly libraries?: readonly string[] | undefined
 }): Promise<PgliteMemory> {
   const files = isRepeatable ? await getCachedInitdbFiles(INITDB_ARGS, runInitdb) : undefined
-  return PgliteMemory.open(files, isExact)
+  return PgliteMemory.open(files, isExact, libraries)
 }
 
 async function runInitdb(): Promise<Blob> {
@@ -103,6 +106,7 @@ async function runInitdb(): Promise<Blob> {
 /** An in-memory database with a single connection. */
 export class PgliteMemory {
   readonly #isExact: boolean
+  readonly #libraries: readonly string[] | undefined
   #database: PGlite
   #snapshotter: Snapshotter | undefined
   #randomBits: () => number = () => 0
@@ -119,14 +123,19 @@ export class PgliteMemory {
   }
 
   // The constructor is private, so that Holdfast's type declarations do not depend on PGlite's.
-  private constructor(database: PGlite, isExact: boolean) {
+  private constructor(database: PGlite, isExact: boolean, libraries?: readonly string[]) {
     this.#database = database
+    this.#libraries = libraries
     this.#isExact = isExact
     this.#attach()
   }
 
-  static async open(files: Blob | undefined, isExact: boolean): Promise<PgliteMemory> {
-    return new PgliteMemory(await create(files), isExact)
+  static async open(
+    files: Blob | undefined,
+    isExact: boolean,
+    libraries?: readonly string[],
+  ): Promise<PgliteMemory> {
+    return new PgliteMemory(await create(files), isExact, libraries)
   }
 
   get isInTransaction(): boolean {
@@ -219,6 +228,9 @@ export class PgliteMemory {
       module.FS.unlink(`/dev/${device}`)
       module.FS.createDevice('/dev', device, () => this.#randomBits() & 0xff)
     }
+    if (this.#libraries !== undefined) installExtensions(this.#database)
+    // Part of a loaded library's state is outside the memory, so it must precede every snapshot.
+    for (const library of this.#libraries ?? []) this.script(`load '${library}'`)
     this.#snapshotter = this.#isExact ? new Snapshotter(module) : undefined
   }
 

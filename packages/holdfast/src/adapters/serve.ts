@@ -20,6 +20,7 @@ import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { connectService, nodeWorld } from './node.ts'
+import { importOptional } from './optional-module.ts'
 import { openServiceNetworks } from './service-networks.ts'
 
 /** Options for `serve`. */
@@ -141,25 +142,30 @@ async function loadBroker({
   redisUrlsByService,
 }: Config): Promise<BrokerFactory | undefined> {
   if (redisUrl !== undefined) {
-    const { redis } = await import('./redis/redis.ts').catch(notInstalled('@redis/client'))
+    const { redis } = await importBroker<typeof import('./redis/redis.ts')>(
+      'redis',
+      '@redis/client',
+    )
     return (context) =>
       redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl })(context)
   }
   if (natsConfig === undefined) return undefined
   const packages = '@nats-io/transport-node @nats-io/jetstream'
-  const { nats } = await import('./nats/nats.ts').catch(notInstalled(packages))
+  const { nats } = await importBroker<typeof import('./nats/nats.ts')>('nats', packages)
   return (context) => {
     const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
     return nats({ ...natsConfig, servers })(context)
   }
 }
 
-function notInstalled(packages: string): (cause: unknown) => never {
-  return (cause) => {
+async function importBroker<Module>(name: string, packages: string): Promise<Module> {
+  const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
+  const { href } = new URL(`./${name}/${name}.${extension}`, import.meta.url)
+  return importOptional<Module>(href).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'a broker is configured, but its client is not installed',
-      fix: `npm install ${packages}`,
+      fix: `npm install ${packages}. If the program is bundled, import \`${name}\` from 'holdfast/${name}' and pass it to \`serve\` as \`broker\`.`,
       cause,
     })
-  }
+  })
 }

@@ -41,8 +41,22 @@ function addOperationalCommands(cli: Command): void {
     .description('apply the migrations of every service, and print what was applied')
     .argument(...FOLDER_ARGUMENT)
     .option('--dry-run', 'only print what would be applied')
+    .option('--service <name>', 'only the database of this service')
+    .option(
+      '--baseline <file>',
+      'record this and all earlier files as applied, without running them',
+    )
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
+  cli
+    .command('restored')
+    .description('repair databases after a restore; without --yes, only print their status')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--service <name>', 'only the database of this service')
+    .option('--skip-ids <count>', "advance each of the application's sequences by this many values")
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await import('./restored.ts')).runRestored(folder, options))
   addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addScheduleCommands(cli.command('schedules').description('inspect and run cron schedules'))
   addDeadLetterCommands(

@@ -2,37 +2,59 @@
  * The `holdfast migrate` command, which applies pending migrations to the database of every
  * service.
  */
-import { readMigrations } from '../host/index.ts'
+import { HoldfastError } from '../errors/index.ts'
+import { assertSeparateFolders, migrationsFor } from '../host/index.ts'
 import type { Service } from '../model/index.ts'
 import { type Database, migrate, migrationStatus } from '../db/index.ts'
-import { withEachDatabase } from './project/databases.ts'
+import { selectService, withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
 import { paint, print, printJson } from './output.ts'
 
 interface Result {
   readonly service: string
   readonly files: readonly string[]
+  /** The files that were recorded without being run. Absent if there are none. */
+  readonly adopted?: readonly string[]
+}
+
+interface Options {
+  readonly json?: boolean
+  readonly dryRun?: boolean
+  readonly service?: string
+  readonly baseline?: string
 }
 
 /** Applies the pending migrations. With `dryRun`, it only lists them. */
-export async function migrateAll(
-  folder: string,
-  options: { readonly json?: boolean; readonly dryRun?: boolean },
-): Promise<void> {
+export async function migrateAll(folder: string, options: Options): Promise<void> {
+  const { baseline } = options
+  if (baseline !== undefined && (options.service === undefined || options.dryRun)) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: '--baseline needs --service, and cannot be combined with --dry-run',
+    })
+  }
   const system = await loadSystem(folder)
   const migrateService = async (service: Service, database: Database): Promise<Result> => {
-    const declared = await readMigrations(service)
-    const steps = options.dryRun
-      ? (await migrationStatus(database, declared)).pending
-      : (await migrate(database, declared)).applied
-    return { service: service.name, files: steps.map(({ fileName }) => fileName) }
+    assertSeparateFolders(system, [service])
+    const declared = await migrationsFor(service, database)
+    const { applied, adopted } = options.dryRun
+      ? { applied: (await migrationStatus(database, declared)).pending, adopted: [] }
+      : await migrate(database, declared, { baseline })
+    return {
+      service: service.name,
+      files: applied.map(({ fileName }) => fileName),
+      ...(adopted.length === 0 ? {} : { adopted: adopted.map(({ fileName }) => fileName) }),
+    }
   }
-  const results = await withEachDatabase(system, migrateService, { creates: true })
+  const results = await withEachDatabase(system, migrateService, {
+    creates: true,
+    ...selectService(system, options.service),
+  })
   if (options.json) return printJson({ dryRun: options.dryRun === true, services: results })
   const verb = options.dryRun ? 'pending' : 'applied'
-  for (const { service, files } of results) {
+  for (const { service, files, adopted } of results) {
     print(
       `${paint('cyan', service.padEnd(12))} ${files.length} ${verb}${files.length ? `: ${files.join(', ')}` : ''}`,
     )
+    if (adopted !== undefined) print(`  recorded without running: ${adopted.join(', ')}`)
   }
 }

@@ -18,6 +18,7 @@ import type { ConnectionPool, Statement } from './connection.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
 import { PooledConnection } from './pooled-connection.ts'
 import { databaseError } from './sqlstate.ts'
+import { runStandalone } from './standalone-statement.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
 /** Maximum attempts per transaction. Five consecutive conflicts indicate sustained contention. */
@@ -70,6 +71,11 @@ class PooledDatabase implements Database {
   ): Promise<readonly Rows<unknown>[]> {
     const timeoutMs = options?.timeoutMs ?? QUERY_TIMEOUT_MS_DEFAULT
     return this.#withRetries(timeoutMs, (pooled) => attemptStatements(pooled, statements))
+  }
+
+  async runStandalone(text: string, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
+    assertOutsideTransaction('the database')
+    await runStandalone(await this.#acquire(Deadline.in(this.#world.clock, timeoutMs)), text)
   }
 
   async transaction<T>(

@@ -3,21 +3,23 @@
  *
  * Each step takes an advisory lock, rereads the applied migrations, and then applies and records
  * the next file in one transaction. Any number of processes can therefore start at once: the lock
- * serializes them, and each skips the files that another has applied.
+ * serializes them, and each skips the files that another has applied. The lock ends with its
+ * transaction, so it works behind a pooler. `migration-steps.ts` applies the files that cannot run
+ * in one transaction.
  *
  * Invariants:
  *   M1. A file is applied at most once, and its row exists if and only if it was applied.
  *   M2. An applied file cannot be changed or removed while a later file exists, and no new file can
- *       be inserted before it.
- *   M3. A failed file leaves no changes, unless it ended the transaction itself, which the error
- *       then reports.
+ *       be inserted before it. For generated files, only the first rule holds.
+ *   M3. A failed file leaves no changes, unless it runs in steps or ended the transaction itself,
+ *       which the error then reports.
  *   M4. Session settings that a file changes, as `pg_dump` output does, are reset. They affect
  *       neither the next file nor the next user of the connection.
  *   M5. Applied migrations numbered above the newest file belong to a newer release and do not
  *       prevent an older one from starting. Both releases use the same tables during a rolling
  *       deploy and after a rollback.
  */
-import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import {
   type Migration,
@@ -26,6 +28,18 @@ import {
   sortMigrations,
   invalidMigrationsError,
 } from './migration.ts'
+import { findAdoptable } from './migration-adoption.ts'
+import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
+import { atomicScriptOf } from './migration-plan.ts'
+import { runScript } from './migration-script.ts'
+import {
+  type FollowUp,
+  forgetProgress,
+  isPartlyApplied,
+  StepRunner,
+  type WithLock,
+} from './migration-steps.ts'
+import { incompleteRestoreError } from './restore.ts'
 import { FRAMEWORK_MIGRATIONS, MIGRATION_TABLE, PRERELEASE_MIGRATION_NAME } from './schema.ts'
 
 /** Says whether a migration belongs to Holdfast's tables or to the service's. */
@@ -41,6 +55,8 @@ export interface MigrationStep {
 export interface MigrateResult {
   /** The migrations that this call applied, in order. */
   readonly applied: readonly MigrationStep[]
+  /** The migrations that this call recorded without running them, because another tool had. */
+  readonly adopted: readonly MigrationStep[]
   /** The migrations that a newer release applied, for which this release has no files. */
   readonly newer: readonly MigrationStep[]
 }
@@ -54,20 +70,16 @@ export interface MigrationStatus {
 /** Configures `migrate`. */
 export interface MigrateOptions {
   /**
-   * The timeout for one file in ms, including the wait for other processes.
+   * The timeout for one transaction in ms, including the wait for other processes.
    *
    * @defaultValue 300,000
    */
   readonly timeoutMs?: number
+  /** The last file that the database already contains. It and earlier ones are only recorded. */
+  readonly baseline?: string | undefined
 }
 
 const TIMEOUT_MS_DEFAULT = 300_000
-
-/**
- * Maximum time that a migration waits for a table lock. Other queries on the table queue behind it
- * while it waits.
- */
-const TABLE_LOCK_MS_MAX = 5_000
 
 /** The advisory lock key is the bytes of 'hold' and 'fast'. */
 const LOCK = 'select pg_advisory_xact_lock(1752132708, 1717662580)'
@@ -89,23 +101,42 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists`
 export async function migrate(
   database: Database,
   migrations: readonly Migration[],
-  { timeoutMs = TIMEOUT_MS_DEFAULT }: MigrateOptions = {},
+  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline }: MigrateOptions = {},
 ): Promise<MigrateResult> {
-  const applied: MigrationStep[] = []
-  const newer: MigrationStep[] = []
+  const withLock: WithLock = async (work) => withMigrationLock(database, timeoutMs, work)
+  const steps = new StepRunner(database, withLock)
+  const existing = filesUpTo(sortMigrations(migrations), baseline)
+  const result: Record<keyof MigrateResult, MigrationStep[]> = {
+    applied: [],
+    adopted: [],
+    newer: [],
+  }
   for (const [scope, available] of groupByScope(migrations)) {
     for (;;) {
-      const step = await withMigrationLock(database, timeoutMs, (tx) =>
-        applyNext(tx, scope, available),
+      const outcome = await withLock(async (tx) =>
+        applyNext(tx, { scope, available, existing, steps }),
       )
-      if ('newer' in step) {
-        newer.push(...step.newer)
-        break
+      if (typeof outcome === 'function') {
+        await outcome()
+        continue
       }
-      applied.push(step)
+      result[outcome.kind].push(...outcome.files.map((fileName) => ({ scope, fileName })))
+      if (outcome.kind === 'newer') break
     }
   }
-  return { applied, newer }
+  return result
+}
+
+function filesUpTo(files: readonly Migration[], last: string | undefined): readonly Migration[] {
+  if (last === undefined) return []
+  const index = files.findIndex((file) =>
+    [last, `${last}.sql`, `${last}/migration.sql`].includes(fileNameOf(file)),
+  )
+  if (index >= 0) return files.slice(0, index + 1)
+  throw new HoldfastError('HF_MIGRATION_INVALID', {
+    detail: `the baseline '${last}' is not one of the migrations`,
+    fix: 'Use a name that `holdfast migrate --dry-run` prints.',
+  })
 }
 
 /**
@@ -125,25 +156,19 @@ export async function migrationStatus(
     const hasTable = rows[0]?.is === true
     const all = groupByScope(migrations).map(async ([scope, available]) => {
       const records = hasTable ? await readApplied(tx, scope) : []
-      return { scope, records, pending: findPending(records, available) }
+      const { pending } = compareHistory(records, available)
+      const adoptable = scope === 'hf' ? [] : await findAdoptable(tx, available, pending)
+      return {
+        applied: [...records.map(fileNameOfRecord), ...adoptable.map(fileNameOf)],
+        pending: pending.filter((each) => !adoptable.includes(each)).map(fileNameOf),
+        scope,
+      }
     })
     return Promise.all(all)
   })
-  return {
-    applied: statuses.flatMap(({ scope, records }) => records.map((each) => toStep(scope, each))),
-    pending: statuses.flatMap(({ scope, pending }) => pending.map((each) => toStep(scope, each))),
-  }
-}
-
-function toStep(scope: MigrationScope, each: Pick<Migration, 'number' | 'name'>): MigrationStep {
-  return { scope, fileName: fileNameOf(each) }
-}
-
-/** One row of hf.migration. */
-interface MigrationRecord {
-  readonly number: number
-  readonly name: string
-  readonly checksum: string
+  const list = (kind: keyof MigrationStatus): MigrationStep[] =>
+    statuses.flatMap((each) => each[kind].map((fileName) => ({ scope: each.scope, fileName })))
+  return { applied: list('applied'), pending: list('pending') }
 }
 
 function groupByScope(migrations: readonly Migration[]): [MigrationScope, Migration[]][] {
@@ -152,9 +177,6 @@ function groupByScope(migrations: readonly Migration[]): [MigrationScope, Migrat
     ['service', sortMigrations(migrations)],
   ]
 }
-
-/** `reset all` does not reset the session user or the role. */
-const RESET = 'reset session authorization; reset role; reset all'
 
 /** Runs `work` in a transaction that holds the migration lock. */
 async function withMigrationLock<T>(
@@ -172,27 +194,71 @@ async function withMigrationLock<T>(
   })
 }
 
+interface Work {
+  readonly scope: MigrationScope
+  readonly available: readonly Migration[]
+  /** The files up to the baseline. */
+  readonly existing: readonly Migration[]
+  readonly steps: StepRunner
+}
+
+interface Outcome {
+  readonly kind: keyof MigrateResult
+  readonly files: readonly string[]
+}
+
 /**
- * Applies and returns the next pending migration. If there is none, returns those that a newer
- * release applied.
+ * Applies the next pending migration, or one step of it. If there is none, returns those that a
+ * newer release applied.
  */
 async function applyNext(
   tx: Transaction,
-  scope: MigrationScope,
-  available: readonly Migration[],
-): Promise<MigrationStep | Pick<MigrateResult, 'newer'>> {
+  { scope, available, existing, steps }: Work,
+): Promise<Outcome | FollowUp> {
   const records = await readApplied(tx, scope)
-  const next = findPending(records, available)[0]
-  if (next === undefined) {
-    const newer = records.filter((each) => isNewer(each, available))
-    return { newer: newer.map((each) => toStep(scope, each)) }
+  const { pending, newer } = compareHistory(records, available)
+  const [next] = pending
+  if (next === undefined) return { kind: 'newer', files: newer.map(fileNameOfRecord) }
+  if (scope === 'hf') {
+    if (records.length === 0) await assertNoFrameworkTables(tx)
+    await runScript(tx, next, next.sql)
+    return record(tx, scope, 'applied', [next])
   }
-  await apply(tx, next)
-  await tx.query(
-    'insert into hf.migration (scope, number, name, checksum) values ($1, $2, $3, $4)',
-    [scope, next.number, next.name, checksumOf(next)],
-  )
-  return toStep(scope, next)
+  const declared = pending.filter((each) => existing.includes(each))
+  const adoptable = declared.length > 0 ? declared : await findAdoptable(tx, available, pending)
+  if (adoptable.length > 0) {
+    for (const each of adoptable) await forgetProgress(tx, each)
+    return record(tx, scope, 'adopted', adoptable)
+  }
+  if (newer.length > 0 && pending.length === available.length) throw unrelatedFilesError(newer)
+  const script = (await isPartlyApplied(tx, next)) ? undefined : atomicScriptOf(next)
+  if (script !== undefined) await runScript(tx, next, script)
+  const followUp = script === undefined ? await steps.advance(tx, next) : undefined
+  return followUp ?? record(tx, scope, 'applied', [next])
+}
+
+async function record(
+  tx: Transaction,
+  scope: MigrationScope,
+  kind: Outcome['kind'],
+  migrations: readonly Migration[],
+): Promise<Outcome> {
+  for (const each of migrations) {
+    const number = each.path === undefined ? each.number : null
+    await tx.query(RECORD, [scope, number, each.path ?? each.name, checksumOf(each)])
+  }
+  return { kind, files: migrations.map(fileNameOf) }
+}
+
+// Generated migrations are numbered in the order in which they were applied.
+const RECORD = `
+  insert into hf.migration (scope, number, name, checksum)
+  select $1, coalesce($2::int, max(number) + 1, 1), $3, $4 from hf.migration where scope = $1`
+
+async function assertNoFrameworkTables(tx: Transaction): Promise<void> {
+  const { rows } = await tx.query(`select where to_regclass('hf.outbox') is not null`)
+  if (rows.length > 0)
+    throw incompleteRestoreError('hf.migration is empty, although the tables exist')
 }
 
 async function readApplied(tx: Transaction, scope: MigrationScope): Promise<MigrationRecord[]> {
@@ -204,56 +270,6 @@ async function readApplied(tx: Transaction, scope: MigrationScope): Promise<Migr
   return rows
 }
 
-/** Returns true if a newer release applied the migration. `available` must be sorted. */
-function isNewer({ number }: MigrationRecord, available: readonly Migration[]): boolean {
-  return number > (available.at(-1)?.number ?? 0)
-}
-
-/**
- * Validates the files against the applied migrations and returns the pending ones, in order.
- * Performs no I/O.
- */
-function findPending(
-  records: readonly MigrationRecord[],
-  available: readonly Migration[],
-): readonly Migration[] {
-  const newest = records.at(-1)?.number ?? 0
-  for (const record of records) {
-    if (isNewer(record, available)) break
-    const file = available.find(({ number }) => number === record.number)
-    if (file === undefined) {
-      throw invalidMigrationsError(
-        `${fileNameOf(record)} was applied to this database, but the file is missing`,
-      )
-    }
-    if (checksumOf(file) !== record.checksum) throw checksumMismatchError(file, record)
-  }
-  const pending = available.filter(({ number }) => !records.some((each) => each.number === number))
-  const outOfOrder = pending.find(({ number }) => number < newest)
-  if (outOfOrder !== undefined) {
-    throw invalidMigrationsError(
-      `${fileNameOf(outOfOrder)} is out of order: migration ${newest} is already applied`,
-    )
-  }
-  return pending
-}
-
-async function apply(tx: Transaction, migration: Migration): Promise<void> {
-  const transactionId = 'select pg_current_xact_id()::text as id'
-  const before = await tx.query<{ id: string }>(transactionId)
-  await tx.script(`set local lock_timeout = ${TABLE_LOCK_MS_MAX}`)
-  try {
-    await tx.script(migration.sql)
-  } catch (error) {
-    throw isHoldfastError(error, 'HF_DB_UNREACHABLE')
-      ? error
-      : migrationFailedError(migration, error)
-  }
-  const after = await tx.query<{ id: string }>(transactionId)
-  if (before.rows[0]?.id !== after.rows[0]?.id) throw transactionEndedError(migration)
-  await tx.script(RESET)
-}
-
 function prereleaseSchemaError(): HoldfastError {
   return new HoldfastError('HF_MIGRATION_CHANGED', {
     detail:
@@ -262,59 +278,10 @@ function prereleaseSchemaError(): HoldfastError {
   })
 }
 
-function checksumMismatchError(file: Migration, record: MigrationRecord): HoldfastError {
-  const [appliedChecksum, currentChecksum] = [record.checksum, checksumOf(file)].map((checksum) =>
-    checksum.slice(0, 12),
-  )
-  return new HoldfastError('HF_MIGRATION_CHANGED', {
-    detail: `${fileNameOf(file)} was applied with checksum ${appliedChecksum}…, but its checksum is now ${currentChecksum}…`,
-  })
-}
-
-function migrationFailedError(migration: Migration, error: unknown): HoldfastError {
-  const cause = isHoldfastError(error) ? error.cause : error
-  const { message, code, position } = parseServerError(cause)
-  const line = position === undefined ? '' : `, line ${lineAt(migration.sql, position)}`
-  const sqlState = code === undefined ? '' : ` (SQLSTATE ${code})`
-  const description = message ?? (error instanceof Error ? error.message : String(error))
-  return new HoldfastError('HF_MIGRATION_FAILED', {
-    detail: `${fileNameOf(migration)}${line}: ${description}${sqlState}`,
-    data: { file: fileNameOf(migration), sqlState: code ?? null },
-    cause: error,
-  })
-}
-
-/**
- * Extracts the server's message, SQLSTATE and position. The message is safe to show: a migration
- * has no parameters, so it reveals nothing that is not already in the file.
- */
-function parseServerError(cause: unknown): { message?: string; code?: string; position?: number } {
-  if (!(cause instanceof Error)) return {}
-  const code: unknown = Reflect.get(cause, 'code')
-  const position = Number(Reflect.get(cause, 'position'))
-  return {
-    message: cause.message,
-    ...(typeof code === 'string' ? { code } : {}),
-    ...(position >= 1 ? { position } : {}),
-  }
-}
-
-/**
- * Converts an error position to a line number. PostgreSQL counts characters from 1, not UTF-16 code
- * units.
- */
-function lineAt(text: string, position: number): number {
-  return (
-    Array.from(text)
-      .slice(0, position - 1)
-      .filter((each) => each === '\n').length + 1
-  )
-}
-
-function transactionEndedError(migration: Migration): HoldfastError {
-  return new HoldfastError('HF_MIGRATION_FAILED', {
-    detail: `${fileNameOf(migration)} ends its transaction with COMMIT or ROLLBACK`,
-    effect: 'unknown',
-    fix: 'Remove BEGIN, COMMIT and ROLLBACK from the file, and manually revert any changes that it committed.',
+function unrelatedFilesError(records: readonly MigrationRecord[]): HoldfastError {
+  const [first] = records.map(fileNameOfRecord)
+  return new HoldfastError('HF_MIGRATION_INVALID', {
+    detail: `none of the ${records.length} applied migration(s), such as ${first}, is among the files`,
+    fix: 'Check the folder and the database. If you squashed the migrations, run `holdfast migrate --service <name> --baseline <file>` with the squashed file.',
   })
 }

@@ -34,16 +34,13 @@ test('a duplicate number is rejected, and the error names both files', () => {
   assert.throws(() => parseMigrations(files), isInvalidError(/0001_a\.sql and 0001_b\.sql/))
 })
 
-test('number 0 is rejected', () => {
-  assert.throws(
-    () => parseMigrations([{ fileName: '0000_a.sql', text: '' }]),
-    isInvalidError(/between 1 and/),
-  )
+test('numbers can start at 0, as they do in drizzle-kit', () => {
+  assert.equal(parseMigrations([{ fileName: '0000_a.sql', text: '' }])[0]?.number, 0)
 })
 
 test('the checksum does not depend on line endings', () => {
   const [unix, windows, other] = ['a;\nb;\n', 'a;\r\nb;\r\n', 'a;\nc;\n'].map((sql) =>
-    checksumOf({ number: 1, name: 'a', sql }),
+    checksumOf({ sql }),
   )
 
   assert.equal(unix, windows)

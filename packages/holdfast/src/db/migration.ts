@@ -1,6 +1,6 @@
 /**
  * Parses and validates migration files. A migration is a plain SQL file that is applied once, in
- * order, in its own transaction.
+ * order.
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../errors/index.ts'
@@ -8,12 +8,19 @@ import { HoldfastError } from '../errors/index.ts'
 /** A migration is one change to a service's schema. */
 export interface Migration {
   /**
-   * The positive number from the file name `NNNN_name.sql`. Migrations are applied in ascending
-   * order.
+   * The number from the file name `NNNN_name.sql`, or the position of a generated migration.
+   * Migrations are applied in ascending order.
    */
   readonly number: number
   readonly name: string
   readonly sql: string
+  /**
+   * The path within the folder, if a tool such as Prisma or drizzle-kit generated the migration. It
+   * then identifies the migration instead of `number`.
+   */
+  readonly path?: string
+  /** True if the file is a whole schema, which is replaced when the schema changes. */
+  readonly isSchemaDump?: boolean
 }
 
 /** The name and contents of a file in the migrations directory. */
@@ -49,15 +56,15 @@ export function parseMigrations(files: readonly MigrationFile[]): Migration[] {
 /**
  * Returns the migrations in ascending order.
  *
- * @throws HF_MIGRATION_INVALID if a number is used twice or is not between 1 and 9999.
+ * @throws HF_MIGRATION_INVALID if a number is used twice or is not between 0 and 9999.
  */
 export function sortMigrations(migrations: readonly Migration[]): Migration[] {
   const ordered = migrations.toSorted((left, right) => left.number - right.number)
   for (const [index, migration] of ordered.entries()) {
     const { number } = migration
-    if (!Number.isInteger(number) || number < 1 || number > 9_999) {
+    if (!Number.isInteger(number) || number < 0 || number > 9_999) {
       throw invalidMigrationsError(
-        `the number of ${fileNameOf(migration)} is not between 1 and 9999`,
+        `the number of ${fileNameOf(migration)} is not between 0 and 9999`,
       )
     }
     const next = ordered[index + 1]
@@ -71,12 +78,12 @@ export function sortMigrations(migrations: readonly Migration[]): Migration[] {
 }
 
 /** Returns the migration's file name, such as `0001_orders.sql`. */
-export function fileNameOf({ number, name }: Pick<Migration, 'number' | 'name'>): string {
-  return `${String(number).padStart(4, '0')}_${name}.sql`
+export function fileNameOf({ number, name, path }: Omit<Migration, 'sql'>): string {
+  return path ?? `${String(number).padStart(4, '0')}_${name}.sql`
 }
 
 /** Returns the hexadecimal SHA-256 of the SQL. LF and CRLF line endings give the same checksum. */
-export function checksumOf({ sql }: Migration): string {
+export function checksumOf({ sql }: Pick<Migration, 'sql'>): string {
   return createHash('sha256').update(sql.replaceAll('\r\n', '\n')).digest('hex')
 }
 

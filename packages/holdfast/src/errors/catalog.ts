@@ -242,6 +242,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the database was restored to an earlier state',
     fix: 'Leaders continue without intervention. Check whether the work that they did after the backup may be repeated.',
   },
+  HF_DB_RESTORE_INCOMPLETE: {
+    effect: 'none',
+    status: 503,
+    title: 'the database is only partly restored',
+    fix: 'Wait until the restore has finished. If it failed, restore the whole database again into an empty one, with `pg_restore --single-transaction`.',
+  },
   HF_LEASE_LOST: {
     effect: 'none',
     status: 409,
@@ -305,7 +311,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_MIGRATION_FAILED: {
     effect: 'none',
     status: 500,
-    title: 'a migration failed and was rolled back',
+    title: 'a migration failed',
     fix: 'Correct the migration file. None of its changes were applied.',
   },
   HF_MIGRATION_INVALID: {

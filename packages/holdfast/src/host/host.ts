@@ -18,6 +18,7 @@ import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } fro
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
+import { checkForRestore } from './restore-check.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -153,6 +154,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
       const migrated = await migrate(database, migrations)
+      await checkForRestore(serviceContext)
       await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
@@ -206,9 +208,11 @@ function describeStop(unclosed: readonly string[]): string {
   return `nothing in flight${suffix}`
 }
 
-function describeMigrations({ applied, newer }: MigrateResult): string {
+function describeMigrations({ applied, adopted, newer }: MigrateResult): string {
   const serviceMigrations = applied.filter(({ scope }) => scope === 'service')
-  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}`
+  const byOtherTool =
+    adopted.length === 0 ? '' : `; already applied by another tool: ${adopted.length}`
+  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}${byOtherTool}`
   if (newer.length === 0) return summary
   const newerFiles = newer.map(({ scope, fileName }) => `${scope}/${fileName}`)
   return `${summary}; by a newer release: ${newerFiles.join(', ')}`

@@ -6,7 +6,12 @@ export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'
 export { publicRoutes } from './gateway.ts'
 export { type HostStats, createServiceHost, type HostOptions, type ServiceHost } from './host.ts'
-export { readMigrations } from './migrations.ts'
+export {
+  assertSeparateFolders,
+  migrationsFor,
+  readMigrations,
+  serviceMigrationStatus,
+} from './migrations.ts'
 export { readSchema } from './read-schema.ts'
 export { type RunningSystem, runSystem, type SystemOptions } from './run-system.ts'
 export { checkOverrides, type DependencySources } from './dependencies.ts'

@@ -2,10 +2,24 @@
  * Reads a service's migration files from disk. `db/migration.ts` parses them and `db/migrate.ts`
  * applies them.
  */
+import { statSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { HoldfastError } from '../errors/index.ts'
-import type { Service } from '../model/index.ts'
-import { type Migration, parseMigrations } from '../db/index.ts'
+import type { Service, System } from '../model/index.ts'
+import {
+  type Database,
+  type Migration,
+  type MigrationStatus,
+  migrationStatus,
+  parseMigrations,
+} from '../db/index.ts'
+import { orderGeneratedMigrations } from './generated-migrations.ts'
+import { readSchema, rejectRollbackScripts } from './read-schema.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
+
+/** `pg_dump` writes these commands for `psql`. They are not SQL. */
+const PSQL_GUARD = /^\\(?:un)?restrict .*$/gm
 
 /**
  * Returns the migrations of a service, in order.
@@ -14,24 +28,108 @@ import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from '.
  *   or a migration would not be applied, such as one in a subfolder.
  */
 export async function readMigrations(service: Service): Promise<readonly Migration[]> {
-  const folder = service.db.migrations
   try {
-    const names = await listMigrationFiles(folder)
-    rejectUnsupportedFiles(
-      folder,
-      names.filter((name) => name.includes('/') || !name.endsWith('.sql')),
-      'Put each migration directly in the folder as NNNN_name.sql, and move other SQL out of it.',
-    )
-    const files = names.map(async (fileName) => ({
-      fileName,
-      text: await readMigrationFile(folder, fileName),
-    }))
-    return parseMigrations(await Promise.all(files))
+    return await readFolder(folderOf(service), service.db.migratedBy === 'external')
   } catch (cause) {
     if (cause instanceof HoldfastError) throw cause
+    const { pathname } = service.db.migrations
     throw new HoldfastError('HF_MIGRATION_INVALID', {
-      detail: `the migrations of '${service.name}' cannot be read from ${folder.pathname}`,
+      detail: `the migrations of '${service.name}' cannot be read from ${pathname}`,
+      fix: `Check the folder. If the program is bundled, copy the service's migrations to ${join(pathname, service.name)}.`,
       cause,
     })
   }
+}
+
+/**
+ * Returns the migrations that Holdfast applies to this database. If another tool owns the schema,
+ * that is none on a server, and the files need not exist there.
+ *
+ * @throws the same errors as `readMigrations`.
+ */
+export async function migrationsFor(
+  service: Service,
+  { exclusive: isEmbedded }: Pick<Database, 'exclusive'>,
+): Promise<readonly Migration[]> {
+  return service.db.migratedBy === 'external' && !isEmbedded ? [] : readMigrations(service)
+}
+
+/**
+ * Lists the applied and pending migrations of a service, without writing anything. The migrations
+ * of an external tool are not included.
+ *
+ * @throws HF_MIGRATION_INVALID or HF_MIGRATION_CHANGED if the service would refuse to start.
+ */
+export async function serviceMigrationStatus(
+  service: Service,
+  database: Database,
+): Promise<MigrationStatus> {
+  return migrationStatus(database, await migrationsFor(service, database))
+}
+
+/**
+ * Rejects separate declarations that lead to one folder. That is what bundling does to
+ * `new URL('./migrations/', import.meta.url)`, and each database would get another service's tables.
+ * Services that are given the same `URL` object share their migrations on purpose.
+ *
+ * @throws HF_MIGRATION_INVALID (effect none)
+ */
+export function assertSeparateFolders({ services }: System, local: readonly Service[]): void {
+  for (const service of local.filter(({ db }) => db.migratedBy !== 'external')) {
+    const { migrations } = service.db
+    const other = services.find(
+      ({ db }) => db.migrations !== migrations && db.migrations.href === migrations.href,
+    )
+    if (other === undefined || folderOf(service) !== migrations) continue
+    throw new HoldfastError('HF_MIGRATION_INVALID', {
+      detail: `the services '${service.name}' and '${other.name}' have the same migrations folder, ${migrations.pathname}`,
+      fix: `Give each service its own folder. If the program is bundled, copy the migrations of each service to a subfolder with its name, such as ${join(migrations.pathname, service.name)}.`,
+    })
+  }
+}
+
+/** In a bundle, all services have the same `import.meta.url`, so each can have a subfolder. */
+function folderOf({ name, db: { migrations } }: Service): URL {
+  if (migrations.protocol !== 'file:' || !isDirectory(fileURLToPath(migrations))) return migrations
+  const own = join(fileURLToPath(migrations), name)
+  return isDirectory(own) ? pathToFileURL(`${own}/`) : migrations
+}
+
+function isDirectory(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
+}
+
+async function readFolder(folder: URL, isExternal: boolean): Promise<readonly Migration[]> {
+  if (isExternal && !isDirectory(fileURLToPath(folder))) return readDump(folder)
+  const paths = await listMigrationFiles(folder)
+  const generated = await orderGeneratedMigrations(folder, paths)
+  if (generated === undefined && isExternal) return (await readSchema(folder)).map(identifyByPath)
+  if (generated === undefined) {
+    rejectUnsupportedFiles(
+      folder,
+      paths.filter((path) => path.includes('/') || !path.endsWith('.sql')),
+      "Put each migration directly in the folder as NNNN_name.sql, and move other SQL out of it. If another tool runs the migrations, set `migratedBy: 'external'`.",
+    )
+  }
+  const files = await Promise.all(
+    (generated ?? paths).map(async (fileName) => ({
+      fileName,
+      text: await readMigrationFile(folder, fileName),
+    })),
+  )
+  rejectRollbackScripts(files)
+  if (generated === undefined) return parseMigrations(files)
+  return files.map(({ fileName, text }, index) =>
+    identifyByPath({ number: index + 1, name: fileName.replace(/\.sql$/, ''), sql: text }),
+  )
+}
+
+async function readDump(file: URL): Promise<readonly Migration[]> {
+  return (await readSchema(file)).map((dump) =>
+    identifyByPath({ ...dump, sql: dump.sql.replaceAll(PSQL_GUARD, ''), isSchemaDump: true }),
+  )
+}
+
+function identifyByPath(migration: Migration): Migration {
+  return { ...migration, path: `${migration.name}.sql` }
 }

@@ -40,21 +40,26 @@ export async function readSchema(schema: URL): Promise<readonly Migration[]> {
       fix: 'Name a SQL file or a folder of NAME.sql or NAME/migration.sql files, or omit the option for an empty database.',
     })
   }
-  const rollback = files.find(
-    ({ fileName, text }) => ROLLBACK_FILE.test(fileName) || ROLLBACK_SECTION.test(text),
-  )
-  if (rollback !== undefined) {
-    throw new HoldfastError('HF_MIGRATION_INVALID', {
-      detail: `${rollback.fileName} in the schema contains a rollback script, which would undo its migration`,
-      fix: 'Use a file or folder that contains only the forward migrations.',
-    })
-  }
+  rejectRollbackScripts(files)
   // Each migration keeps its file name, so that an error names the file that caused it.
   return files.map(({ fileName, text }, index) => ({
     number: index + 1,
     name: fileName.replace(/\.sql$/i, ''),
     sql: text,
   }))
+}
+
+/** @throws HF_MIGRATION_INVALID (effect none) if a file would undo its migration. */
+export function rejectRollbackScripts(files: readonly MigrationFile[]): void {
+  const rollback = files.find(
+    ({ fileName, text }) => ROLLBACK_FILE.test(fileName) || ROLLBACK_SECTION.test(text),
+  )
+  if (rollback !== undefined) {
+    throw new HoldfastError('HF_MIGRATION_INVALID', {
+      detail: `${rollback.fileName} contains a rollback script, which would undo its migration`,
+      fix: 'Use a file or folder that contains only the forward migrations.',
+    })
+  }
 }
 
 async function readSchemaFiles(schema: URL): Promise<readonly MigrationFile[]> {

@@ -24,7 +24,7 @@ import { type Config, toEnvName } from './config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
-import { readMigrations } from './migrations.ts'
+import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
@@ -72,6 +72,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const { system, world, config, isDevelopment = false } = options
   const localServices = system.services.filter(({ name }) => config.services.includes(name))
   checkOverrides(system, options.overrides)
+  assertSeparateFolders(system, localServices)
   await checkConfigurations(localServices, world.timers, options)
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
@@ -208,8 +209,11 @@ async function startAll(
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
   const starts = localServices.map(async (service) => {
-    const migrations = await readMigrations(service)
     const connections = await connect(service)
+    const migrations = await migrationsFor(service, connections).catch(async (error: unknown) => {
+      await connections.close()
+      throw error
+    })
     const network = networks?.get(service.name)
     const host = createServiceHost({
       service,

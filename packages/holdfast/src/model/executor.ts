@@ -50,21 +50,35 @@ export type TransactionIsolation = 'read committed' | 'serializable'
 
 /** The database options of a service, which are the same for every SQL client. */
 export interface DatabaseOptions {
-  /** The folder that contains the `NNNN_name.sql` migration files. */
+  /**
+   * The folder of migrations: `NNNN_name.sql` files, or the output of drizzle-kit or Prisma. If it
+   * has a subfolder with the service's name, that is used instead. With `migratedBy: 'external'`,
+   * it can also be one SQL file with the whole schema.
+   */
   readonly migrations: URL
+  /**
+   * With `'external'`, another tool migrates the service's tables on a PostgreSQL server, and
+   * Holdfast migrates only its own. `migrations` then applies only to the embedded database and in
+   * the simulator.
+   *
+   * @defaultValue 'holdfast'
+   */
+  readonly migratedBy?: 'holdfast' | 'external'
   /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
 }
 
 /** The property names of `DatabaseOptions`. */
-export const DATABASE_OPTIONS: readonly string[] = ['migrations', 'isolation']
+export const DATABASE_OPTIONS: readonly string[] = ['migrations', 'migratedBy', 'isolation']
 
 /**
  * A service's database: the location of its migrations and the SQL client that its handlers use.
  */
 export interface DatabaseDeclaration<Tx = unknown> {
-  /** The folder that contains the `NNNN_name.sql` migration files. */
+  /** See `DatabaseOptions`. */
   readonly migrations: URL
+  /** See `DatabaseOptions`. */
+  readonly migratedBy?: 'holdfast' | 'external'
   /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
   /** Wraps a transaction in the SQL client that handlers receive as `tx`. */

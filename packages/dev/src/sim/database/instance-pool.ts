@@ -15,6 +15,7 @@
 import {
   type Rows,
   type ConnectionPool,
+  librariesFor,
   migrate,
   type Migration,
   openDatabase,
@@ -41,7 +42,11 @@ const TABLES = `
   order by n.nspname, c.relname
   limit 200`
 
+type Libraries = readonly string[] | undefined
+
 interface Instance {
+  /** An instance cannot unload a library, so other extensions need a new instance. */
+  readonly libraries: Libraries
   readonly postgres: Postgres
   readonly empty: DatabaseSnapshot
   /** Snapshots keyed by the text of all migrations, least recently used first. */
@@ -71,6 +76,7 @@ export class InstancePool {
    */
   #isExact: boolean | undefined
   #statements: readonly string[] | undefined
+  readonly #libraries = new WeakMap<readonly Migration[], Libraries>()
 
   constructor(open: OpenPostgres) {
     this.#open = open
@@ -85,8 +91,11 @@ export class InstancePool {
   ): Promise<readonly Postgres[]> {
     const databases: Postgres[] = []
     for (const [index, migrations] of migrationLists.entries()) {
+      const libraries = this.#librariesOf(migrations)
+      const existing = this.#instances[index]
+      const isSuitable = existing !== undefined && existing.libraries?.join() === libraries?.join()
       // oxlint-disable-next-line no-await-in-loop -- Booting uses a whole core.
-      const instance = this.#instances[index] ?? (await this.#boot())
+      const instance = isSuitable ? existing : await this.#boot(libraries)
       this.#instances[index] = instance
       // oxlint-disable-next-line no-await-in-loop -- Restoring uses a whole core.
       databases.push(await resetInstance(instance, migrations, this.#statements ?? []))
@@ -105,18 +114,24 @@ export class InstancePool {
     for (const { migrated } of this.#instances) migrated.clear()
   }
 
-  async #boot(): Promise<Instance> {
-    if (this.#isExact !== undefined) return this.#bootWith({ isExact: this.#isExact })
-    const first = await this.#bootWith({ isExact: true })
-    this.#isExact = await restoresExactly(first)
-    return this.#isExact ? first : this.#bootWith({ isExact: false })
+  #librariesOf(migrations: readonly Migration[]): Libraries {
+    if (!this.#libraries.has(migrations))
+      this.#libraries.set(migrations, librariesFor(migrations.map(({ sql }) => sql).join('\n')))
+    return this.#libraries.get(migrations)
   }
 
-  async #bootWith({ isExact: exact }: { readonly isExact: boolean }): Promise<Instance> {
+  async #boot(libraries: Libraries): Promise<Instance> {
+    if (this.#isExact !== undefined) return this.#bootWith(this.#isExact, libraries)
+    const first = await this.#bootWith(true, libraries)
+    this.#isExact = await restoresExactly(first)
+    return this.#isExact ? first : this.#bootWith(false, libraries)
+  }
+
+  async #bootWith(isExact: boolean, libraries: Libraries): Promise<Instance> {
     return runInBootContext(async () => {
-      const postgres = await this.#open({ isExact: exact, isRepeatable: true })
+      const postgres = await this.#open({ isExact, isRepeatable: true, libraries })
       warmUp(postgres)
-      return { postgres, empty: await postgres.takeSnapshot([]), migrated: new Map() }
+      return { libraries, postgres, empty: await postgres.takeSnapshot([]), migrated: new Map() }
     })
   }
 }

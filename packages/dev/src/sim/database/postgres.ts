@@ -83,6 +83,8 @@ export interface OpenOptions {
    * files can be used.
    */
   readonly isRepeatable: true
+  /** The extension libraries to load. If it is `undefined`, no extension is available. */
+  readonly libraries?: readonly string[] | undefined
 }
 
 /** Opens an empty database. */

@@ -55,13 +55,15 @@ export async function createTemplate(target: string, thread: 'own' | 'main'): Pr
 }
 
 /**
- * The worker's entry point, which is TypeScript in the repository and JavaScript in the published
- * package.
+ * False if Holdfast is bundled. The worker's entry point is then missing, so the database has to run
+ * in the current thread.
  */
-const WORKER_FILE = new URL(
-  `./worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`,
-  import.meta.url,
-)
+export const HAS_WORKER_FILE: boolean = /\/pglite\/engine\.[jt]s(?:\?|$)/.test(import.meta.url)
+
+/** The worker's entry point is TypeScript in the repository and JavaScript when published. */
+function workerFile(): URL {
+  return new URL(`./worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url)
+}
 
 interface PendingRequest {
   readonly resolve: (response: WorkerResponse) => void
@@ -77,7 +79,7 @@ class ThreadEngine implements Engine {
   private constructor(task: WorkerTask) {
     // Do not inherit this process's flags. The worker needs none, and some, such as --test, would
     // change its behavior.
-    this.#worker = new Worker(WORKER_FILE, { workerData: task, execArgv: [], name: 'pglite' })
+    this.#worker = new Worker(workerFile(), { workerData: task, execArgv: [], name: 'pglite' })
     this.#worker.on('message', (response: WorkerResponse | object) => {
       // Under `node --watch`, Node.js also posts messages here that list the files the worker has
       // loaded.

@@ -8,6 +8,8 @@
 import { existsSync, mkdirSync, openAsBlob, renameSync, rmSync } from 'node:fs'
 import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { importOptional } from '../optional-module.ts'
+import { installExtensions } from './extensions.ts'
 import { untar } from './untar.ts'
 
 /** Where a database and its template are stored. */
@@ -47,7 +49,7 @@ function unpack(template: string, files: string): void {
 
 /** Runs `initdb` and writes the result to an archive atomically. */
 export async function packTemplate(target: string): Promise<void> {
-  const { PGlite } = await import('@electric-sql/pglite')
+  const { PGlite } = await importPglite()
   const database = await PGlite.create({ initDbStartParams: INITDB_ARGS })
   const packed = await database.dumpDataDir('none')
   await database.close()
@@ -64,10 +66,10 @@ async function create(
   files: string | undefined,
   template: string | undefined,
 ): Promise<OpenPglite> {
-  const { PGlite } = await import('@electric-sql/pglite')
+  const { PGlite } = await importPglite()
   // PGlite's error does not include the cause, so take it from the PostgreSQL log.
   let reason: string | undefined
-  return PGlite.create({
+  const database = await PGlite.create({
     initDbStartParams: INITDB_ARGS,
     onStderr(line) {
       reason ??= /\b(?:FATAL|PANIC): +(.+)/.exec(line)?.[1]
@@ -78,4 +80,10 @@ async function create(
   }).catch((cause: unknown) => {
     throw reason === undefined ? cause : new Error(reason, { cause })
   })
+  installExtensions(database)
+  return database
+}
+
+async function importPglite(): Promise<typeof import('@electric-sql/pglite')> {
+  return importOptional('@electric-sql/pglite')
 }

@@ -36,6 +36,19 @@ export function untar(archive: string, folder: string): void {
   }
 }
 
+/** Returns the path and the contents of each file in an archive that is in memory. */
+export function filesInArchive(archive: Buffer): [string, Buffer][] {
+  const files: [string, Buffer][] = []
+  let offset = 0
+  for (;;) {
+    const entry = parseHeader(archive.subarray(offset, offset + BLOCK_BYTES))
+    if (entry === undefined) return files
+    offset += BLOCK_BYTES
+    if (!entry.isFolder) files.push([entry.path, archive.subarray(offset, offset + entry.bytes)])
+    offset += Math.ceil(entry.bytes / BLOCK_BYTES) * BLOCK_BYTES
+  }
+}
+
 function write(target: string, { isFolder }: Entry, content: () => Uint8Array): void {
   if (isFolder) mkdirSync(target, { recursive: true, mode: 0o700 })
   else writeFileSync(target, content(), { mode: 0o600 })

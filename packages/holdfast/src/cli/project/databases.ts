@@ -45,6 +45,21 @@ export async function withEachDatabase<T>(
   return results
 }
 
+/**
+ * Returns the options for `withEachDatabase` that the value of `--service` stands for.
+ *
+ * @throws HF_USAGE if the service is unknown or not in `HOLDFAST_SERVICES`.
+ */
+export function selectService(system: System, name: string | undefined): { only?: Service } {
+  if (name === undefined) return {}
+  const { services } = readConfig(process.env, system)
+  const only = system.services.find((each) => each.name === name && services.includes(name))
+  if (only !== undefined) return { only }
+  throw new HoldfastError('HF_USAGE', {
+    detail: `--service must be one of: ${services.join(', ')}`,
+  })
+}
+
 async function hasHoldfastSchema(database: Database): Promise<boolean> {
   const { rows } = await database.query(`select where to_regclass('hf.outbox') is not null`)
   return rows.length > 0

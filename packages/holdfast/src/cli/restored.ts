@@ -1,0 +1,53 @@
+/**
+ * The `holdfast restored` command, which an operator runs after restoring a database
+ * (docs/backup-and-restore.md).
+ */
+import { migrate, repairRestore, type RestoreStatus, restoreStatus } from '../db/index.ts'
+import { HoldfastError } from '../errors/index.ts'
+import { paint, print, printJson } from './output.ts'
+import { selectService, withEachDatabase } from './project/databases.ts'
+import { loadSystem } from './project/load-system.ts'
+
+interface Options {
+  readonly json?: boolean
+  readonly yes?: boolean
+  readonly service?: string
+  readonly skipIds?: string
+}
+
+/** Prints the status of each database. With `yes`, it repairs them first. */
+export async function runRestored(folder: string, options: Options): Promise<void> {
+  const skipIds = parseSkipIds(options)
+  const system = await loadSystem(folder)
+  const services = await withEachDatabase(
+    system,
+    async ({ name }, database) => {
+      // The backup may be older than the table that records restores.
+      if (options.yes) await migrate(database, [])
+      const sequences = options.yes ? await repairRestore(database, { skipIds }) : []
+      return { service: name, ...(await restoreStatus(database)), sequences }
+    },
+    selectService(system, options.service),
+  )
+  if (services.some(({ state }) => state === 'incomplete')) process.exitCode = 1
+  if (options.json) return printJson({ services })
+  for (const each of services) {
+    print(`${paint('cyan', each.service.padEnd(12))} ${describe(each)}`)
+    for (const { name, lastValue } of each.sequences)
+      print(`  ${name} continues after ${lastValue}`)
+  }
+  if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
+}
+
+function parseSkipIds({ skipIds }: Options): number | undefined {
+  if (skipIds === undefined) return undefined
+  if (/^[1-9]\d{0,14}$/.test(skipIds)) return Number(skipIds)
+  throw new HoldfastError('HF_USAGE', { detail: '--skip-ids must be a positive integer' })
+}
+
+function describe(status: RestoreStatus): string {
+  if (status.state === 'repaired') return `restored, and repaired at ${status.at}`
+  if (status.state === 'incomplete') return `partly restored: ${status.reason}`
+  if (status.state === 'restored') return 'restored or moved, and not repaired yet'
+  return 'no restore detected (a physical restore cannot be detected)'
+}

@@ -1,0 +1,151 @@
+/**
+ * Checks and repairs Holdfast's tables after a restore from a dump or a move to another cluster.
+ *
+ * Little depends on the cluster. No table stores a transaction ID or a WAL position, and event IDs
+ * are made of the time and random bits, so they are never issued twice. What remains is `hf.seq`,
+ * which logical replication does not copy, and the fencing tokens. Leaders raise theirs in
+ * `coordination/token-epoch.ts`, which also covers physical restores.
+ *
+ * Invariants:
+ *   T1. A service does not start on a restored database that lacks the constraints of Holdfast's
+ *       tables. `pg_restore` creates them last, and deduplication depends on them.
+ *   T2. After a restore, new outbox rows sort after all restored ones.
+ *   T3. On a database that was not restored, the check writes nothing. That includes a failover.
+ */
+import { HoldfastError } from '../errors/index.ts'
+import type { Database, Transaction } from './database.ts'
+
+/** Says whether a database is a restored copy. A physical restore looks like a failover. */
+export type RestoreStatus =
+  /** No restore was detected or announced. */
+  | { readonly state: 'original' }
+  /** The next start of the service repairs the database. */
+  | { readonly state: 'restored' }
+  /** `at` is the time of the most recent repair, in ISO 8601. */
+  | { readonly state: 'repaired'; readonly at: string }
+  /** The service refuses to start. */
+  | { readonly state: 'incomplete'; readonly reason: string }
+
+/** One of the application's sequences, which `repairRestore` advanced. */
+export interface AdvancedSequence {
+  readonly name: string
+  readonly lastValue: string
+}
+
+const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
+
+/** Returns the status without writing anything, even to an empty database. */
+export async function restoreStatus(database: Database): Promise<RestoreStatus> {
+  return database.transaction({ ...TIMEOUTS, readOnly: true }, async (tx) => {
+    const { rows } = await tx.query(`select where to_regclass('hf.restore') is not null`)
+    return rows.length === 0 ? { state: 'original' } : readStatus(tx)
+  })
+}
+
+/**
+ * Repairs a migrated database if it was restored, and returns true if this call did that.
+ *
+ * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
+ */
+export async function recoverFromRestore(database: Database): Promise<boolean> {
+  const { rows } = await database.query(IS_ORIGINAL)
+  if (rows.length > 0) return false
+  return database.transaction(TIMEOUTS, async (tx) => {
+    await tx.query(LOCK)
+    const status = await readStatus(tx)
+    if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
+    if (status.state === 'restored') await repair(tx)
+    return status.state === 'restored'
+  })
+}
+
+/**
+ * Repairs a database that an operator says was restored. With `skipIds`, it also moves each of the
+ * application's sequences in the search path that far ahead, and returns them.
+ *
+ * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
+ */
+export async function repairRestore(
+  database: Database,
+  { skipIds = 0 }: { readonly skipIds?: number | undefined },
+): Promise<readonly AdvancedSequence[]> {
+  return database.transaction(TIMEOUTS, async (tx) => {
+    await tx.query(LOCK)
+    const status = await readStatus(tx)
+    if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
+    await repair(tx)
+    await tx.query(`update hf.token_epoch set identity = ''`)
+    return skipIds === 0 ? [] : (await tx.query<AdvancedSequence>(SKIP_IDS, [skipIds])).rows
+  })
+}
+
+/** Creates the error for a database that is only partly restored. */
+export function incompleteRestoreError(reason: string): HoldfastError {
+  return new HoldfastError('HF_DB_RESTORE_INCOMPLETE', { detail: reason })
+}
+
+async function readStatus(tx: Transaction): Promise<RestoreStatus> {
+  const [row] = (await tx.query<{ isRestored: boolean; at: string | null }>(SELECT_STATE)).rows
+  if (row === undefined) return { state: 'incomplete', reason: "Holdfast's tables have no rows" }
+  if (!row.isRestored)
+    return row.at === null ? { state: 'original' } : { state: 'repaired', at: row.at }
+  const missing = (await tx.query<{ name: string }>(SELECT_MISSING)).rows.map(({ name }) => name)
+  if (missing.length === 0) return { state: 'restored' }
+  return { state: 'incomplete', reason: `${missing.slice(0, 3).join(' and ')} is missing` }
+}
+
+async function repair(tx: Transaction): Promise<void> {
+  const [behind] = (await tx.query<{ canUpdate: boolean }>(SELECT_SEQUENCE_BEHIND)).rows
+  if (behind?.canUpdate === false) {
+    throw new HoldfastError('HF_DB_RESTORE_INCOMPLETE', {
+      detail: "the outbox's sequence is behind its rows, and this role may not advance it",
+      fix: 'Run `holdfast restored --yes` with the role that owns the tables.',
+    })
+  }
+  if (behind !== undefined) {
+    // The lock waits for transactions that are drawing numbers, so the sequence cannot go back.
+    await tx.query('lock table hf.outbox in share row exclusive mode')
+    await tx.query(ADVANCE_SEQUENCE)
+  }
+  await tx.query(RESET_RELAY_LEASES)
+  await tx.query(
+    'update hf.restore set identity = hf.database_identity(), restored_at = clock_timestamp()',
+  )
+}
+
+const IS_ORIGINAL = 'select from hf.restore where identity = hf.database_identity()'
+
+const LOCK = 'select from hf.restore for update'
+
+const SELECT_STATE = `
+  select identity <> hf.database_identity() as "isRestored", to_json(restored_at) #>> '{}' as at
+  from hf.restore`
+
+const SELECT_MISSING = `
+  select 'the primary key of ' || name as name
+  from unnest(array['hf.inbox', 'hf.outbox', 'hf.lease', 'hf.saga', 'hf.subscription']) as name
+  where not exists (select from pg_index where indrelid = to_regclass(name) and indisprimary)
+  union all
+  select 'the trigger on hf.subscription'
+  where not exists (select from pg_trigger where tgrelid = to_regclass('hf.subscription'))`
+
+const SELECT_SEQUENCE_BEHIND = `
+  select has_sequence_privilege('hf.seq', 'update') as "canUpdate" from hf.seq
+  where last_value - (not is_called)::int < (select max(seq) from hf.outbox)`
+
+const ADVANCE_SEQUENCE = `
+  select setval('hf.seq', greatest(last_value, (select max(seq) from hf.outbox))) from hf.seq`
+
+// A relay notices a failover by the timeline in its token, and the new cluster's may be lower. No
+// other system sees these tokens.
+const RESET_RELAY_LEASES = `
+  update hf.lease set token = (token & 4294967295) + 1, expires_at = '-infinity'
+  where name like 'relay:%'`
+
+const SKIP_IDS = `
+  with own as materialized (
+    select format('%I.%I', schemaname, sequencename) as name,
+      coalesce(last_value, start_value) + $1::bigint * increment_by as value
+    from pg_sequences where schemaname = any(current_schemas(false)) and not cycle
+    order by name)
+  select name, setval(name::regclass, value)::text as "lastValue" from own`

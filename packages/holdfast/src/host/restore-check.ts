@@ -1,0 +1,23 @@
+/**
+ * The startup step that repairs a restored database (`db/restore.ts`) and reports the restore.
+ */
+import type { ServiceContext } from '../context/index.ts'
+import { recoverFromRestore } from '../db/index.ts'
+import { HoldfastError } from '../errors/index.ts'
+
+/** @throws HF_DB_RESTORE_INCOMPLETE (effect none) */
+export async function checkForRestore(context: ServiceContext): Promise<void> {
+  if (!(await recoverFromRestore(context.database))) return
+  const error = new HoldfastError('HF_DB_RESTORED', {
+    detail: 'the database was restored from a dump or moved to another cluster',
+    fix: 'The service continues. If the copy lacks recent commits, reconcile them as docs/backup-and-restore.md describes.',
+  })
+  context.onTelemetry({
+    type: 'error',
+    service: context.service.name,
+    operation: 'restore',
+    code: error.code,
+    error,
+    traceId: undefined,
+  })
+}
