@@ -60,7 +60,7 @@ test('a bug that needs one fault is shrunk to one fault and one client, and the 
   assert.match(explained.summary[1], /^The failure needs 1 of \d+ injected fault/)
   assert.match(
     explained.summary[2],
-    /client>bank: bank handled the same POST \/tick request \d+ times/,
+    /client>bank: bank handled the same POST \/tick request \d+ times, without an idempotency key, and ran `update meter .*` \(sim\/small-system\.ts:\d+\) more than once/,
   )
 })
 

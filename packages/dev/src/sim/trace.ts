@@ -31,6 +31,26 @@ export interface TraceStep {
   readonly source: string
   readonly kind: string
   readonly detail: string
+  /** Further facts for the failure report. They are not hashed. */
+  readonly info?: StepInfo
+}
+
+/** The facts about a request, a response or a statement that do not affect the run. */
+export interface StepInfo {
+  readonly idempotencyKey?: string | undefined
+  /** The names of the events that a request delivers. */
+  readonly events?: readonly string[]
+  /** The error code of a response. */
+  readonly code?: string | undefined
+  /** True for a stored response, and for the acknowledgment of a duplicate event. */
+  readonly isReplayed?: boolean
+  /** The handler that ran a statement, such as `orders.place` or `ledger<orders.paid`. */
+  readonly operation?: string | undefined
+  readonly traceId?: string | undefined
+  /** The line that sent a statement, such as `orders/service.ts:12`. */
+  readonly location?: string | undefined
+  /** True if a statement's transaction has run one of the application's statements so far. */
+  readonly isInApplicationTransaction?: boolean
 }
 
 /** Hashes the trace of a run and optionally keeps its entries. */
@@ -44,8 +64,12 @@ export class Trace {
     this.#steps = keepSteps ? [] : undefined
   }
 
-  /** Appends an entry. The parameters are the fields of {@link TraceStep}. */
-  add(atUs: number, source: string, kind: string, detail: string): void {
+  /**
+   * Appends an entry. The parameters are the fields of {@link TraceStep}. `describe` is called only
+   * if entries are kept.
+   */
+  // oxlint-disable-next-line max-params -- this runs for every event, and an object would be allocated each time.
+  add(atUs: number, source: string, kind: string, detail: string, describe?: () => StepInfo): void {
     this.#count += 1
     // Hash the fractional part of the time too, because two runs may differ only in that.
     this.#updateHash(atUs)
@@ -56,7 +80,7 @@ export class Trace {
     this.#updateHash(fnv1aString(detail))
     if (this.#steps === undefined) return
     if (this.#steps.length === LINES_MAX) truncate(this.#steps)
-    this.#steps.push({ atUs, source, kind, detail })
+    this.#steps.push({ atUs, source, kind, detail, ...(describe && { info: describe() }) })
   }
 
   /** The entries formatted in columns (milliseconds, source, kind, detail), if they are kept. */

@@ -42,6 +42,7 @@ import { ConnectionQueue } from './connection-queue.ts'
 import { chooseErrorQuery, connectionLossWeight, pauseWeight } from './statement-faults.ts'
 import { Session, type TextConnection, type TextConnectionPool } from './session.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
+import { findStatementOrigin } from '../verdict/source-line.ts'
 import { classifyStatement } from './classify-statement.ts'
 import { type QueryRunner, createQueryRunner } from './execute.ts'
 import { type QueryResult, hashRows, type Query } from './transaction-state.ts'
@@ -450,8 +451,9 @@ export class DatabaseServer {
     const outcome = this.#interleaver.attemptOrDeadlock(session.transaction, statement)
     if ('status' in outcome) return outcome
     if (classifyStatement(text).isUserStatement) session.mayHaveChanged = true
-    if ('error' in outcome) this.#note(text, `failed: ${messageOf(outcome.error)}`)
-    else this.#note(text, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
+    if ('error' in outcome) this.#note(session, statement, `failed: ${messageOf(outcome.error)}`)
+    else
+      this.#note(session, statement, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
     if (this.isIdle) this.#onTransactionEnd(text, session, 'result' in outcome)
     return outcome
@@ -471,11 +473,15 @@ export class DatabaseServer {
     this.#onCommit(this.#commits++, client)
   }
 
-  #note(text: string, outcome: string): void {
+  #note(session: Session, statement: Query, outcome: string): void {
     this.#scheduler.note(
       this.#actor.name,
       'sql',
-      `${classifyStatement(text).summary} -> ${outcome}`,
+      `${classifyStatement(statement.text).summary} -> ${outcome}`,
+      () => ({
+        ...findStatementOrigin(statement),
+        isInApplicationTransaction: session.mayHaveChanged,
+      }),
     )
   }
 }

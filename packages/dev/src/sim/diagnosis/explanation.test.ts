@@ -85,7 +85,7 @@ test('B2: behavior that occurs in healthy runs is reported only if a run passes 
   const [, withPassing = '', race = ''] = summarizeWith(resultWith([]))
 
   assert.match(withoutPassing, /^Reproduces with no injected faults and 2 clients\.$/)
-  assert.match(lastWrite, /made the last write/)
+  assert.match(lastWrite, /the last write before the failure, `update sale/)
   assert.match(withPassing, /a race/)
   assert.match(race, /may have used stale data/)
 })

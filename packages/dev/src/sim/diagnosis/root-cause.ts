@@ -13,7 +13,8 @@
  *       compare with.
  */
 import {
-  edgeOf,
+  describeKeys,
+  findRepeatedWrite,
   hasDatabase,
   findNoOpWrite,
   isHarmful,
@@ -29,6 +30,7 @@ import {
   findIgnoredUnknownOutcome,
   wasResponseLost,
 } from './trace-queries.ts'
+import { edgeOf } from './attribution.ts'
 import { kindOf, parseFaultTargets } from '../faults/coverage.ts'
 import { findReorderings } from './reordering.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
@@ -67,7 +69,7 @@ export function diagnose(shrunk: ShrinkResult): string {
     const diagnosis = heuristic(evidence)
     if (diagnosis !== undefined) return diagnosis
   }
-  return `Look at ${describeLastRequest(steps) ?? 'the handler that ran last'}: it was the last request handled before the failure.`
+  return `Look at ${describeLastRequest(steps) ?? 'the end of the trace'}, which came last before the failure.`
 }
 
 function explainRepeatedRequest({ shrunk, steps, passing, fault }: Evidence): string | undefined {
@@ -75,17 +77,16 @@ function explainRepeatedRequest({ shrunk, steps, passing, fault }: Evidence): st
   if (repeated === undefined) return undefined
   const { edge, request, exchanges } = repeated
   const [, callee = 'the callee'] = edge.split('>')
-  const effect = isHarmful(repeated, steps, passing)
-    ? 'and wrote to its database more than once, because no idempotency key deduplicated the requests'
-    : 'and repeated its effect unless an idempotency key deduplicated the requests'
-  return `Look at the edge ${edge}: ${callee} handled the same ${request} request ${exchanges.length} times ${effect}.`
+  const write = isHarmful(repeated, steps, passing) ? findRepeatedWrite(repeated, steps) : undefined
+  const effect = write === undefined ? '' : `, and ran ${write} more than once`
+  return `Look at the edge ${edge}: ${callee} handled the same ${request} request ${exchanges.length} times, ${describeKeys(repeated, steps)}${effect}.`
 }
 
 function explainRace({ steps, fault }: Evidence): string | undefined {
   const race = fault === undefined || TIMING_FAULTS.has(kindOf(fault)) ? findRace(steps) : undefined
   return (
     race &&
-    `Look at ${race.database}: \`${race.statement}\` may have used stale data, because another transaction wrote after this transaction had read.`
+    `Look at ${race.database}: ${race.statement} may have used stale data, because another transaction wrote after this transaction had read.`
   )
 }
 
@@ -106,7 +107,7 @@ function explainNoOpWrite({ steps, passing }: Evidence): string | undefined {
   const found = findNoOpWrite(steps, passing)
   return (
     found &&
-    `Look at ${found.database}: \`${found.statement}\` changed no rows, although it does change rows in the closest passing run.`
+    `Look at ${found.database}: ${found.statement} changed no rows, although it does change rows in the closest passing run.`
   )
 }
 
@@ -122,7 +123,7 @@ function explainLastFault({ steps, fault }: Evidence): string | undefined {
 
 function explainLastWrite({ steps }: Evidence): string | undefined {
   const write = describeLastWrite(steps)
-  return write && `Look at ${write}: it made the last write to the data that this invariant reads.`
+  return write && `Look at ${write}.`
 }
 
 /**
@@ -167,22 +168,19 @@ function explainFault(fault: string, steps: readonly TraceStep[]): string {
   const [target = 'the system'] = parseFaultTargets(fault)
   const statement = findInterruptedStatement(steps, fault)
   if (statement !== undefined) {
-    return `Look at ${target}: the connection was lost after \`${statement}\`, so the service could not know whether it took effect.`
+    return `Look at ${target}: the connection was lost after ${statement}, so the service could not know whether it took effect.`
   }
   const slow = findSlowStatement(steps, fault)
   const uncommitted = COMMIT_STATEMENT.test(slow ?? '')
     ? findLastWriteBefore(steps, fault)
     : undefined
   if (uncommitted !== undefined)
-    return `Look at ${target}: other work continued while \`${uncommitted}\` was still uncommitted.`
+    return `Look at ${target}: other work continued while ${uncommitted} was still uncommitted.`
   if (slow !== undefined)
-    return `Look at ${target}: other work continued while \`${slow}\` was delayed.`
+    return `Look at ${target}: other work continued while ${slow} was delayed.`
   const write = describeLastWrite(steps)
-  const lastWriteNote =
-    write === undefined
-      ? ''
-      : `. The last write to the data that this invariant reads came from ${write}`
-  return `Look at ${target}: ${CONSEQUENCES[kindOf(fault)] ?? DEFAULT_CONSEQUENCE}${lastWriteNote}.`
+  const lastWriteNote = write === undefined ? '' : ` See also ${write}.`
+  return `Look at ${target}, and check ${THINGS_TO_CHECK[kindOf(fault)] ?? DEFAULT_THING_TO_CHECK}.${lastWriteNote}`
 }
 
 /**
@@ -204,27 +202,28 @@ const TIMING_FAULTS: ReadonlySet<string> = new Set([
 /** Matches a commit and the framework's statements that are sent with it. */
 const COMMIT_STATEMENT = /^commit\b|\bhf\./i
 
-const DEFAULT_CONSEQUENCE = 'a message was not delivered, and the system did not recover'
+const DEFAULT_THING_TO_CHECK = 'what happens when a message is not delivered'
+const UNKNOWN_OUTCOME = 'what the caller does when it does not learn the outcome of a request'
+const MESSAGE_TIMING = 'whether the result depends on how long a message takes'
 
-/** The likely consequence of each kind of fault, given that the run passes without it. */
-const CONSEQUENCES: Readonly<Record<string, string>> = {
-  'response-loss': 'the caller never learned the outcome of its request',
-  'response-corruption': 'the caller never learned the outcome of its request',
-  'connection-reset': 'the caller never learned the outcome of its request',
-  'client-disconnect':
-    'the client disconnected, and its request was either left incomplete or completed without its knowledge',
-  duplicate: 'a request that arrives twice is processed twice',
-  delay: 'the result depends on how long a message takes to arrive',
-  'slow-link': 'the result depends on how long a message takes to arrive',
-  crash: 'in-memory state or unfinished work was not recovered after the crash',
-  'process-pause': 'after the pause, the process acted on state that was out of date',
-  'clock-skew': 'the code depends on wall-clock time, which differs between machines',
-  'clock-jump': 'the code depends on wall-clock time, which can jump',
-  'sql-error': 'a statement failed, and the system did not recover',
-  'slow-statement': 'the result depends on how long a statement takes',
-  'db-connection-lost': 'the database connection was lost, and the system did not recover',
-  failover: 'the failover lost commits that had already been acknowledged',
-  'replica-lag': 'a read from the replica returned stale data, which was treated as current',
-  'broker-duplicate': 'an event that arrives twice is processed twice',
-  'broker-reorder': 'the result depends on the order in which events arrive',
+/** What each kind of fault usually exposes. These are hints, because the trace cannot prove them (B1). */
+const THINGS_TO_CHECK: Readonly<Record<string, string>> = {
+  'response-loss': UNKNOWN_OUTCOME,
+  'response-corruption': UNKNOWN_OUTCOME,
+  'connection-reset': UNKNOWN_OUTCOME,
+  'client-disconnect': 'what happens to a request whose client has disconnected',
+  duplicate: 'whether a request that arrives twice takes effect twice',
+  delay: MESSAGE_TIMING,
+  'slow-link': MESSAGE_TIMING,
+  crash: 'whether in-memory state and unfinished work are recovered after a crash',
+  'process-pause': 'whether the process acts on stale state after a pause',
+  'clock-skew': 'whether the code compares wall-clock times from different machines',
+  'clock-jump': 'whether the code assumes that wall-clock time never jumps',
+  'sql-error': 'what happens after a statement fails',
+  'slow-statement': 'whether the result depends on how long a statement takes',
+  'db-connection-lost': 'what happens after the database connection is lost',
+  failover: 'whether the failover lost commits that had been acknowledged',
+  'replica-lag': 'whether stale data from the replica is treated as current',
+  'broker-duplicate': 'whether an event that arrives twice takes effect twice',
+  'broker-reorder': 'whether the result depends on the order of events',
 }

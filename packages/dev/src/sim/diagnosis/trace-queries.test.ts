@@ -62,8 +62,28 @@ test('a request handled twice is harmful if both attempts wrote data that the in
   assert.equal(isHarmful(onlyOne(findRepeatedRequests(harmless)), harmless, passing), false)
 })
 
+test('a repeated read is not blamed for the writes of requests that ran at the same time', () => {
+  const steps = parseSteps(`
+    shop>psp#0 send POST /balance 2 B 00000000
+    shop>psp#1 send POST /balance 2 B 00000000
+    shop>psp#2 send POST /pay 2 B 00000001
+    psp#1 event serve shop>psp#0
+    psp#1 event serve shop>psp#1
+    psp#1 event serve shop>psp#2
+    db:psp sql insert into charge (id) values ($1) -> 1 00000000
+    db:psp sql insert into charge (id) values ($1) -> 1 00000000
+    * violation always: no customer is charged twice`)
+  const fromHandler = steps.map((step) => ({ ...step, info: { operation: 'psp.pay' } }))
+
+  assert.equal(isHarmful(onlyOne(findRepeatedRequests(steps)), steps, []), false)
+  assert.equal(isHarmful(onlyOne(findRepeatedRequests(steps)), fromHandler, []), false)
+})
+
 test('the last write is attributed to the request being handled, and unrelated tables are ignored', () => {
-  assert.equal(describeLastWrite(chargedTwice(1)), 'POST /pay on shop>psp')
+  assert.equal(
+    describeLastWrite(chargedTwice(1)),
+    'the last write to the tables that this invariant read, `insert into charge (id) values ($1)` in db:psp, during POST /pay on shop>psp',
+  )
   assert.equal(
     describeLastWrite(parseSteps('db:psp sql select 1 from charge -> 1 00000000')),
     undefined,
@@ -83,7 +103,7 @@ test('a race is attributed to the next write, and an always invariant considers 
     db:bank sql update account set cents = $1 -> 1
     * event ${'tick\n* event '.repeat(120)}over
     * violation`
-  const found = { database: 'db:bank', statement: 'update account set cents = $1' }
+  const found = { database: 'db:bank', statement: '`update account set cents = $1`' }
 
   assert.deepEqual(findRace(parseSteps(`${race} finally: money`)), found)
   assert.equal(findRace(parseSteps(`${race} always: money`)), undefined)
@@ -97,7 +117,10 @@ test('the slow statement is the delayed one, not one that ran in the meantime', 
     * event statement feed#7
     db:feed sql update totals set entries = $1 -> 1`)
 
-  assert.equal(findSlowStatement(steps, 'slow-statement:feed#7'), 'update totals set entries = $1')
+  assert.equal(
+    findSlowStatement(steps, 'slow-statement:feed#7'),
+    '`update totals set entries = $1`',
+  )
   assert.equal(findSlowStatement(steps, 'sql-error:feed#7'), undefined)
 })
 
@@ -141,7 +164,7 @@ test('a write that changed no rows is reported only if it always changes rows in
 
   assert.deepEqual(findNoOpWrite(parseSteps(`${change} -> 0\n${poll} -> 0`), passing), {
     database: 'db:bank',
-    statement: 'update account set cents = $1',
+    statement: '`update account set cents = $1`',
   })
   assert.equal(findNoOpWrite(parseSteps(`${poll} -> 0`), passing), undefined)
 })
@@ -170,5 +193,8 @@ test("the uncommitted statement is the application's last write before the fault
     db:bank sql insert into hf.outbox (id) values ($1) -> 1
     * fault slow-statement:bank#7`)
 
-  assert.equal(findLastWriteBefore(steps, 'slow-statement:bank#7'), 'update account set cents = $1')
+  assert.equal(
+    findLastWriteBefore(steps, 'slow-statement:bank#7'),
+    '`update account set cents = $1`',
+  )
 })

@@ -12,6 +12,8 @@
 import { RACE_TRACE_DETAIL } from '../database/interleaver.ts'
 import type { TraceStep } from '../trace.ts'
 import { EVENTS_PATH } from 'holdfast/internal'
+import { nameRequest } from '../report/message-text.ts'
+import { calleeOf, edgeOf, openExchangesAt, servedExchange, statementsOf } from './attribution.ts'
 
 /** A request that was handled more than once with the same body. */
 export interface RepeatedRequest {
@@ -62,9 +64,10 @@ export function findRepeatedRequests(steps: readonly TraceStep[]): readonly Repe
     steps.filter(({ detail }) => INBOX_CLAIM.test(detail)).map(({ source }) => source),
   )
   const known = new Set<string>()
-  for (const { source, kind, detail } of steps) {
+  for (const step of steps) {
+    const { source, kind, detail } = step
     if (kind === 'send' && !READ_ONLY_REQUEST.test(detail)) sent.set(source, detail)
-    const exchange = kind === 'event' ? parseServedExchange(detail) : undefined
+    const exchange = servedExchange(step)
     const request = exchange && sent.get(exchange)
     if (exchange === undefined || request === undefined) continue
     // A callee with an inbox deduplicates requests that have the same idempotency key.
@@ -87,26 +90,39 @@ export function findRepeatedRequests(steps: readonly TraceStep[]): readonly Repe
 }
 
 /**
- * Returns true if the request wrote to the callee's database more than once, and the run has more
- * writes there than the passing run.
+ * Returns true if the copies of a request ran the same write more than once, and the run has more
+ * writes in the callee's database than the passing run.
  */
 export function isHarmful(
-  { edge, exchanges }: RepeatedRequest,
+  repeated: RepeatedRequest,
   failing: readonly TraceStep[],
   passing: readonly TraceStep[],
 ): boolean {
-  const database = `db:${calleeOf(edge)}`
+  const database = `db:${calleeOf(repeated.edge)}`
   const isRelevant = createRelevantChangeFilter(failing)
   const endUs = violationTimeUs(failing)
   const count = (steps: readonly TraceStep[]): number =>
     steps.filter((step) => step.source === database && step.atUs <= endUs && isRelevant(step))
       .length
-  const writing = exchanges.filter((exchange) =>
-    stepsWhileServing(failing, exchange).some(
-      (step) => step.source === database && isRelevant(step),
-    ),
-  )
-  return writing.length > 1 && count(failing) > count(passing)
+  return count(failing) > count(passing) && findRepeatedWrite(repeated, failing) !== undefined
+}
+
+/** Quotes the write that the copies of a request ran more than once, if there is one. */
+export function findRepeatedWrite(
+  { exchanges }: RepeatedRequest,
+  steps: readonly TraceStep[],
+): string | undefined {
+  const writes = statementsOf(steps, exchanges, createRelevantChangeFilter(steps))
+  const repeats = [...Map.groupBy(writes, statementKey).values()].find(({ length }) => length > 1)
+  return repeats?.[0] && quoteStatement(repeats[0])
+}
+
+/** Says which idempotency keys the copies of a request had. */
+export function describeKeys({ exchanges }: RepeatedRequest, steps: readonly TraceStep[]): string {
+  const keys = new Set(exchanges.map((each) => findSent(steps, each)?.info?.idempotencyKey))
+  const [first] = keys
+  if (keys.size > 1) return 'with different idempotency keys'
+  return first === undefined ? 'without an idempotency key' : `with the idempotency key '${first}'`
 }
 
 /** Returns true if the callee of this edge has a database. */
@@ -115,21 +131,31 @@ export function hasDatabase(steps: readonly TraceStep[], edge: string): boolean 
 }
 
 /**
- * Describes the last write to the data that the invariant read: the request if it is known, or else
- * the statement.
+ * Describes the last write to a table that the invariant read or, if it read none, to any table.
+ * It names the handler or the request only if the trace shows which one it was.
  */
 export function describeLastWrite(steps: readonly TraceStep[]): string | undefined {
-  const isRelevant = createRelevantChangeFilter(steps)
-  const index = steps.findLastIndex((step) => isRelevant(step))
+  const [isRelevant, endUs] = [createRelevantChangeFilter(steps), violationTimeUs(steps)]
+  const index = steps.findLastIndex((step) => step.atUs <= endUs && isRelevant(step))
   const write = steps[index]
   if (write === undefined) return undefined
-  return describeRequestAt(steps, index) ?? `\`${formatStatement(write)}\` in ${write.source}`
+  const [exchange, another] = openExchangesAt(steps, index)
+  const request =
+    exchange === undefined || another !== undefined ? undefined : describeExchange(steps, exchange)
+  const operation = write.info?.operation
+  const origin =
+    operation === undefined
+      ? `in ${write.source}${request === undefined ? '' : `, during ${request}`}`
+      : `in ${operation}`
+  const scope = steps.some(({ kind }) => kind === 'read')
+    ? 'to the tables that this invariant read'
+    : 'before the failure'
+  return `the last write ${scope}, ${quoteStatement(write)} ${origin}`
 }
 
 /** Describes the request that was handled last, such as `POST /charges on orders>payments`. */
 export function describeLastRequest(steps: readonly TraceStep[]): string | undefined {
-  const last = steps.findLast(({ kind, detail }) => kind === 'event' && parseServedExchange(detail))
-  const exchange = last && parseServedExchange(last.detail)
+  const exchange = steps.map(servedExchange).findLast((each) => each !== undefined)
   return exchange && describeExchange(steps, exchange)
 }
 
@@ -147,7 +173,7 @@ export function findInterruptedStatement(
   const hasEffect =
     interrupted !== undefined && /^commit\b|^(?!.*\bhf\.).* -> [1-9]/i.test(interrupted.detail)
   return hasEffect && !/^select\b/i.test(interrupted.detail)
-    ? formatStatement(interrupted)
+    ? quoteStatement(interrupted)
     : undefined
 }
 
@@ -161,7 +187,7 @@ export function findSlowStatement(steps: readonly TraceStep[], fault: string): s
   const found = steps
     .slice(index)
     .find(({ source, kind }) => kind === 'sql' && source === `db:${database}`)
-  return found && formatStatement(found)
+  return found && quoteStatement(found)
 }
 
 /** Returns the application's last write before this fault in the affected database. */
@@ -180,7 +206,7 @@ export function findLastWriteBefore(
         WRITE_STATEMENT.test(detail) &&
         !/\bhf\./.test(detail),
     )
-  return found && formatStatement(found)
+  return found && quoteStatement(found)
 }
 
 /** Finds the last write by a transaction whose reads had been made stale by another transaction. */
@@ -196,7 +222,7 @@ export function findRace(
   const database = steps[index]?.source
   const write = steps.slice(index).find(({ source, kind }) => kind === 'sql' && source === database)
   if (database === undefined || write === undefined) return undefined
-  return { database, statement: formatStatement(write) }
+  return { database, statement: quoteStatement(write) }
 }
 
 /** Finds the logged error for the trace ID that a violation's detail mentions. */
@@ -235,7 +261,7 @@ export function findNoOpWrite(
       changed?.has(statementKey(step)) === true &&
       unchanged?.has(statementKey(step)) === false,
   )
-  return found && { database: found.source, statement: formatStatement(found) }
+  return found && { database: found.source, statement: quoteStatement(found) }
 }
 
 /**
@@ -277,61 +303,22 @@ export function wasResponseLost(steps: readonly TraceStep[], exchange: string): 
   )
 }
 
-/** Returns the method and path of an exchange, such as `POST /charges` for `orders>payments#4`. */
+/** Names the request of an exchange, such as `POST /charges` or `event orders.paid`. */
 export function requestOf(steps: readonly TraceStep[], exchange: string): string {
-  const sent = steps.find(({ source, kind }) => kind === 'send' && source === exchange)
-  return sent?.detail.split(' ').slice(0, 2).join(' ') ?? 'a request'
+  const sent = findSent(steps, exchange)
+  return sent === undefined ? 'a request' : nameRequest(sent)
 }
 
-/** Returns the edge of an exchange, such as `orders>payments` for `orders>payments#4`. */
-export function edgeOf(exchange: string): string {
-  return exchange.replace(/#\d+$/, '')
-}
-
-/** Returns the service that an edge calls, such as `payments` for `orders>payments-2`. */
-function calleeOf(edge: string): string {
-  return edge.slice(edge.indexOf('>') + 1).replace(/-\d+$/, '')
-}
-
-function parseServedExchange(event: string): string | undefined {
-  return /^serve (\S+>\S+#\d+)$/.exec(event)?.[1]
+function findSent(steps: readonly TraceStep[], exchange: string): TraceStep | undefined {
+  return steps.find(({ source, kind }) => kind === 'send' && source === exchange)
 }
 
 function violationTimeUs(steps: readonly TraceStep[]): number {
   return steps.find(({ kind }) => kind === 'violation')?.atUs ?? Infinity
 }
 
-/** Returns the steps that ran while the request was being handled. */
-function stepsWhileServing(steps: readonly TraceStep[], exchange: string): readonly TraceStep[] {
-  const begin = steps.findIndex(({ detail }) => detail === `serve ${exchange}`)
-  const end = steps.findIndex(({ source, kind }) => kind === 'response' && source === exchange)
-  return begin < 0 ? [] : steps.slice(begin, end < 0 ? undefined : end)
-}
-
-/**
- * Describes the request that the database's service was handling at that step, if there was exactly
- * one.
- */
-function describeRequestAt(steps: readonly TraceStep[], index: number): string | undefined {
-  const service = steps[index]?.source.slice('db:'.length)
-  const open = new Set<string>()
-  for (const { source, kind, detail } of steps.slice(0, index)) {
-    const exchange = kind === 'event' ? parseServedExchange(detail) : undefined
-    if (exchange !== undefined && calleeOf(edgeOf(exchange)) === service) open.add(exchange)
-    if (kind === 'response') open.delete(source)
-  }
-  const [exchange, another] = open
-  if (exchange === undefined || another !== undefined) return undefined
-  return describeExchange(steps, exchange)
-}
-
-/** Names an event delivery by its subscription, because users never write its HTTP route. */
 function describeExchange(steps: readonly TraceStep[], exchange: string): string {
-  const [request, edge] = [requestOf(steps, exchange), edgeOf(exchange)]
-  const [producer, consumer] = edge.split('>')
-  return request === `POST ${EVENTS_PATH}`
-    ? `the subscription of ${consumer} to ${producer}`
-    : `${request} on ${edge}`
+  return `${requestOf(steps, exchange)} on ${edgeOf(exchange)}`
 }
 
 /**
@@ -363,9 +350,10 @@ function statementKey({ source, detail }: TraceStep): string {
   return `${source} ${detail.replace(/ -> .*$/, '')}`
 }
 
-function formatStatement({ detail }: TraceStep): string {
+/** Returns the start of a statement in backticks, followed by its source location if it is known. */
+function quoteStatement({ detail, info }: TraceStep): string {
   const text = detail.replace(/ -> .*$/, '').trim()
-  return text.length > STATEMENT_LENGTH_MAX
-    ? `${text.slice(0, STATEMENT_LENGTH_MAX).trimEnd()}…`
-    : text
+  const start =
+    text.length > STATEMENT_LENGTH_MAX ? `${text.slice(0, STATEMENT_LENGTH_MAX).trimEnd()}…` : text
+  return `\`${start}\`${info?.location === undefined ? '' : ` (${info.location})`}`
 }

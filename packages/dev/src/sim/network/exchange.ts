@@ -29,6 +29,8 @@ import {
   type WireHandler,
   type WireResponse,
 } from 'holdfast/internal'
+import type { StepInfo } from '../trace.ts'
+import { describeRequest, describeResponse } from './describe-message.ts'
 import { randomFor } from '../prng.ts'
 import { verifiedCaller } from './identity.ts'
 import { SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
@@ -217,14 +219,18 @@ export class Exchange implements AbortListener {
     this.#abort.addEventListener('abort', this, { once: true })
     const key = request.headers[header.key]
     const keySuffix = key === undefined ? '' : ` key ${fnv1aString(key).toString(16)}`
-    this.#trace('send', `${request.method} ${request.path} ${digest(this.#body)}${keySuffix}`)
+    this.#trace('send', `${request.method} ${request.path} ${digest(this.#body)}${keySuffix}`, () =>
+      describeRequest(request),
+    )
     this.#network.monitor.onSend?.(this.#routed)
     this.#interception = this.#network.intercept?.(this.#routed)
     if (this.#interception === undefined) return this.#dispatch()
     return this.#interception.onSend({
       send: () => (this.#settledAtUs === undefined ? this.#dispatch() : undefined),
       answer: (response) => {
-        this.#trace('response', `${response.status} ${digest(response.body)} forced`)
+        this.#trace('response', `${response.status} ${digest(response.body)} forced`, () =>
+          describeResponse(response),
+        )
         this.#sendBack(response)
       },
       refuseConnection: () => this.#refuse('the connection was refused'),
@@ -370,7 +376,9 @@ export class Exchange implements AbortListener {
     }
     this.#network.monitor.onResponse?.(this.#routed, response)
     const summary = `${response.status} ${digest(response.body)}`
-    this.#trace('response', `${summary}${handlerRun.isDuplicate ? ' to the duplicate' : ''}`)
+    this.#trace('response', `${summary}${handlerRun.isDuplicate ? ' to the duplicate' : ''}`, () =>
+      describeResponse(response),
+    )
     if (this.#network.faults.maybeInject('one-way-partition', `${edge} at response`, ordinal, 0)) {
       this.#network.links.cutOneWay(this.#routed.target.name, from.process.name, PLANNED_CUT_MS)
     }
@@ -488,8 +496,8 @@ export class Exchange implements AbortListener {
     return randomFor(this.#network.seed, `${stream} ${this.#routed.edge}`, this.#routed.ordinal)
   }
 
-  #trace(kind: string, detail: string): void {
-    this.#network.scheduler.note(this.#id, kind, detail)
+  #trace(kind: string, detail: string, describe?: () => StepInfo): void {
+    this.#network.scheduler.note(this.#id, kind, detail, describe)
   }
 }
 

@@ -17,33 +17,27 @@ code, kbd { background: color-mix(in srgb, var(--line) 40%, transparent); paddin
 .controls { position: sticky; top: 0; background: var(--paper); padding: 8px 0; margin: 0; border-bottom: 1px solid var(--line) }
 .controls output { display: block; min-height: 3em; white-space: pre-line; color: var(--dim) }
 input { width: 320px; vertical-align: middle }
-.pair { display: flex; gap: 24px; align-items: flex-start } figure { margin: 0; flex: 1 1 0; min-width: 0; overflow-x: auto }
+.pair { display: flex; flex-wrap: wrap; gap: 24px; align-items: flex-start } figure { margin: 0; max-width: 100%; overflow-x: auto }
+pre { font-size: 12px; color: var(--dim) }
 figcaption { font-weight: 600; margin: 12px 0 } .failing figcaption { color: var(--bad) } .passing figcaption { color: var(--response) }
-/* Stacked figures use block layout, because a flex basis of 0 would collapse their height. */
-@media (max-width: 1000px) { .pair { display: block } }
-.pair:has([data-columns="many"]) { display: block }
-@media (max-width: 1700px) { .pair:has([data-columns="several"]) { display: block } }
 @media (pointer: coarse) { .keys { display: none } }
 .legend span { margin-right: 16px; white-space: nowrap }
 .legend .request { color: var(--good) } .legend .response { color: var(--response) }
 .legend .lost { color: var(--bad) } .legend .late, .legend .duplicate { color: var(--late) }
-svg { max-width: 100%; height: auto } svg text { font: 12px system-ui, sans-serif; fill: var(--ink) }
-.name { text-anchor: middle; font-weight: 600; font-size: 13px }
-.time { text-anchor: end; fill: var(--dim); font-size: 11px } .gap { fill: var(--dim); paint-order: stroke; stroke: var(--paper); stroke-width: 4 }
-.process { stroke: var(--ink); stroke-width: 1.5 } .database { stroke: var(--line); stroke-width: 5 }
-.fold { stroke: var(--line); stroke-dasharray: 2 5 }
-.skip > line { stroke: var(--dim); stroke-dasharray: 8 4 } .skip text { fill: var(--dim); paint-order: stroke; stroke: var(--paper); stroke-width: 4 }
+svg { max-width: 100%; height: auto } text { font: 12px ui-monospace, Menlo, Consolas, monospace; fill: var(--ink); white-space: pre }
+.name { text-anchor: middle; font-weight: 600 } .time { text-anchor: end } .time, .aside, .gap text, .skip text { fill: var(--dim) }
+.label rect { fill: var(--paper); opacity: .92 }
+.process { stroke: var(--dim); stroke-width: 1 } .database { stroke: var(--line); stroke-width: 5 }
 .step > line { stroke: var(--good); stroke-width: 1.6 } .step > path { fill: var(--good) }
+.gap > line, .skip > line { stroke: var(--dim); stroke-width: 1; stroke-dasharray: 2 5 }
 .response > line { stroke: var(--response) } .response > path { fill: var(--response) }
 .lost > line { stroke: var(--bad); stroke-dasharray: 6 4 } .step .cross { fill: var(--bad); text-anchor: middle; font-size: 18px }
-.faulted > line { stroke-width: 4 } .faulted .label { font-weight: 700; font-size: 13px }
+.faulted > line { stroke-width: 4 } .faulted text { font-weight: 700 }
 .late > line, .duplicate > line { stroke: var(--late) } .late > path, .duplicate > path { fill: var(--late) }
-.label { text-anchor: middle; font-size: 11px; paint-order: stroke; stroke: var(--paper); stroke-width: 4 }
-.lost .label { fill: var(--bad) } .late .label, .duplicate .label { fill: var(--late) }
-.note { font-size: 11px; fill: var(--dim); paint-order: stroke; stroke: var(--paper); stroke-width: 3 }
+.lost text { fill: var(--bad) } .late text, .duplicate text { fill: var(--late) } .emit text, .saga text { fill: var(--good) }
 circle { fill: var(--dim) } .commit circle { fill: var(--paper); stroke: var(--response); stroke-width: 3 }
-.crash .note, .pause .note, .jump .note, .fault .note { fill: var(--bad) } .pause circle, .jump circle, .fault circle { fill: var(--bad) }
-.violation > line { stroke: var(--bad); stroke-width: 2 } .violation text { fill: var(--bad); font-weight: 600; font-size: 13px; paint-order: stroke; stroke: var(--paper); stroke-width: 4 }
+.crash text, .pause text, .jump text, .fault text { fill: var(--bad) } .pause circle, .jump circle, .fault circle { fill: var(--bad) }
+.violation > line { stroke: var(--bad); stroke-width: 2 } .violation text { fill: var(--bad); font-weight: 600 }
 .later { opacity: .08 }
 /* On phones the diagram keeps its size and scrolls. In print the step controls are hidden. */
 @media (max-width: 700px) { main { padding: 12px } svg { max-width: none } input { width: 100% } }

@@ -12,6 +12,7 @@
 import { RACE_TRACE_DETAIL } from '../database/interleaver.ts'
 import { describeSagaChange } from '../sagas/describe.ts'
 import type { TraceStep } from '../trace.ts'
+import { nameRequest, nameResponse } from './message-text.ts'
 
 /** What happened to a message in transit. */
 export type DeliveryStatus = 'arrived' | 'late' | 'lost' | 'duplicate'
@@ -25,6 +26,7 @@ export interface Message {
   readonly arrivedUs: number
   readonly status: DeliveryStatus
   readonly text: string
+  readonly idempotencyKey?: string | undefined
   readonly isResponse: boolean
   /** The ID of the request and its response, such as `orders>payments#4`. */
   readonly exchange: string
@@ -43,11 +45,14 @@ export interface Mark {
     | 'jump'
     | 'write'
     | 'commit'
+    | 'emit'
     | 'fault'
     | 'skip'
     | 'saga'
     | 'violation'
   readonly text: string
+  /** The line of the user's code, such as `orders/service.ts:12`. */
+  readonly location?: string | undefined
 }
 
 /** Everything that one diagram shows. */
@@ -57,6 +62,8 @@ export interface DiagramModel {
   readonly marks: readonly Mark[]
   /** The number of messages that are not shown. */
   readonly omittedCount: number
+  /** Holdfast's own statements around the messages shown, which are listed instead of drawn. */
+  readonly frameworkStatements: readonly TraceStep[]
 }
 
 const MESSAGES_MAX = 32
@@ -64,6 +71,7 @@ const MESSAGES_MAX = 32
 /** The number of messages shown before and after each fault. */
 const MESSAGES_AROUND_FAULT = { before: 3, after: 5 }
 const MARKS_MAX = 120
+const FRAMEWORK_STATEMENTS_MAX = 300
 
 /** A message that takes longer than this is shown as late. Normal latency is always lower. */
 const LATE_US = 150_000
@@ -110,13 +118,16 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
     .flatMap(toMarks)
     .filter((mark) => isRelevant(mark, messages) || races.some((race) => isNearRace(mark, race)))
     .filter((mark, index, relevant) => !isRepeat(mark, relevant[index - 1]))
-    .reduce(mergeSimultaneous, [])
     .slice(-MARKS_MAX)
   return {
     lines: orderLifelines(messages, marks),
     messages,
     marks,
     omittedCount: all.length - messages.length,
+    frameworkStatements: steps
+      .filter((step) => step.kind === 'sql' && !isApplicationStatement(step))
+      .filter(({ source, atUs }) => isNearMessage(source, atUs, messages))
+      .slice(-FRAMEWORK_STATEMENTS_MAX),
   }
 }
 
@@ -172,9 +183,9 @@ function collectExchanges(steps: readonly TraceStep[]): readonly Exchange[] {
 function toMessages(exchange: Exchange, faultState: 'faulted' | 'unaffected'): readonly Message[] {
   const { id, sent, arrivals, served, responses, received } = exchange
   const [from = '', to = ''] = id.replace(/#\d+$/, '').split('>')
-  const requestText = sent.detail.replace(/ \d+ B \w+(?: key \w+)?$/, '')
+  const label = { text: nameRequest(sent), idempotencyKey: sent.info?.idempotencyKey }
   const common = { exchange: id, isFaulted: faultState === 'faulted' }
-  const lost = { ...common, from, to, isResponse: false, sentUs: sent.atUs, text: requestText }
+  const lost = { ...common, from, to, isResponse: false, sentUs: sent.atUs, ...label }
   const requests = arrivals.map((step): Message => {
     const status = served.has(step) ? deliveryStatus(step, sent) : 'lost'
     return { ...lost, arrivedUs: step.atUs, status }
@@ -185,7 +196,7 @@ function toMessages(exchange: Exchange, faultState: 'faulted' | 'unaffected'): r
   const responseMessages = responses
     .filter(({ detail }) => !detail.endsWith('to the duplicate'))
     .map((step): Message => {
-      const text = step.detail.split(' ', 1)[0] ?? ''
+      const text = nameResponse(step)
       const response = { ...common, from: to, to: from, isResponse: true, sentUs: step.atUs, text }
       if (received === undefined)
         return { ...response, arrivedUs: step.atUs + LOST_US, status: 'lost' }
@@ -200,22 +211,39 @@ function deliveryStatus(arrival: TraceStep, sent: TraceStep): DeliveryStatus {
   return arrival.atUs - sent.atUs > LATE_US ? 'late' : 'arrived'
 }
 
-/** Matches the framework's own statements, which would clutter the diagram. */
-const FRAMEWORK_STATEMENT = /\bhf\.|\bpg_|^(?:begin|set|savepoint|release|rollback|select)\b/i
+/** Matches the statements that control a transaction or use the framework's tables. */
+const FRAMEWORK_STATEMENT =
+  /\bhf\.|\bpg_|\bset_config\(|^(?:begin|set|savepoint|release|rollback|commit|select 1 ->)/i
+
+/** A commit counts if its transaction ran one of the application's statements. */
+function isApplicationStatement({ detail, info }: TraceStep): boolean {
+  if (/^commit\b/i.test(detail)) return info?.isInApplicationTransaction !== false
+  if (info?.operation !== undefined) return true
+  return info?.isInApplicationTransaction !== false && !FRAMEWORK_STATEMENT.test(detail)
+}
 
 /**
- * Returns true for a write or commit that belongs to a message shown, and for any other mark from
- * the first message on.
+ * Returns true for a write, commit or emitted event that belongs to a message shown, and for any
+ * other mark from the first message on.
  */
 function isRelevant({ kind, atUs, line }: Mark, messages: readonly Message[]): boolean {
-  const firstUs = messages[0]?.sentUs ?? 0
-  if (kind !== 'write' && kind !== 'commit') return atUs >= firstUs
+  const isRoutine = kind === 'write' || kind === 'commit' || kind === 'emit'
+  return isRoutine ? isNearMessage(line, atUs, messages) : atUs >= (messages[0]?.sentUs ?? 0)
+}
+
+/** Returns true if the service of a lifeline was handling one of the messages at about that time. */
+function isNearMessage(line: string, atUs: number, messages: readonly Message[]): boolean {
   return messages.some(
     ({ to, from, isResponse, sentUs, arrivedUs }) =>
-      line === `db:${isResponse ? from : to}` &&
+      serviceOf(line) === serviceOf(isResponse ? from : to) &&
       atUs >= (isResponse ? sentUs - SERVED_US : arrivedUs) &&
       atUs <= (isResponse ? sentUs : arrivedUs + SERVED_US),
   )
+}
+
+/** Returns `orders` for `orders`, `orders-2` and `db:orders`. */
+function serviceOf(line: string): string {
+  return line.replace(/^db:/, '').replace(/-\d+$/, '')
 }
 
 /** Returns true for a mark in the same database as a race and at about the same time. */
@@ -223,21 +251,13 @@ function isNearRace({ line, atUs }: Mark, race: TraceStep): boolean {
   return line === race.source && Math.abs(atUs - race.atUs) < RACE_US
 }
 
-/** Merges marks with the same lifeline and time into one, which keeps the kind of the first. */
-function mergeSimultaneous(marks: readonly Mark[], mark: Mark): readonly Mark[] {
-  const before = marks.at(-1)
-  const isSimultaneous =
-    before?.line === mark.line && before.atUs === mark.atUs && mark.line !== '*'
-  if (!isSimultaneous) return [...marks, mark]
-  return [...marks.slice(0, -1), { ...before, text: `${before.text}: ${mark.text}` }]
-}
-
 /** Returns true for a fault mark that is identical to the previous mark. */
 function isRepeat({ line, kind, text }: Mark, before: Mark | undefined): boolean {
   return kind === 'fault' && before?.line === line && before.text === text
 }
 
-function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
+function toMarks(step: TraceStep): readonly Mark[] {
+  const { atUs, source, kind, detail } = step
   const line = source.replace(/#\d+$/, '')
   if (kind === 'crash' && detail !== 'end of run') {
     return [{ line, atUs, kind: 'crash', text: `${source} ${detail}` }]
@@ -260,8 +280,8 @@ function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
   if (kind === 'failover') return [{ line, atUs, kind: 'fault', text: `fails over: ${detail}` }]
   if (kind === 'skip') return [{ line: '*', atUs, kind, text: `skipped ${detail}` }]
   if (kind === 'fault') return faultMark(atUs, detail)
-  if (kind === 'telemetry') return sagaMark(line, atUs, detail)
-  if (kind === 'sql') return sqlMark(line, atUs, detail)
+  if (kind === 'telemetry') return telemetryMark(line, atUs, detail)
+  if (kind === 'sql') return isApplicationStatement(step) ? [sqlMark(step)] : []
   if (kind === 'engine') {
     const text =
       detail === RACE_TRACE_DETAIL ? 'write after a stale read' : 'other transactions run first'
@@ -292,20 +312,19 @@ function faultMark(atUs: number, fault: string): readonly Mark[] {
   return [{ line: `db:${name}`, atUs, kind: 'fault', text }]
 }
 
-function sagaMark(line: string, atUs: number, detail: string): readonly Mark[] {
+function telemetryMark(line: string, atUs: number, detail: string): readonly Mark[] {
+  const [, event] = /^type=event\.emitted event=(\S+)/.exec(detail) ?? []
+  if (event !== undefined) return [{ line, atUs, kind: 'emit', text: `emitted ${event}` }]
   const text = describeSagaChange(detail)
   return text === undefined ? [] : [{ line, atUs, kind: 'saga', text }]
 }
 
-function sqlMark(line: string, atUs: number, detail: string): readonly Mark[] {
-  const [statement = ''] = detail.split(' -> ', 1)
-  if (/^commit\b/i.test(statement)) return [{ line, atUs, kind: 'commit', text: 'commit' }]
-  if (
-    FRAMEWORK_STATEMENT.test(statement) &&
-    !/^select\b(?!.*\bhf\.|.*\bpg_|.*\bset_config\()/i.test(statement)
-  )
-    return []
-  return [{ line, atUs, kind: 'write', text: statement }]
+function sqlMark({ source: line, atUs, detail, info }: TraceStep): Mark {
+  const [statement = '', result = ''] = detail.split(' -> ')
+  const kind = /^commit\b/i.test(statement) ? 'commit' : 'write'
+  const failure = result.startsWith('failed') ? 'failed: ' : ''
+  const text = `${failure}${kind === 'commit' ? 'commit' : statement}`
+  return { line, atUs, kind, text, location: info?.location }
 }
 
 /**

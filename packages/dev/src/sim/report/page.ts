@@ -10,6 +10,8 @@ export interface Figure {
   readonly caption: string
   readonly kind: string
   readonly svg: string
+  /** Holdfast's own statements, one line each. */
+  readonly frameworkSql: readonly string[]
 }
 
 /** The contents of the page. */
@@ -34,11 +36,11 @@ export function renderPage({ title, summary, replayCommand, figures, omittedCoun
 <style>${STYLE}</style>
 <main>
 <h1>${escapeHtml(title)}</h1>
-<ol>${summary.map((line) => `<li>${escapeHtml(line)}</li>`).join('')}</ol>
-<details open><summary>How to read the diagram</summary>
+<ol>${summary.map((line) => `<li>${escapeHtml(line).replaceAll(/`(.+?)`/g, '<code>$1</code>')}</li>`).join('')}</ol>
+<details><summary>How to read the diagram</summary>
 <p>${READING_GUIDE}</p>
-<p class="legend">${LEGEND}</p>
 </details>
+<p class="legend">${LEGEND}</p>
 <p class="controls"><label>Step <input type="range" id="step" min="0" max="0" value="0"></label>
 <span class="keys"><kbd>←</kbd> <kbd>→</kbd> previous or next step, <kbd>Home</kbd> <kbd>End</kbd> first or last step.</span>
 <output id="step-details" for="step"></output></p>
@@ -50,8 +52,12 @@ export function renderPage({ title, summary, replayCommand, figures, omittedCoun
 `
 }
 
-function renderFigure({ caption, kind, svg }: Figure): string {
-  return `<figure class="${kind}"><figcaption>${escapeHtml(caption)}</figcaption>${svg}</figure>`
+function renderFigure({ caption, kind, svg, frameworkSql }: Figure): string {
+  const folded =
+    frameworkSql.length === 0
+      ? ''
+      : `<details><summary>Holdfast's own SQL (${frameworkSql.length})</summary><pre>${frameworkSql.map(escapeHtml).join('\n')}</pre></details>`
+  return `<figure class="${kind}"><figcaption>${escapeHtml(caption)}</figcaption>${svg}${folded}</figure>`
 }
 
 const READING_GUIDE = `Each column is a process or a database, and time runs downward. Each arrow is a message, drawn

@@ -60,6 +60,6 @@ test('U1: the report loads no external resources and escapes all text', () => {
 
   assert.doesNotMatch(html, /<once>|src=|href=|url\(|@import/)
   assert.match(html, /&lt;once&gt;/)
-  assert.match(html, /s skipped/)
+  assert.match(html, /s later/)
   assert.match(html, /<code>holdfast replay hf1\.1\.none .*a&amp;b.*<\/code>/)
 })

@@ -22,7 +22,7 @@ import { type ExecutionContext, runAs } from '../current-process.ts'
 import { randomFor } from '../prng.ts'
 import { NOT_QUEUED, type QueueEntry, EventQueue } from './event-queue.ts'
 import { progress, flushMicrotasks } from '../real-timers.ts'
-import type { Trace } from '../trace.ts'
+import type { StepInfo, Trace } from '../trace.ts'
 
 /**
  * A scheduled event. If `run` returns a promise, time stands still until it settles, so `run` must
@@ -186,8 +186,8 @@ export class Scheduler {
   }
 
   /** Adds a line to the trace at the current time. */
-  note(source: string, kind: string, detail: string): void {
-    this.#trace.add(this.#nowUs, source, kind, detail)
+  note(source: string, kind: string, detail: string, describe?: () => StepInfo): void {
+    this.#trace.add(this.#nowUs, source, kind, detail, describe)
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * Finds the line of the user's code that a handler failure comes from.
+ * Finds the line of the user's code that a handler failure or a statement comes from.
  *
  * An exception usually has that line in its stack. A SQL error does not, because it is created when
  * the database responds, so the stack of each statement is captured when it is sent. An invalid
@@ -14,15 +14,37 @@ import {
   type SqlExecutor,
   type System,
   findUserLocation,
+  currentContext,
   currentTransaction,
 } from 'holdfast/internal'
+import type { Query } from '../database/transaction-state.ts'
 import { findFunctionLocation } from '../patch/function-location.ts'
+import type { StepInfo } from '../trace.ts'
 
 /** A query builder can put many frames between the handler and the executor. */
 const FRAMES_MAX = 40
 
 /** For the error of each failed statement, the stack at the time the statement was sent. */
 const statementStacks = new WeakMap<object, Error>()
+
+/** The handler that sent a statement. */
+interface Sender {
+  readonly text: string
+  readonly stack: Error
+  readonly context: ReturnType<typeof currentContext>
+}
+
+/** A statement is recognized by its array of parameters, which reaches the server unchanged. */
+const senders = new WeakMap<readonly unknown[], Sender>()
+
+/** Returns the handler and the line that sent a statement, or nothing if no handler sent it. */
+export function findStatementOrigin({ text, params }: Query): StepInfo {
+  const sender = params && senders.get(params)
+  if (sender?.text !== text) return {}
+  const { stack, context } = sender
+  const location = findUserLocation(stack.stack)
+  return { operation: context?.operation, traceId: context?.trace.traceId, location }
+}
 
 /** Captures the current stack. V8 formats it only if `stack` is read. */
 export function captureStack(): Error {
@@ -45,11 +67,12 @@ export function withStatementStacks(service: Service): Service {
 function withStackCapture(executor: SqlExecutor): SqlExecutor {
   return {
     // Returns the original promise, so that tracing does not change the order of execution.
-    query: <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
+    query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
       // The `catch` below marks a rejection as handled. Skip it once the transaction has ended, so
       // that a rejection that the handler ignores is still reported as unhandled.
       if (currentTransaction() === undefined) return executor.query<Row>(text, params, rowMode)
       const stack = captureStack()
+      senders.set(params, { text, stack, context: currentContext() })
       const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, rowMode)
       rows.catch((error: unknown) => {
         if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stack)
