@@ -41,10 +41,11 @@ test('the report names events, keys and source lines, and none of its labels ove
 })
 
 test('collecting the details for a report does not change the run', async () => {
-  const run = async (keepTrace: boolean): Promise<string | undefined> =>
-    (await simulateEach(smallSystem, { ...scenario, plan, postgres, keepTrace }))[0]?.hash
+  const [kept] = await simulateEach(smallSystem, { ...scenario, plan, postgres, keepTrace: true })
+  const [plain] = await simulateEach(smallSystem, { ...scenario, plan, postgres })
 
-  assert.equal(await run(true), await run(false))
+  assert.ok(kept?.steps?.some(({ info }) => info?.location !== undefined))
+  assert.equal(kept?.hash, plain?.hash)
 })
 
 type Box = Readonly<Record<'x' | 'y' | 'width' | 'height', number>>

@@ -14,6 +14,7 @@
  */
 import {
   describeKeys,
+  keysOf,
   findRepeatedWrite,
   hasDatabase,
   findNoOpWrite,
@@ -57,7 +58,11 @@ const COMPARATIVE_HEURISTICS: readonly Heuristic[] = [
 ]
 
 /** The heuristics to use when no other one applies. */
-const FALLBACK_HEURISTICS: readonly Heuristic[] = [explainLastFault, explainLastWrite]
+const FALLBACK_HEURISTICS: readonly Heuristic[] = [
+  explainLastFault,
+  explainChangedKey,
+  explainLastWrite,
+]
 
 /** Returns the line of the failure summary that says where to look. */
 export function diagnose(shrunk: ShrinkResult): string {
@@ -74,7 +79,23 @@ export function diagnose(shrunk: ShrinkResult): string {
 
 function explainRepeatedRequest({ shrunk, steps, passing, fault }: Evidence): string | undefined {
   const repeated = fault === undefined ? undefined : findSuspectRepeat(shrunk, steps)
-  if (repeated === undefined) return undefined
+  return repeated && describeRepeat(repeated, steps, passing)
+}
+
+/** An invariant that reads no table is probably about a callee whose writes are not in the trace. */
+function explainChangedKey({ steps, passing }: Evidence): string | undefined {
+  if (steps.some(({ kind }) => kind === 'read')) return undefined
+  const repeated = findRepeatedRequests(steps).findLast(
+    (each) => !hasDatabase(steps, each.edge) && keysOf(each, steps).size > 1,
+  )
+  return repeated && describeRepeat(repeated, steps, passing)
+}
+
+function describeRepeat(
+  repeated: RepeatedRequest,
+  steps: readonly TraceStep[],
+  passing: readonly TraceStep[],
+): string {
   const { edge, request, exchanges } = repeated
   const [, callee = 'the callee'] = edge.split('>')
   const write = isHarmful(repeated, steps, passing) ? findRepeatedWrite(repeated, steps) : undefined

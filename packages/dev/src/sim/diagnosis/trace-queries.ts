@@ -117,12 +117,20 @@ export function findRepeatedWrite(
   return repeats?.[0] && quoteStatement(repeats[0])
 }
 
+/** Returns the idempotency keys of the copies of a request, with `undefined` for a copy without one. */
+export function keysOf(
+  { exchanges }: RepeatedRequest,
+  steps: readonly TraceStep[],
+): ReadonlySet<string | undefined> {
+  return new Set(exchanges.map((each) => findSent(steps, each)?.info?.idempotencyKey))
+}
+
 /** Says which idempotency keys the copies of a request had. */
-export function describeKeys({ exchanges }: RepeatedRequest, steps: readonly TraceStep[]): string {
-  const keys = new Set(exchanges.map((each) => findSent(steps, each)?.info?.idempotencyKey))
+export function describeKeys(repeated: RepeatedRequest, steps: readonly TraceStep[]): string {
+  const keys = keysOf(repeated, steps)
   const [first] = keys
   if (keys.size > 1) return 'with different idempotency keys'
-  return first === undefined ? 'without an idempotency key' : `with the idempotency key '${first}'`
+  return first === undefined ? 'without an idempotency key' : `with the idempotency key ${first}`
 }
 
 /** Returns true if the callee of this edge has a database. */

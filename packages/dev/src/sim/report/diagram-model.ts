@@ -308,7 +308,8 @@ function faultMark(atUs: number, fault: string): readonly Mark[] {
     /^(db-connection-lost:(?:before|after)|sql-error:|slow-statement:)(?: ?)(\w+)#/.exec(fault) ??
     []
   if (name === undefined) return []
-  const text = STATEMENT_FAULT_LABELS[prefix ?? ''] ?? `connection lost ${prefix?.split(':')[1]}`
+  const text =
+    STATEMENT_FAULT_LABELS[prefix ?? ''] ?? `connection lost ${prefix?.split(':')[1]} a statement`
   return [{ line: `db:${name}`, atUs, kind: 'fault', text }]
 }
 

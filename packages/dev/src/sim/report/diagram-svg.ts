@@ -14,6 +14,8 @@ import { escapeHtml, truncate } from './escape.ts'
 const COLUMN_PX = { usual: 170, database: 140 }
 const ROW_PX = { labeled: 20, arrival: 8 }
 const CHARACTER_PX = 7.3
+/** A diagram that is wider than the page shrinks to this fraction, and then scrolls. */
+const SCALE_MIN = 0.85
 /** The width of the time axis, and the height of the lifelines' names. */
 const [LEFT_PX, TOP_PX] = [90, 40]
 /** The maximum lengths of a label and of the key or location after it, in characters. */
@@ -134,7 +136,7 @@ class Drawing {
     )
     const size = `width="${width}" height="${height}" viewBox="0 0 ${width} ${height}"`
     const elements = [...lifelines, ...this.#shapes, ...this.#labels].join('\n')
-    return `<svg ${size} role="img" aria-label="${description}">${elements}</svg>`
+    return `<svg ${size} style="min-width: ${Math.round(width * SCALE_MIN)}px" role="img" aria-label="${description}">${elements}</svg>`
   }
 
   #addTime(atUs: number): void {
