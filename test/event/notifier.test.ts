@@ -38,7 +38,7 @@ async function waitFor(condition: () => boolean | Promise<boolean>): Promise<voi
 const listeners = async (): Promise<number> => {
   const { rows } = await database.query<{ n: number }>(
     `select count(*)::int as n from pg_stat_activity
-     where query = 'listen hf_outbox' and datname = current_database()`,
+     where query = 'listen "hf.outbox"' and datname = current_database()`,
   )
   return rows[0]?.n ?? 0
 }
@@ -129,7 +129,7 @@ describe('notifications between processes', () => {
     await waitFor(async () => (await listeners()) === 1)
 
     await database.query(
-      `select pg_terminate_backend(pid) from pg_stat_activity where query = 'listen hf_outbox'`,
+      `select pg_terminate_backend(pid) from pg_stat_activity where query = 'listen "hf.outbox"'`,
     )
     await waitFor(async () => (await listeners()) === 0)
 

@@ -11,6 +11,7 @@ export {
   type CampaignOptions,
   connectPglite,
   connectPostgres,
+  type DatabaseCredentials,
   ensureDatabase,
   fetchHandler,
   fromPg,

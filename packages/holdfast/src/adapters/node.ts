@@ -16,7 +16,10 @@ import {
   type World,
 } from '../world/index.ts'
 import { connectPglite } from './pglite/pglite.ts'
-import { connectPostgres, ensureDatabase, databaseExists, withDatabase } from './postgres/pool.ts'
+import { type CredentialsProvider, passwordFromFile } from './postgres/credentials.ts'
+import { databaseExists, ensureDatabase } from './postgres/ensure-database.ts'
+import { connectPostgres, type PostgresOptions } from './postgres/pool.ts'
+import { describeDatabase, parseUrl, withDatabase } from './postgres/url.ts'
 
 /** Creates a `World` from the Node.js clock, timers and random source, and the given network. */
 export function nodeWorld(network: Network): World {
@@ -34,24 +37,47 @@ export function nodeWorld(network: Network): World {
 export async function connectService(
   config: Config,
   service: Service,
-  { createIfMissing = true }: { readonly createIfMissing?: boolean } = {},
+  { createIfMissing = true, credentials }: ConnectOptions = {},
 ): Promise<ConnectionPool> {
-  const { databaseUrls, databaseUrl, poolSize, directory } = config
-  const serviceUrl = databaseUrls.get(service.name)
-  if (serviceUrl !== undefined) return connectPostgres({ url: serviceUrl, poolSize })
-  if (databaseUrl === undefined) {
-    const files = join(directory, 'db', service.name)
+  const postgres = postgresOptionsOf(config, service, credentials)
+  if (postgres === undefined) {
+    const files = join(config.directory, 'db', service.name)
     if (!createIfMissing && !existsSync(files)) throw missingDatabaseError(service, files)
     return connectPglite({ directory: files })
   }
-  const base = decodeURIComponent(new URL(databaseUrl).pathname.slice(1)) || 'holdfast'
-  const name = `${base}_${service.name.toLowerCase()}`
-  const url = createIfMissing
-    ? await ensureDatabase(databaseUrl, name)
-    : withDatabase(databaseUrl, name)
-  if (!createIfMissing && !(await databaseExists(url)))
-    throw missingDatabaseError(service, `the database '${name}'`)
-  return connectPostgres({ url, poolSize })
+  const { databaseUrl } = config
+  if (databaseUrl !== undefined && !config.databaseUrls.has(service.name)) {
+    const name = databaseNameOf(databaseUrl, service)
+    if (createIfMissing) await ensureDatabase(databaseUrl, name, postgres)
+    else if (!(await databaseExists(databaseUrl, name, postgres)))
+      throw missingDatabaseError(service, describeDatabase(databaseUrl, name))
+  }
+  return connectPostgres(postgres)
+}
+
+interface ConnectOptions {
+  readonly createIfMissing?: boolean
+  /** Takes precedence over a password file. */
+  readonly credentials?: CredentialsProvider | undefined
+}
+
+/** Returns how to connect to a service's database, or `undefined` if it is embedded. */
+export function postgresOptionsOf(
+  { databaseUrls, databaseUrl, databasePasswordFiles, poolSize }: Config,
+  service: Service,
+  provider?: CredentialsProvider,
+): PostgresOptions | undefined {
+  const url =
+    databaseUrls.get(service.name) ??
+    (databaseUrl && withDatabase(databaseUrl, databaseNameOf(databaseUrl, service)))
+  if (url === undefined) return undefined
+  const file = databasePasswordFiles.get(service.name)
+  const fallback = file === undefined ? undefined : passwordFromFile(file)
+  return { url, poolSize, credentials: async () => (await provider?.()) ?? fallback?.() }
+}
+
+function databaseNameOf(serverUrl: string, service: Service): string {
+  return `${parseUrl(serverUrl).database || 'holdfast'}_${service.name.toLowerCase()}`
 }
 
 /**

@@ -20,6 +20,7 @@ import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { connectService, nodeWorld } from './node.ts'
+import type { DatabaseCredentials } from './postgres/credentials.ts'
 import { openServiceNetworks } from './service-networks.ts'
 
 /** Options for `serve`. */
@@ -67,6 +68,16 @@ export interface ServeOptions {
    */
   readonly etcd?: EtcdOptions
   /**
+   * Returns the current database credentials of a service. It is called before each new connection,
+   * so it should cache what is expensive. If it fails or is too slow, the connection fails with
+   * HF_DB_UNREACHABLE (effect none).
+   *
+   * @defaultValue `DATABASE_PASSWORD_FILE` or else the URL, which also apply if it returns `undefined`
+   */
+  readonly databaseCredentials?: (
+    service: string,
+  ) => DatabaseCredentials | undefined | Promise<DatabaseCredentials | undefined>
+  /**
    * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
    * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
    * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
@@ -109,7 +120,8 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       isDevelopment: nodeEnv === 'development',
       environment,
       overrides: options.overrides,
-      connect: async (service) => connectService(config, service),
+      connect: async (service) => 
+        connectService(config, service, { credentials: () => options.databaseCredentials?.(service.name) }),
       onTelemetry,
       onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),

@@ -30,23 +30,24 @@ const LEAVE: Statement = { text: `select set_config('role', null, true)`, params
 /** An aborted transaction accepts only this statement, so nothing can be sent before it. */
 const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\s[^;]*;?\s*$/i
 
-/** Returns the executor for application code. It is `tx` itself if the service has no `tenancy`. */
+/** Returns the executor for application code. All of its statements must go through it. */
 export function confineToTenant(
   { tenancy }: Pick<Service, 'tenancy'>,
   tx: Transaction,
   principal: Principal | undefined,
 ): SqlExecutor {
-  if (tenancy === undefined) return tx
+  if (tenancy === undefined) return tx.application
   if (principal?.tenant === undefined) {
     const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown')
     if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
   }
   const enter = { text: ENTER, params: [tenancy.role, principal?.tenant ?? ''] }
   return {
+    '~schema': tx.schema,
     query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
       const before = ROLLBACK_TO.test(text) ? [] : [enter]
       const result = tx
-        .queryAll([...before, { text, params, rowMode }, LEAVE])
+        .queryAll([...before, { text, params, rowMode, isApplication: true }, LEAVE])
         // The caller wrote the statement and specifies its row type.
         .then((results) => results[before.length] as Rows<Row>)
       // The commit reports a failed statement that was not awaited.
@@ -73,7 +74,7 @@ const INSPECT_ROLE = `
     (select min(c.oid::regclass::text) from pg_class c
      where c.relrowsecurity and not c.relforcerowsecurity and pg_has_role(r.oid, c.relowner, 'usage')) as owned,
     (select min(c.oid::regclass::text) from pg_class c join pg_policy p on p.polrelid = c.oid
-     where not c.relrowsecurity) as disabled
+     where not c.relrowsecurity and has_schema_privilege(r.oid, c.relnamespace, 'usage')) as disabled
   from pg_roles r where rolname = $1`
 
 interface RoleRow {

@@ -11,7 +11,7 @@
  *
  * Source: Kleppmann, How to do distributed locking (2016).
  */
-import { STALE_TOKEN_SQLSTATE, type Statement } from '../db/index.ts'
+import { inFrameworkSchema, STALE_TOKEN_SQLSTATE, type Statement } from '../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { LeaderLease, SqlExecutor } from '../model/index.ts'
 
@@ -45,11 +45,12 @@ export function fenceStatement({ name, token, holder }: LeaderLease): Statement 
  * })
  */
 export async function fence(tx: SqlExecutor, lease: LeaderLease): Promise<void> {
+  const executor = inFrameworkSchema(tx)
   // The limits come first, because the client may be paused as soon as it has the lock.
-  await tx.query(LIMIT_TRANSACTION, [String(Math.ceil(lease.ttlMs))])
+  await executor.query(LIMIT_TRANSACTION, [String(Math.ceil(lease.ttlMs))])
   const { text, params } = fenceStatement(lease)
   const { rows } = await rejectStale(
-    tx.query<{ marker: string | null }>(`${text}, ${READ_MARKER} as marker`, params),
+    executor.query<{ marker: string | null }>(`${text}, ${READ_MARKER} as marker`, params),
     `token ${lease.token} no longer holds the lease of '${lease.name}'`,
   )
   if (rows[0]?.marker === 'on') return
@@ -82,8 +83,9 @@ export async function acceptToken(
       fix: 'Send `String(lease.token)`.',
     })
   }
+  const executor = inFrameworkSchema(tx)
   await rejectStale(
-    tx.query(acceptTokenSql(name, BigInt(token))),
+    executor.query(acceptTokenSql(name, BigInt(token))),
     `token ${token} of '${name}' is lower than one that was already accepted`,
   )
 }

@@ -59,8 +59,9 @@ export class HeldLeases {
     return lease === undefined || lease.deadline.hasPassed() ? undefined : lease
   }
 
-  /** Releases all leases. */
+  /** Releases all leases. The next renewal is then due at once. */
   async release(): Promise<void> {
+    this.#nextRenewal = Deadline.in(this.#options.clock, 0)
     await this.#releaseLeases([...this.#held.values()])
   }
 

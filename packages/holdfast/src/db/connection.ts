@@ -12,7 +12,7 @@
  *       its open transaction.
  *   N4. Pipelined statements run in order, as if each were sent separately.
  */
-import type { Rows, RowMode, SqlExecutor } from '../model/index.ts'
+import type { Rows, RowMode } from '../model/index.ts'
 
 /**
  * Describes one SQL statement. Without `params` it is a script, which may contain several
@@ -35,10 +35,29 @@ export interface Statement {
    * Without pipelining it is skipped, because those statements may run in separate transactions.
    */
   readonly isSetting?: boolean
+  /**
+   * True if the application wrote the statement. It is sent unchanged, and its rows are read with
+   * the application's type parsers. Otherwise `hf.` stands for Holdfast's schema, except in a script.
+   */
+  readonly isApplication?: boolean | undefined
+  /**
+   * True if the adapter must not put a transaction around the statement when it is sent alone.
+   * Behind a pooler, the server then applies no timeout and none of the URL's settings.
+   */
+  readonly isStandalone?: boolean
 }
 
 /** Represents a database connection that the caller uses exclusively until it is released. */
-export interface Connection extends SqlExecutor {
+export interface Connection {
+  /** The schema of Holdfast's tables (`framework-schema.ts`). @defaultValue 'hf' */
+  readonly schema?: string | undefined
+  /** Runs one statement. The arguments are those of `Statement`. */
+  query<Row = Record<string, unknown>>(
+    text: string,
+    params?: readonly unknown[],
+    rowMode?: RowMode,
+    isApplication?: boolean,
+  ): Promise<Rows<Row>>
   /** Runs a multi-statement script without parameters. */
   script(text: string): Promise<void>
   /**
@@ -58,6 +77,11 @@ export interface ConnectionPool {
    * lease.
    */
   readonly exclusive: boolean
+  /**
+   * True for a real PostgreSQL server. Other services may use it too, and statements cost it
+   * resources, so an idle service polls it less often.
+   */
+  readonly isServer?: boolean
   /**
    * Waits up to `waitMsMax` for a connection.
    *
@@ -81,5 +105,7 @@ export interface ConnectionPool {
 
 /** Runs statements. Both connections and transactions implement it. */
 export interface Executor {
+  /** See `SqlExecutor`. */
+  readonly '~schema'?: string | undefined
   query<Row>(text: string, params?: readonly unknown[]): Promise<Rows<Row>>
 }

@@ -16,6 +16,7 @@ import { type World, sleep } from '../world/index.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
 import type { ConnectionPool, Statement } from './connection.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
+import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { PooledConnection } from './pooled-connection.ts'
 import { databaseError } from './sqlstate.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
@@ -44,12 +45,15 @@ export function openDatabase(
 }
 
 class PooledDatabase implements Database {
+  readonly '~schema' = DEFAULT_SCHEMA
   readonly exclusive: boolean
+  readonly isServer: boolean
   readonly #connections: ConnectionPool
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
 
   constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>) {
     this.exclusive = connections.exclusive
+    this.isServer = connections.isServer === true
     this.#connections = connections
     this.#world = world
   }

@@ -11,8 +11,14 @@
 import type { Rows, SqlExecutor, TransactionIsolation } from '../model/index.ts'
 import type { Statement } from './connection.ts'
 
-/** Runs statements in an open transaction. */
+/**
+ * Runs Holdfast's statements in an open transaction. The application gets `application` instead.
+ */
 export interface Transaction extends SqlExecutor {
+  /** The schema of Holdfast's tables, which a script must name itself (`qualify`). */
+  readonly schema: string
+  /** Runs the application's statements, which are sent exactly as they are written. */
+  readonly application: SqlExecutor
   /**
    * Runs several statements in order and returns the rows of each. They share one round trip if the
    * connection supports pipelining.
@@ -57,6 +63,8 @@ export interface TransactionOptions {
 /** Provides access to the database that one service owns. */
 export interface Database {
   readonly exclusive: boolean
+  /** See `ConnectionPool.isServer`. */
+  readonly isServer?: boolean
   /** Runs one statement in its own transaction. `timeoutMs` defaults to 5 s. */
   query<Row = Record<string, unknown>>(
     text: string,

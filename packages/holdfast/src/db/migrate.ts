@@ -19,6 +19,7 @@
  */
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
+import { qualify } from './framework-schema.ts'
 import {
   type Migration,
   checksumOf,
@@ -69,14 +70,15 @@ const TIMEOUT_MS_DEFAULT = 300_000
  */
 const TABLE_LOCK_MS_MAX = 5_000
 
-/** The advisory lock key is the bytes of 'hold' and 'fast'. */
-const LOCK = 'select pg_advisory_xact_lock(1752132708, 1717662580)'
+/** The first key is the bytes of 'hold'. The second differs for each service in a database. */
+const LOCK = `select pg_advisory_xact_lock(1752132708, hashtext('hf.migration'))`
 
 /**
  * Checked before the table is created. Otherwise every start would rewrite the table's comments,
  * and a write to the system catalog makes all sessions replan their statements.
  */
-const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists`
+const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
+  to_regnamespace(split_part('hf.migration', '.', 1)) is not null as "hasSchema"`
 
 /**
  * Applies the pending migrations, starting with Holdfast's own.
@@ -164,9 +166,12 @@ async function withMigrationLock<T>(
 ): Promise<T> {
   return database.transaction({ timeoutMs, lockTimeoutMs: timeoutMs }, async (tx) => {
     await tx.query(LOCK)
-    const { rows } = await tx.query<{ exists: boolean }>(TABLE_EXISTS)
+    const { rows } = await tx.query<{ exists: boolean; hasSchema: boolean }>(TABLE_EXISTS)
     if (rows[0]?.exists !== true) {
-      await tx.script(`set local client_min_messages = warning; ${MIGRATION_TABLE}`)
+      // `if not exists` would need the privilege to create schemas even if this one exists.
+      const createSchema = rows[0]?.hasSchema === true ? '' : `create schema ${tx.schema};`
+      const createTable = qualify(MIGRATION_TABLE, tx.schema)
+      await tx.script(`set local client_min_messages = warning; ${createSchema}${createTable}`)
     }
     return work(tx)
   })
@@ -187,7 +192,7 @@ async function applyNext(
     const newer = records.filter((each) => isNewer(each, available))
     return { newer: newer.map((each) => toStep(scope, each)) }
   }
-  await apply(tx, next)
+  await apply(tx, scope === 'hf' ? { ...next, sql: qualify(next.sql, tx.schema) } : next)
   await tx.query(
     'insert into hf.migration (scope, number, name, checksum) values ($1, $2, $3, $4)',
     [scope, next.number, next.name, checksumOf(next)],

@@ -17,6 +17,7 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import type { Timers } from '../world/index.ts'
 import type { Connection, Statement } from './connection.ts'
+import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
 
 /**
  * Maximum number of queued statements. Exceeding it usually means that a loop is missing an
@@ -33,6 +34,8 @@ const OVERDUE_MS_MAX = 5_000
 
 /** Wraps a connection from `acquire` until `release`. */
 export class PooledConnection {
+  /** The schema of Holdfast's tables. */
+  readonly schema: string
   readonly #connection: Connection
   readonly #deadline: Deadline
   readonly #timers: Timers
@@ -42,6 +45,7 @@ export class PooledConnection {
   #cancelTimer = (): void => {}
 
   constructor(connection: Connection, deadline: Deadline, timers: Timers) {
+    this.schema = connection.schema ?? DEFAULT_SCHEMA
     this.#connection = connection
     this.#deadline = deadline
     this.#timers = timers
@@ -68,7 +72,10 @@ export class PooledConnection {
    * Sends several statements, pipelined if possible, and returns the rows of each. Rejects with the
    * first error.
    */
-  async runAll<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+  async runAll<Row>(written: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+    const { schema } = this
+    const statements =
+      schema === DEFAULT_SCHEMA ? written : written.map((each) => inSchema(each, schema))
     return this.run((connection) =>
       connection.runPipelined === undefined
         ? runSequentially<Row>(connection, statements)
@@ -136,18 +143,23 @@ export class PooledConnection {
   }
 }
 
+function inSchema(statement: Statement, schema: string): Statement {
+  if (statement.isApplication === true || statement.params === undefined) return statement
+  return { ...statement, text: qualify(statement.text, schema) }
+}
+
 /** Runs statements on a connection that does not support pipelining. Stops at the first error. */
 async function runSequentially<Row>(
   connection: Connection,
   statements: readonly Statement[],
 ): Promise<readonly Rows<Row>[]> {
   const results: Rows<Row>[] = []
-  for (const { text, params, rowMode, isSetting = false } of statements) {
+  for (const { text, params, rowMode, isApplication, isSetting = false } of statements) {
     if (isSetting) results.push(NO_ROWS)
     // oxlint-disable-next-line no-await-in-loop -- a connection runs one statement at a time.
     else if (params === undefined) results.push(await connection.script(text).then(() => NO_ROWS))
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    else results.push(await connection.query<Row>(text, params, rowMode))
+    else results.push(await connection.query<Row>(text, params, rowMode, isApplication))
   }
   return results
 }

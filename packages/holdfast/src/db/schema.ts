@@ -1,5 +1,6 @@
 /**
- * The tables that Holdfast keeps in a service's database, in the schema `hf`.
+ * The tables that Holdfast keeps in a service's database, in the schema `hf` or the one that
+ * `framework-schema.ts` names.
  *
  * They share the service's database because their rows must commit in the same transaction as the
  * handler's writes. They are migrated in the same way as the service's tables, and before them.
@@ -15,7 +16,6 @@ import { LEADER_TABLES } from './tables/leader.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
-create schema if not exists hf;
 create table if not exists hf.migration (
   scope      text        not null,
   number     int         not null,

@@ -16,9 +16,10 @@
  */
 import type { Deadline } from '../time/index.ts'
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
-import type { Rows, RowMode } from '../model/index.ts'
+import type { Rows, RowMode, SqlExecutor } from '../model/index.ts'
 import type { Statement } from './connection.ts'
 import type { Transaction, TransactionOptions } from './database.ts'
+import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { type PooledConnection, timeoutError, waitUntilSettled } from './pooled-connection.ts'
 import { databaseError, isServerError } from './sqlstate.ts'
 
@@ -173,6 +174,9 @@ function withConnectionRole(statements: readonly Statement[]): readonly Statemen
 const NO_ROWS = { rows: [], rowCount: 0 }
 
 class OpenTransaction implements Transaction {
+  readonly '~schema' = DEFAULT_SCHEMA
+  readonly schema: string
+  readonly application: SqlExecutor
   readonly commitCallbacks: (() => void)[] = []
   readonly #pooled: PooledConnection
   readonly #buildBeginScript: () => string
@@ -194,6 +198,12 @@ class OpenTransaction implements Transaction {
   constructor(pooled: PooledConnection, begin: () => string) {
     this.#pooled = pooled
     this.#buildBeginScript = begin
+    this.schema = pooled.schema
+    this.application = {
+      '~schema': pooled.schema,
+      query: (text, params, rowMode) =>
+        this.#start({ text, params: params ?? [], rowMode, isApplication: true }),
+    }
   }
 
   /** True once a statement has been sent. */
@@ -215,13 +225,17 @@ class OpenTransaction implements Transaction {
     this.#isOpen = false
   }
 
-  // Not `async`, because that would return a second promise, whose rejection would be unhandled.
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
     rowMode?: RowMode,
   ): Promise<Rows<Row>> {
-    const result = this.#query<Row>({ text, params: params ?? [], rowMode })
+    return this.#start({ text, params: params ?? [], rowMode })
+  }
+
+  // Not `async`, because that would return a second promise, whose rejection would be unhandled.
+  #start<Row>(statement: Statement): Promise<Rows<Row>> {
+    const result = this.#query<Row>(statement)
     // `commit` reports a failed statement that was not awaited, so it must not also cause an
     // unhandled rejection.
     if (this.#isOpen) result.catch(() => undefined)

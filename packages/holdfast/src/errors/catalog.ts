@@ -296,6 +296,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the embedded database is in use by another process',
     fix: 'Stop the other process, or set HOLDFAST_DIR to a different directory.',
   },
+  HF_DB_SHARED: {
+    effect: 'none',
+    status: 500,
+    title: "two services would share Holdfast's tables",
+    fix: 'Give each service its own database, or its own schema and role.',
+  },
   HF_MIGRATION_CHANGED: {
     effect: 'none',
     status: 500,

@@ -18,6 +18,7 @@
  *
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
+import { inFrameworkSchema } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import {
   type Contract,
@@ -31,7 +32,11 @@ import {
 import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
 import type { World } from '../world/index.ts'
 import { capture } from '../serialization/index.ts'
-import { BacklogGauge, createEmitter, prepareOutboxWrite, writeEvents } from '../outbox/index.ts'
+import { BacklogGauge, createEmitter, notifyOnCommit, prepareOutboxWrite, writeEvents } from '../outbox/index.ts'
+import { Deadline } from '../time/index.ts'
+
+/** One notification ends a relay's sleep. One in every transaction would serialize their commits. */
+const NOTIFY_INTERVAL_MS = 1_000
 
 /**
  * Has one function for each event that the contract declares, such as `outbox.placed(executor,
@@ -76,26 +81,31 @@ export function outboxOf<C extends Contract>(
   }
   // A placeholder for the caller's database. The backlog gauge uses only its identity.
   const database = {}
-  // Holdfast cannot know whether the caller commits, so it reports no telemetry and does not wake
-  // the relay.
+  // Holdfast cannot know whether the caller commits, so it reports no telemetry.
   const serviceContext = { service, system, world, database, onTelemetry: () => {}, wake: () => {} }
   const edges = system.eventEdges.filter(({ source }) => source === name)
   const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
+  let nextNotification = Deadline.in(world.clock, 0)
   const emit =
     (event: string) =>
-    async (executor: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
+    async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
+      const executor = inFrameworkSchema(tx)
       const emitted = createEmitter(contract)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
       await gauge.measureInTransaction(executor)
       const flushed = await writeEvents(serviceContext, executor, pendingEvents)
+      if (nextNotification.hasPassed()) {
+        nextNotification = Deadline.in(world.clock, NOTIFY_INTERVAL_MS)
+        await notifyOnCommit(executor)
+      }
       flushed.afterCommit()
       return { dropped: flushed.dropped }
     }
   const cancel =
     (event: string) =>
     async (executor: SqlExecutor, cancelId: string): Promise<number> => {
-      const emitted = createEmitter(contract, executor)
+      const emitted = createEmitter(contract, inFrameworkSchema(executor))
       const count = (await emitted.emit[event]?.cancel(cancelId)) ?? 0
       prepareOutboxWrite(serviceContext, await emitted.collect()).afterCommit()
       return count
@@ -134,8 +144,9 @@ export async function runOnce<T>(
   key: string,
   work: () => Promise<T>,
 ): Promise<OnceResult<T>> {
+  const framework = inFrameworkSchema(executor)
   const keyClaim = { scope: SCOPE, id: key }
-  if (await claim(executor, keyClaim)) {
+  if (await claim(framework, keyClaim)) {
     const value = await work()
     const stored = capture(ANY_JSON, value, 'output')
     if (stored.issues !== undefined) {
@@ -146,10 +157,10 @@ export async function runOnce<T>(
       })
     }
     const body = JSON.stringify({ value: stored.json })
-    await storeResponse(executor, keyClaim, { status: 200, body })
+    await storeResponse(framework, keyClaim, { status: 200, body })
     return { value, isReplayed: false }
   }
-  const record = await findRecord(executor, keyClaim)
+  const record = await findRecord(framework, keyClaim)
   if (record?.state !== 'done' || record.body === undefined) {
     throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
       detail: `the key '${key}' was canceled`,
@@ -166,9 +177,10 @@ export async function runOnce<T>(
  * false and changes nothing if the work has already completed.
  */
 export async function cancelKey(executor: SqlExecutor, key: string): Promise<boolean> {
+  const framework = inFrameworkSchema(executor)
   const keyClaim = { scope: SCOPE, id: key }
   return (
-    (await insertTombstone(executor, keyClaim)) ||
-    (await findRecord(executor, keyClaim))?.state === 'cancelled'
+    (await insertTombstone(framework, keyClaim)) ||
+    (await findRecord(framework, keyClaim))?.state === 'cancelled'
   )
 }

@@ -34,6 +34,8 @@ export interface Config {
   readonly databaseUrl: string | undefined
   /** The database URLs of individual services, by service name. */
   readonly databaseUrls: ReadonlyMap<string, string>
+  /** The files that hold the services' database passwords, by service name. */
+  readonly databasePasswordFiles: ReadonlyMap<string, string>
   /** The endpoints that were set with `HOLDFAST_URL_<NAME>`, by service name. */
   readonly endpoints: ReadonlyMap<string, EndpointConfig>
   /** The authentication header for each external service, by service name. */
@@ -98,6 +100,7 @@ export function readConfig(environment: Environment, system: System): Config {
     databaseUrls: readByName(names, (name) =>
       readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
     ),
+    databasePasswordFiles: readByName(names, (name) => readPasswordFile(environment, name)),
     endpoints: readByName(names, (name) =>
       readEndpointConfig(environment, `HOLDFAST_URL_${toEnvName(name)}`, problems),
     ),
@@ -212,12 +215,17 @@ function readDatabaseUrl(
 ): string | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
-  const url = URL.canParse(text) ? new URL(text) : undefined
-  if (url?.protocol === 'postgres:' || url?.protocol === 'postgresql:') return text
+  // `pg` accepts forms that are not valid URLs, so the adapter checks the rest.
+  if (/^(?:(?:postgres|pg|tcp)[\w+]*:\/\/|socket:|\/)/i.test(text)) return text
   problems.push(
     `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
   )
   return undefined
+}
+
+function readPasswordFile(environment: Environment, service: string): string | undefined {
+  const name = 'DATABASE_PASSWORD_FILE'
+  return environment[`${name}_${toEnvName(service)}`] || environment[name] || undefined
 }
 
 function readNats(environment: Environment, problems: string[]): Config['nats'] {

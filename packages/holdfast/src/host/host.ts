@@ -24,6 +24,7 @@ import { expireAllLeases } from '../coordination/index.ts'
 import { edgeOperations, type Service, type System } from '../model/index.ts'
 import { guardListener, type TelemetryListener } from '../telemetry/index.ts'
 import {
+  claimSchema,
   type ConnectionPool,
   migrate,
   type MigrateResult,
@@ -152,6 +153,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
+      await claimSchema(database, service.name)
       const migrated = await migrate(database, migrations)
       await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.

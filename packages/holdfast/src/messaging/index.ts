@@ -28,6 +28,7 @@ export {
   findOrphanedEvents,
 } from './dead-letters/orphaned.ts'
 export type { RelayHealth } from './relay/health.ts'
+export { type DueAt, IdleBackoff } from './relay/idle-backoff.ts'
 export { createRelay } from './relay/relay.ts'
 export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
 export { Wakeup } from './relay/wakeup.ts'

@@ -27,6 +27,8 @@ export type RowMode = 'object' | 'array'
  * strings.
  */
 export interface SqlExecutor {
+  /** For Holdfast's own use: the name by which statements refer to its schema, if that is known. */
+  readonly '~schema'?: string | undefined
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],

@@ -2,7 +2,7 @@
  * The transactional outbox: writes events with the transaction that emits them, and reads them for
  * the relay.
  */
-export { adjustBacklog, BacklogGauge } from './backlog.ts'
+export { adjustBacklog, BacklogGauge, backlogOf } from './backlog.ts'
 export { purgeCancelable } from './cancellation.ts'
 export {
   type Emitter,
@@ -13,6 +13,7 @@ export {
 } from './emit-buffer.ts'
 export { LongTransactionMonitor } from './long-transaction-monitor.ts'
 export { LowWatermarks } from './low-watermark.ts'
+export { notifyOnCommit, OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'
 export { KEY_LENGTH_MAX, partitionOf, PARTITIONS } from './partition.ts'
 export { queryWithRelaySettings } from './planner-settings.ts'
 export {

@@ -9,7 +9,7 @@
  */
 import { createHash } from 'node:crypto'
 import { parsePrincipal, qualifyId } from '../auth/index.ts'
-import type { Executor } from '../db/index.ts'
+import { type Executor, inFrameworkSchema } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import {
   type AnyPrincipal,
@@ -37,7 +37,8 @@ import {
 
 /**
  * Starts a saga in the transaction of `executor`, for code that does not run in a Holdfast handler.
- * The service's host must use the same database. It picks the saga up within a second of the commit.
+ * The service's host must use the same database. It picks the saga up within a second of the commit,
+ * or within 4 seconds if it is idle.
  *
  * @param options - `principal` is the user for whom the steps run. It is parsed with the contract's
  *   schema, and its tenant owns the saga. By default there is none.
@@ -73,9 +74,10 @@ export async function startSaga<Input>(
     JSON.stringify(progress),
   ]
   const storedId = qualifyId(principal?.tenant, id)
-  const { rowCount } = await executor.query(START_SQL, [saga.name, storedId, ...values])
+  const framework = inFrameworkSchema(executor)
+  const { rowCount } = await framework.query(START_SQL, [saga.name, storedId, ...values])
   if (rowCount === 1) return { id, isNew: true }
-  const same = await executor.query(
+  const same = await framework.query(
     `select 1 from hf.saga where name = $1 and id = $2 and fingerprint = $3
        and context->'principal'->>'id' is not distinct from $4`,
     [saga.name, storedId, fingerprint, principal?.id ?? null],
@@ -129,7 +131,7 @@ export async function getSaga<State>(
   const storedId = qualifyId(options.tenant ?? currentPrincipal()?.tenant, id)
   if (unstorable(storedId) !== undefined) return undefined
   // The JSON is read as text, because an application's driver can have its own type parsers.
-  const { rows } = await executor.query<{
+  const { rows } = await inFrameworkSchema(executor).query<{
     status: SagaStatus
     progress: string
     stuck: string | null

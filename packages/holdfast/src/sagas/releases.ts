@@ -50,6 +50,12 @@ export const HEARTBEAT_MS = 10_000
 /** True for a row of `hf.saga_definition` whose release is live. */
 export const DEFINITION_LIVE_SQL = `last_seen_at > now() - interval '30 seconds'`
 
+const SELECT_REGISTERED = `
+  select name, hash, outline, ${DEFINITION_LIVE_SQL} as "isLive",
+    (extract(epoch from first_seen_at) * 1000)::float8 as "firstSeenMs",
+    (extract(epoch from last_ran_at) * 1000)::float8 as "lastRanMs"
+  from hf.saga_definition`
+
 /** The number of states per outdated definition that are validated at startup. */
 const SAMPLE_SIZE = 1_000
 
@@ -193,21 +199,33 @@ export class Release {
 
   /** Marks this release as live. */
   async heartbeat(): Promise<void> {
-    await this.#database.query(
+    await this.#renew('select')
+  }
+
+  /** Does the work of `load` and `heartbeat` in one statement. */
+  async loadWithHeartbeat(): Promise<void> {
+    this.#registered = await this.#renew(SELECT_REGISTERED)
+  }
+
+  async #renew(select: string): Promise<readonly Registered[]> {
+    const { rows } = await this.#database.query<Registered>(
       `with control as (
          insert into hf.saga_control (name) select name from unnest($1::text[]) as own(name)
          where name <> '' and name not in (select name from hf.saga_control)
-         order by name on conflict do nothing)
-       insert into hf.saga_definition (name, hash, outline)
-       select name, hash, outline::jsonb
-       from unnest($1::text[], $2::text[], $3::text[]) as own(name, hash, outline) order by name
-       on conflict (name, hash) do update set last_seen_at = clock_timestamp(), last_ran_at = clock_timestamp()`,
+         order by name on conflict do nothing),
+       renewed as (
+         insert into hf.saga_definition (name, hash, outline)
+         select name, hash, outline::jsonb
+         from unnest($1::text[], $2::text[], $3::text[]) as own(name, hash, outline) order by name
+         on conflict (name, hash) do update set last_seen_at = clock_timestamp(), last_ran_at = clock_timestamp())
+       ${select}`,
       [
         this.#own.map(({ name }) => name),
         this.#own.map(({ hash }) => hash),
         this.#own.map(({ outline }) => JSON.stringify(outline)),
       ],
     )
+    return rows
   }
 
   /**
@@ -275,12 +293,7 @@ export class Release {
 
   /** Reads the definitions of all releases. */
   async load(): Promise<void> {
-    const { rows } = await this.#database.query<Registered>(
-      `select name, hash, outline, ${DEFINITION_LIVE_SQL} as "isLive",
-         (extract(epoch from first_seen_at) * 1000)::float8 as "firstSeenMs",
-         (extract(epoch from last_ran_at) * 1000)::float8 as "lastRanMs"
-       from hf.saga_definition`,
-    )
+    const { rows } = await this.#database.query<Registered>(SELECT_REGISTERED)
     this.#registered = rows
   }
 

@@ -193,5 +193,5 @@ function isFinished(status: SagaStatus): boolean {
 }
 
 function frameworkExecutor(tx: Transaction): Executor {
-  return { query: (text, params) => tx.frameworkQuery(text, params) }
+  return { '~schema': tx['~schema'], query: (text, params) => tx.frameworkQuery(text, params) }
 }

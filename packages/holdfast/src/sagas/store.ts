@@ -128,6 +128,16 @@ export async function poll(database: Database, names: readonly string[]): Promis
   return rows
 }
 
+/** Returns a SQL expression for the time at which `poll` next finds work for these sagas. */
+export function selectNextWake(names: readonly string[], bind: (value: unknown) => string): string {
+  return `least(
+    (select wake_at from hf.saga where not is_ready and wake_at is not null order by wake_at limit 1),
+    (select now() from unnest(${bind(names)}::text[]) as wanted(name) left join hf.saga_control using (name)
+     where is_paused is not true and (
+       select true from hf.saga where saga.name = wanted.name and is_ready order by key limit 1)
+     limit 1))`
+}
+
 /** Returns the next keys that have ready sagas, in order. It reads one index entry per key. */
 export async function findReadyKeys(
   database: Database,

@@ -80,8 +80,7 @@ export class StrandedSagaMonitor {
       await this.#wakeup.wait(this.#serviceContext.world.timers, Math.max(0, delayMs))
       if (this.#isStopping) return
       try {
-        await this.#renewIfDue()
-        await this.#release.load()
+        await (this.#takeHeartbeat() ? this.#release.loadWithHeartbeat() : this.#release.load())
         for (const other of this.#release.others) {
           if (!other.isLive && !this.#isExamined(other)) await this.#examine(other)
         }
@@ -94,10 +93,11 @@ export class StrandedSagaMonitor {
     /* oxlint-enable no-await-in-loop */
   }
 
-  async #renewIfDue(): Promise<void> {
-    if (!this.#nextHeartbeat.hasPassed()) return
+  /** Returns true if a heartbeat is due, and schedules the next one. */
+  #takeHeartbeat(): boolean {
+    if (!this.#nextHeartbeat.hasPassed()) return false
     this.#nextHeartbeat = Deadline.in(this.#serviceContext.world.clock, HEARTBEAT_MS)
-    await this.#release.heartbeat()
+    return true
   }
 
   #isExamined(other: Registered): boolean {
@@ -116,7 +116,7 @@ export class StrandedSagaMonitor {
     /* oxlint-disable no-await-in-loop -- Each page starts after the previous one. */
     for (let after: string | undefined = ''; after !== undefined;) {
       if (this.#isStopping) return
-      await this.#renewIfDue()
+      if (this.#takeHeartbeat()) await this.#release.heartbeat()
       const { rows }: { rows: readonly Candidate[] } = await database.query<Candidate>(
         `select id, token, progress from hf.saga
          where name = $1 and id > $3 and definition = $2 and expires_at is null

@@ -11,7 +11,7 @@
  */
 import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
 import { isHoldfastError } from '../errors/index.ts'
-import { Wakeup } from '../messaging/index.ts'
+import { IdleBackoff, Wakeup } from '../messaging/index.ts'
 import type { Call, Saga } from '../model/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import { Deadline } from '../time/index.ts'
@@ -21,12 +21,13 @@ import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
-import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll } from './store.ts'
+import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, selectNextWake } from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
 
 const SLOTS = 32
 const POLL_MS = 1_000
 const PURGE_MS = 60_000
+const IDLE_PURGE_MS = 600_000
 
 /** Bounds the search for a key below its limit. The next search continues where this one ended. */
 const KEY_PAGES_MAX = 8
@@ -77,6 +78,7 @@ class SagaWorker implements BackgroundWorker {
   readonly #monitor: StrandedSagaMonitor
   readonly #queues: ReadonlyMap<string, Queue>
   readonly #wakeup = new Wakeup()
+  readonly #idle: IdleBackoff
   readonly #runs = new Map<Promise<void>, AbortController>()
   #owner = ''
   #claims = 0
@@ -90,6 +92,7 @@ class SagaWorker implements BackgroundWorker {
     this.#serviceContext = serviceContext
     this.#calls = calls
     this.#runtime = sagaRuntimeOf(serviceContext)
+    this.#idle = new IdleBackoff(serviceContext)
     this.#release = new Release(database, service.sagas)
     this.#monitor = new StrandedSagaMonitor(serviceContext, this.#release, (error) =>
       this.#reportError(error),
@@ -149,6 +152,7 @@ class SagaWorker implements BackgroundWorker {
 
   #wake(queue: Queue | undefined): void {
     if (queue !== undefined) queue.mayHaveReady = true
+    this.#idle.markBusy()
     this.#wakeup.signal()
   }
 
@@ -159,12 +163,30 @@ class SagaWorker implements BackgroundWorker {
       try {
         if (this.#nextPoll.hasPassed()) await this.#poll()
         for (const queue of this.#queues.values()) await this.#fill(queue)
+        if (this.#runs.size > 0) this.#idle.markBusy()
+        if (this.#idle.isIdle && !this.#nextPurge.hasPassed()) await this.#sleep()
       } catch (error) {
+        this.#idle.markBusy()
         this.#reportError(error)
       }
       await this.#wakeup.wait(timers, Math.max(0, this.#nextPoll.remainingMs()))
     }
     /* oxlint-enable no-await-in-loop */
+  }
+
+  async #sleep(): Promise<void> {
+    const { database, world } = this.#serviceContext
+    const names = [...this.#queues.keys()]
+    let nextPurge = Deadline.in(world.clock, IDLE_PURGE_MS)
+    await this.#idle.sleep(this.#wakeup, (bind) => selectNextWake(names, bind), {
+      dueInMs: () => nextPurge.remainingMs(),
+      run: async () => {
+        const hasMore = (await purgeExpired(database)) >= BATCH_ROWS
+        nextPurge = Deadline.in(world.clock, hasMore ? POLL_MS / 10 : IDLE_PURGE_MS)
+      },
+    })
+    // The operator's settings may have changed, so a poll precedes the next claim.
+    this.#nextPoll = Deadline.in(world.clock, 0)
   }
 
   async #poll(): Promise<void> {

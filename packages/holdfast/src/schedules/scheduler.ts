@@ -1,17 +1,17 @@
 /**
  * The background worker that polls `hf.schedule`, claims the slots that are due and runs them.
  *
- * Every instance runs one, and there is no leader. An idle scheduler sends one read per second,
+ * Every instance runs one, and there is no leader. It sends one read per second until it is idle,
  * however many schedules the service has. It ignores rows that its release does not declare.
  */
 import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
 import { isHoldfastError, unreachable } from '../errors/index.ts'
-import { Wakeup } from '../messaging/index.ts'
+import { IdleBackoff, Wakeup } from '../messaging/index.ts'
 import { slotsOf } from '../model/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import { formatTimestamp } from '../world/index.ts'
 import { runAttempt } from './attempt.ts'
-import { changeSchedule, insertSchedule, readNowMs, readSchedules, type Stored } from './store.ts'
+import { changeSchedule, insertSchedule, readNowMs, readSchedules, selectNextStep, type Stored } from './store.ts'
 import {
   chooseStep,
   type DeclaredSchedule,
@@ -45,6 +45,7 @@ class Scheduler implements BackgroundWorker {
   readonly #declared: ReadonlyMap<string, DeclaredSchedule>
   readonly #runs = new Map<string, Promise<void>>()
   readonly #wakeup = new Wakeup()
+  readonly #idle: IdleBackoff
   readonly #shutdown = new AbortController()
   #polling: Promise<void> = Promise.resolve()
   #isStopping = false
@@ -52,6 +53,7 @@ class Scheduler implements BackgroundWorker {
   constructor(serviceContext: ServiceContext, calls: CallFactory) {
     this.#serviceContext = serviceContext
     this.#calls = calls
+    this.#idle = new IdleBackoff(serviceContext)
     this.#declared = new Map(
       serviceContext.service.schedules.map((each) => [
         each.name,
@@ -80,10 +82,14 @@ class Scheduler implements BackgroundWorker {
   async #pollUntilStopped(): Promise<void> {
     while (!this.#isStopping) {
       const delayMs = await this.#poll().catch((error: unknown) => {
+        this.#idle.markBusy()
         this.#reportError(error)
         return POLL_INTERVAL_MS
       })
-      await this.#wakeup.wait(this.#serviceContext.world.timers, delayMs)
+      if (this.#runs.size > 0 || !this.#idle.isIdle)
+        await this.#wakeup.wait(this.#serviceContext.world.timers, delayMs)
+      else
+        await this.#idle.sleep(this.#wakeup, (bind) => selectNextStep([...this.#declared.values()], bind))
     }
   }
 

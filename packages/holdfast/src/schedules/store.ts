@@ -24,6 +24,22 @@ export async function readSchedules(database: Database): Promise<readonly Stored
   return rows.map(({ nowMs, ...state }) => ({ state, nowMs }))
 }
 
+/**
+ * Returns a SQL expression for the time at which one of these schedules next needs a step. That is
+ * now if its row is missing, is challenged or has another release's expression.
+ */
+export function selectNextStep(
+  declared: readonly Pick<ScheduleState, 'name' | 'cron' | 'timeZone'>[],
+  bind: (value: unknown) => string,
+): string {
+  const columns = (['name', 'cron', 'timeZone'] as const).map(
+    (key) => `${bind(declared.map((each) => each[key]))}::text[]`,
+  )
+  return `(select min(case when next_at is null or challenged_at is not null then now() else next_at end)
+    from unnest(${columns.join(', ')}) as declared(name, cron, time_zone)
+      left join hf.schedule using (name, cron, time_zone))`
+}
+
 /** Returns the database's time. */
 export async function readNowMs(database: Database): Promise<number> {
   const { rows } = await database.query<{ nowMs: number }>(`select ${NOW}`)

@@ -44,6 +44,7 @@ export function withStatementStacks(service: Service): Service {
 
 function withStackCapture(executor: SqlExecutor): SqlExecutor {
   return {
+    '~schema': executor['~schema'],
     // Returns the original promise, so that tracing does not change the order of execution.
     query: <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
       // The `catch` below marks a rejection as handled. Skip it once the transaction has ended, so

@@ -32,7 +32,8 @@ const TIMEOUT_MS = 2_000
 
 const CREATE_TABLES = `
   select pg_advisory_xact_lock(4851091);
-  create schema if not exists hf_registry;
+  -- "if not exists" would need the privilege to create schemas even if this one exists.
+  do $$ begin if to_regnamespace('hf_registry') is null then create schema hf_registry; end if; end $$;
   create table if not exists hf_registry.instance (
     name    text        not null,
     origin  text        not null,

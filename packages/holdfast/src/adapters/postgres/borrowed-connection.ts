@@ -2,17 +2,19 @@
  * Keeps one connection of an application's `pg.Pool` checked out, so that its user never waits
  * behind the application's queries.
  */
-import type { ConnectionPool } from '../../db/index.ts'
+import { type ConnectionPool, SERVICE_SCHEMA_SQL } from '../../db/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import type { Rows } from '../../model/index.ts'
 import { nodeTimers } from '../../world/index.ts'
+import { DEFAULT_TYPES } from './driver-isolation.ts'
 
 /** The part of a `pg.PoolClient` that Holdfast uses. */
 export interface PgPoolClientLike {
-  query(
-    text: string,
-    params?: unknown[],
-  ): Promise<{ readonly rows: unknown[]; readonly rowCount: number | null }>
+  query(config: {
+    text: string
+    values?: unknown[]
+    types?: typeof DEFAULT_TYPES
+  }): Promise<{ readonly rows: unknown[]; readonly rowCount: number | null }>
   on(event: 'error', listener: () => void): unknown
   release(destroy: boolean): void
 }
@@ -30,6 +32,7 @@ export interface PgPoolLike {
  */
 export function borrowConnection(pool: PgPoolLike): ConnectionPool {
   let borrowed: Promise<PgPoolClientLike> | undefined
+  let schema: string | undefined
   const discard = (which: Promise<PgPoolClientLike> | undefined): void => {
     if (which === undefined || which !== borrowed) return
     borrowed = undefined
@@ -47,19 +50,30 @@ export function borrowConnection(pool: PgPoolLike): ConnectionPool {
       // After a timeout, the next call waits for the same request instead of queuing another.
       const current = (borrowed ??= borrow())
       const client = await within(current, waitMsMax)
+      schema ??= await within(findSchema(client), waitMsMax).catch((error: unknown) => {
+        discard(current)
+        throw error
+      })
       return {
+        schema,
         // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `Connection`.
         async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
-          const { rows, rowCount } = await client.query(text, [...params])
+          const { rows, rowCount } = await client.query({ text, values: [...params], types: DEFAULT_TYPES })
           // `Row` is the type that the author of the statement declared.
           return { rows: rows as Row[], rowCount: rowCount ?? rows.length }
         },
-        script: async (text) => void (await client.query(text)),
+        script: async (text) => void (await client.query({ text })),
         release: ({ broken }) => discard(broken ? current : undefined),
       }
     },
     close: async () => discard(borrowed),
   }
+}
+
+async function findSchema(client: PgPoolClientLike): Promise<string> {
+  const text = `select ${SERVICE_SCHEMA_SQL} as schema`
+  const { rows } = await client.query({ text, types: DEFAULT_TYPES })
+  return String(Reflect.get(Object(rows[0]), 'schema'))
 }
 
 async function within<T>(pending: Promise<T>, ms: number): Promise<T> {

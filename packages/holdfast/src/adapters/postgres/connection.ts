@@ -11,20 +11,22 @@
  *   C2. Every error from a dead client carries either a SQLSTATE of class 08 or the server's own
  *       code.
  *   C3. A prepared statement name is never reused, by any connection or process, because a pooler
- *       may hand one process's connection to another.
+ *       may hand one process's connection to another. Behind a known pooler, nothing is prepared.
  *   C4. A commit whose wait for a synchronous standby was canceled does not count as a success.
  *   C5. Statements that are sent together are atomic, and COMMIT succeeds only if the server's
  *       command tag is COMMIT.
  *
- * Only the public API of `pg` is used (ADR 0036).
+ * Only the public API of `pg` is used (ADR 0036), and the client's `processID`.
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { Client, type ClientConfig, DatabaseError, type QueryResult } from 'pg'
+import { type Client, type ClientConfig, DatabaseError, type QueryResult } from 'pg'
 import type { Rows, RowMode } from '../../model/index.ts'
 import { type Connection, isStalePreparedStatement, type Statement } from '../../db/index.ts'
 import { nodeRandom, randomHex } from '../../world/index.ts'
 import { getArrayRowParser } from '../sql-clients/array-row-parsers.ts'
+import { createClient, DEFAULT_TYPES } from './driver-isolation.ts'
+import { type Session, startTransaction } from './session.ts'
 
 /** The error for a connection that was lost without an error code from the server or the socket. */
 export class ConnectionLost extends Error {
@@ -48,7 +50,9 @@ const PREPARED_TOTAL_MAX = 500
  */
 const PLAIN_INSERT = /^\s*insert\s(?!.*\b(?:from|join|using)\s+(?!unnest\b|\())/is
 
-const BEGIN: Statement = { text: 'begin' }
+/** How long a graceful close may take before the stream is destroyed. */
+const END_MS_MAX = 5_000
+
 const COMMIT: Statement = { text: 'commit' }
 
 const ARRAY_ROWS = { rowMode: 'array', types: { getTypeParser: getArrayRowParser } }
@@ -57,6 +61,8 @@ const ARRAY_ROWS = { rowMode: 'array', types: { getTypeParser: getArrayRowParser
 export class PgConnection {
   /** Called for each NOTIFY on a channel that this connection listens on. */
   onNotification = (): void => {}
+  /** Set once after the connection is opened. PGlite has none. */
+  session: Session | undefined
   readonly #client: Client
   readonly #stream: Duplex
   #closeReason: Error | undefined
@@ -96,7 +102,7 @@ export class PgConnection {
     makeStream: () => Socket | Duplex,
   ): Promise<PgConnection> {
     const stream = makeStream()
-    const client = new Client({ ...config, stream: () => stream })
+    const client = createClient({ ...config, stream: () => stream })
     const connection = new PgConnection(client, stream, config.pipeline === true)
     try {
       await connection.#client.connect()
@@ -105,6 +111,11 @@ export class PgConnection {
       connection.destroy()
       throw error
     }
+  }
+
+  /** The process ID that the server or the pooler announced. */
+  get processId(): unknown {
+    return Reflect.get(this.#client, 'processID')
   }
 
   /** True while statements can be sent. */
@@ -133,8 +144,9 @@ export class PgConnection {
     text: string,
     params: readonly unknown[] = [],
     rowMode?: RowMode,
+    isApplication?: boolean,
   ): Promise<Rows<Row>> {
-    return this.#send<Row>({ text, params, rowMode })
+    return this.#send<Row>({ text, params, rowMode, isApplication })
   }
 
   async script(text: string): Promise<void> {
@@ -146,12 +158,10 @@ export class PgConnection {
    * Rejects with the first error.
    */
   async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    // `pg` ends each statement with a Sync message, which commits it unless a transaction is open.
-    const needsTransaction =
-      statements.length > 1 &&
-      this.#client.getTransactionStatus() === 'I' &&
-      !/^begin\b/.test(statements[0]?.text ?? '')
-    const all = needsTransaction ? [BEGIN, ...statements, COMMIT] : statements
+    const { all, isWrapped } =
+      this.#client.getTransactionStatus() === 'I'
+        ? startTransaction(statements, this.session?.settings)
+        : { all: statements, isWrapped: false }
     // `pg` converts parameters one statement at a time, and a failure would not stop the COMMIT.
     for (const { params = [] } of all.slice(0, -1)) params.forEach(assertConvertible)
     this.#stream.cork()
@@ -161,7 +171,7 @@ export class PgConnection {
       if (result.status === 'rejected') throw result.reason
       return result.value
     })
-    return needsTransaction ? results.slice(1, -1) : results
+    return isWrapped ? results.slice(1, -1) : results
   }
 
   /** True if several statements can be in flight at once. */
@@ -175,6 +185,7 @@ export class PgConnection {
   #getPreparedName({ text, isPlannedOnce = false }: Statement): string | undefined {
     const known = this.#names.get(text)
     const isFull = this.#names.size >= PREPARED_MAX || this.#preparedTotal >= PREPARED_TOTAL_MAX
+    if (this.session?.isPooled !== false) return undefined
     if (known !== undefined || !this.#canPipeline || isFull) return known
     if (!isPlannedOnce && !PLAIN_INSERT.test(text)) return undefined
     const name = `hf_${randomHex(nodeRandom, 12)}`
@@ -186,6 +197,12 @@ export class PgConnection {
   /** Closes the connection gracefully. */
   async end(): Promise<void> {
     await this.#client.end()
+  }
+
+  /** Closes the connection gracefully, or by force if the server does not respond. */
+  endInBackground(): void {
+    const timer = setTimeout(() => this.destroy(), END_MS_MAX).unref()
+    void Promise.allSettled([this.end()]).then(() => clearTimeout(timer))
   }
 
   /** Closes the stream immediately. The server rolls back any open transaction when it notices. */
@@ -218,7 +235,7 @@ export class PgConnection {
   }
 
   #submit(statement: Statement): Promise<QueryResult> {
-    const { text, params, rowMode } = statement
+    const { text, params, rowMode, isApplication } = statement
     if (params === undefined || text === COMMIT.text) return this.#client.query(text)
     const name = this.#getPreparedName(statement)
     const config = {
@@ -227,6 +244,7 @@ export class PgConnection {
       // The extended protocol allows only one statement, even without parameters.
       queryMode: 'extended',
       ...(name === undefined ? {} : { name }),
+      ...(isApplication === true ? {} : { types: DEFAULT_TYPES }),
       ...(rowMode === 'array' ? ARRAY_ROWS : {}),
     }
     return this.#client.query(config)
@@ -247,7 +265,9 @@ export function checkout(
 ): Connection {
   let isCheckedOut = true
   return {
-    query: (text, params, rowMode) => connection.query(text, params, rowMode),
+    schema: connection.session?.schema,
+    query: (text, params, rowMode, isApplication) =>
+      connection.query(text, params, rowMode, isApplication),
     script: (text) => connection.script(text),
     ...(connection.canPipeline ? { runPipelined: (all) => connection.runPipelined(all) } : {}),
     release: (options) => {

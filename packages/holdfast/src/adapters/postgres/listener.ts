@@ -6,7 +6,10 @@
  *       notifications can be lost.
  *   E2. `onNotification` is called once after each connect, to cover notifications that were missed
  *       while disconnected.
+ *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
+ *       client has the server connection next.
  */
+import { qualify } from '../../db/index.ts'
 import { nodeTimers, sleep } from '../../world/index.ts'
 import type { PgConnection } from './connection.ts'
 
@@ -36,7 +39,10 @@ async function listenWithReconnect(
   while (!stop.aborted) {
     try {
       // oxlint-disable-next-line no-await-in-loop -- only one connection is open at a time.
-      await listenUntilClosed(await open(), channel, onNotification, stop)
+      const connection = await open()
+      if (connection.session?.isPooled === true) return connection.endInBackground()
+      // oxlint-disable-next-line no-await-in-loop -- as above.
+      await listenUntilClosed(connection, channel, onNotification, stop)
     } catch {
       // E1: ignored, because the pool's other connections report the same failure.
     }
@@ -53,7 +59,7 @@ async function listenUntilClosed(
 ): Promise<void> {
   try {
     connection.onNotification = onNotification
-    await connection.script(`listen ${channel}`)
+    await connection.script(`listen "${qualify(channel, connection.session?.schema)}"`)
     onNotification()
     while (connection.isAlive && !stop.aborted) {
       // oxlint-disable-next-line no-await-in-loop -- polls until the connection ends.

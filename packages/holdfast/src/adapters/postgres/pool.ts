@@ -6,22 +6,24 @@
  * and the server rolls the transaction back.
  *
  * Invariants: N1 to N3 of `db/connection.ts`, and
- *   G1. No error message or cause contains the password.
+ *   G4. An unused connection is closed within twice `IDLE_MS_MAX`, unless it is the last one.
  */
-import { Socket } from 'node:net'
-import { Client } from 'pg'
-import { HoldfastError } from '../../errors/index.ts'
-import { type Connection, type ConnectionPool, databaseError } from '../../db/index.ts'
+import type { Connection, ConnectionPool } from '../../db/index.ts'
+import { assertKnownOptions } from '../../model/index.ts'
 import { nodeClock, nodeTimers, sleep } from '../../world/index.ts'
-import { checkout, PgConnection } from './connection.ts'
+import { checkout, type PgConnection } from './connection.ts'
+import { CONNECT_MS_MAX, Connector } from './connector.ts'
+import type { CredentialsProvider } from './credentials.ts'
 import { listenOn } from './listener.ts'
 import { Semaphore } from './semaphore.ts'
+
+export { ensureDatabase } from './ensure-database.ts'
 
 /** The location of the server and the size of the pool. */
 export interface PostgresOptions {
   /**
-   * The connection URL, such as `postgres://user:password@host:5432/name`. It may include libpq
-   * parameters.
+   * The connection URL, such as `postgres://user:password@host:5432/name`. It may have any form
+   * that `pg` accepts, and may lead to a pooler such as PgBouncer.
    */
   readonly url: string
   /**
@@ -30,64 +32,48 @@ export interface PostgresOptions {
    * @defaultValue 10
    */
   readonly poolSize?: number
+  /**
+   * Called before each new connection, for credentials that rotate. If it fails or is too slow, the
+   * connection fails with HF_DB_UNREACHABLE (effect none).
+   *
+   * @defaultValue the credentials in `url`
+   */
+  readonly credentials?: CredentialsProvider | undefined
 }
 
 /** The maximum number of callers waiting for a connection. Further callers fail immediately. */
 const WAITERS_MAX = 1_000
 
-/** The idle time after which a connection starts sending TCP keepalive probes, in milliseconds. */
-const KEEP_ALIVE_DELAY_MS = 30_000
+/** A connection that is unused for this long is closed, as in `pg.Pool`. */
+const IDLE_MS_MAX = 10_000
 
 /** How long `close` waits for connections that are still in use, in milliseconds. */
 const CLOSE_MS_MAX = 5_000
 
 /** Creates a PostgreSQL connection pool. No connection is opened until the first `acquire`. */
-export function connectPostgres({ url, poolSize = 10 }: PostgresOptions): ConnectionPool {
-  return new PostgresPool(url, poolSize)
+export function connectPostgres(options: PostgresOptions): ConnectionPool {
+  assertKnownOptions('connectPostgres', options, ['url', 'poolSize', 'credentials'])
+  const { url, poolSize = 10, credentials } = options
+  return new PostgresPool(new Connector(url, credentials), poolSize)
 }
-
-/**
- * Creates the database `name` on the server at `url` if it does not exist, and returns its URL.
- *
- * @throws HF_DB_UNREACHABLE (effect none) if the server or its `postgres` database rejects the
- *   connection.
- */
-export async function ensureDatabase(url: string, name: string): Promise<string> {
-  const target = withDatabase(url, name)
-  if (await databaseExists(target)) return target
-  const maintenance = await open(withDatabase(url, 'postgres'), CONNECT_MS_MAX)
-  try {
-    await maintenance.script(`create database "${name.replaceAll('"', '""')}"`)
-  } catch (error) {
-    // These codes mean that another process created it first: duplicate_database and
-    // unique_violation.
-    const code: unknown = error instanceof Error ? Reflect.get(error, 'code') : undefined
-    if (code !== '42P04' && code !== '23505') throw databaseError(error)
-  } finally {
-    await maintenance.end()
-  }
-  return target
-}
-
-const CONNECT_MS_MAX = 10_000
-
-/** The statement timeout, which equals the longest deadline that a caller can have. */
-const STATEMENT_MS_MAX = 60_000
 
 class PostgresPool implements ConnectionPool {
   readonly exclusive = false
-  readonly #url: string
+  readonly isServer = true
+  readonly #connector: Connector
   readonly #semaphore: Semaphore
   readonly #idle: PgConnection[] = []
   readonly #inUse = new Set<PgConnection>()
   readonly #listeners = new Set<() => void>()
   #isClosed = false
+  /** The fewest idle connections since the last sweep. That many were not needed in between. */
+  #idleMin = 0
+  #sweepTimer: NodeJS.Timeout | undefined
 
-  constructor(url: string, poolSize: number) {
-    this.#url = url
-    const name = describeServer(url)
+  constructor(connector: Connector, poolSize: number) {
+    this.#connector = connector
     this.#semaphore = new Semaphore({
-      name,
+      name: connector.description,
       slotsMax: poolSize,
       waitersMax: WAITERS_MAX,
       timers: nodeTimers,
@@ -99,7 +85,7 @@ class PostgresPool implements ConnectionPool {
     await this.#semaphore.acquire(waitMsMax)
     try {
       const remainingMs = waitMsMax - (nodeClock.monotonicMs() - startedMs)
-      const connection = this.#takeIdle() ?? (await open(this.#url, remainingMs))
+      const connection = this.#takeIdle() ?? (await this.#connector.open(remainingMs))
       this.#inUse.add(connection)
       return checkout(connection, (options) => this.#release(connection, options.broken))
     } catch (error) {
@@ -109,7 +95,7 @@ class PostgresPool implements ConnectionPool {
   }
 
   listen(channel: string, onNotification: () => void): () => void {
-    const unlisten = listenOn(() => open(this.#url, CONNECT_MS_MAX), channel, onNotification)
+    const unlisten = listenOn(() => this.#connector.open(CONNECT_MS_MAX), channel, onNotification)
     this.#listeners.add(unlisten)
     return () => {
       unlisten()
@@ -118,11 +104,12 @@ class PostgresPool implements ConnectionPool {
   }
 
   openDedicated(): ConnectionPool {
-    return new PostgresPool(this.#url, 1)
+    return new PostgresPool(this.#connector, 1)
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
+    clearTimeout(this.#sweepTimer)
     for (const unlisten of this.#listeners) unlisten()
     this.#semaphore.close()
     for (const connection of this.#idle.splice(0)) {
@@ -145,6 +132,7 @@ class PostgresPool implements ConnectionPool {
   #takeIdle(): PgConnection | undefined {
     for (;;) {
       const connection = this.#idle.pop()
+      this.#idleMin = Math.min(this.#idleMin, this.#idle.length)
       if (connection === undefined || connection.isAlive) return connection
     }
   }
@@ -154,75 +142,21 @@ class PostgresPool implements ConnectionPool {
     if (isBroken || this.#isClosed || !connection.isClean) connection.destroy()
     else this.#idle.push(connection)
     this.#semaphore.release()
+    this.#scheduleSweep()
+  }
+
+  #scheduleSweep(): void {
+    if (this.#sweepTimer !== undefined || this.#idle.length < 2) return
+    this.#idleMin = this.#idle.length
+    this.#sweepTimer = setTimeout(() => this.#closeUnused(), IDLE_MS_MAX).unref()
+  }
+
+  /** The last connection stays open, so that the next request or lease renewal does not wait. */
+  #closeUnused(): void {
+    this.#sweepTimer = undefined
+    const count = Math.min(this.#idleMin, this.#idle.length - 1)
+    for (const connection of this.#idle.splice(0, count)) connection.endInBackground()
+    this.#scheduleSweep()
   }
 }
 
-async function open(url: string, timeoutMs: number): Promise<PgConnection> {
-  const config = {
-    connectionString: url,
-    application_name: 'holdfast',
-    keepAlive: true,
-    // NAT gateways and firewalls silently drop connections that are idle for a few minutes.
-    keepAliveInitialDelayMillis: KEEP_ALIVE_DELAY_MS,
-    // Several statements of one transaction may be in flight. The layer above decides which ones.
-    pipeline: true,
-    // A value of 0 would disable the timeout.
-    connectionTimeoutMillis: Math.max(1, Math.ceil(timeoutMs)),
-    // This applies to statements outside a transaction, which set no timeout of their own.
-    statement_timeout: STATEMENT_MS_MAX,
-  }
-  try {
-    return await PgConnection.open(config, () => new Socket())
-  } catch (error) {
-    throw unreachableError(url, error)
-  }
-}
-
-/** Returns true if the database in this URL exists on the server. */
-export async function databaseExists(url: string): Promise<boolean> {
-  try {
-    await (await open(url, CONNECT_MS_MAX)).end()
-    return true
-  } catch (error) {
-    if (error instanceof HoldfastError && sqlStateOf(error) === '3D000') return false
-    throw error
-  }
-}
-
-function sqlStateOf({ data }: HoldfastError): unknown {
-  return data instanceof Object ? Reflect.get(data, 'sqlState') : undefined
-}
-
-function unreachableError(url: string, error: unknown): HoldfastError {
-  const { code, detail, data } = databaseError(error)
-  // A failure before the server responds has no code, only a message from `pg` such as 'timeout
-  // expired'.
-  const message = error instanceof Error ? error.message : String(error)
-  const reason = code === 'HF_DB_UNREACHABLE' ? detail : `could not open a connection: ${message}`
-  return new HoldfastError('HF_DB_UNREACHABLE', {
-    detail: `${describeServer(url)}: ${reason}`,
-    data,
-    cause: error,
-  })
-}
-
-/** Describes the server as `host:port/name`, without the user name or password. */
-function describeServer(url: string): string {
-  try {
-    const { host, port, database } = new Client({ connectionString: url })
-    return `PostgreSQL at ${host}:${port}/${database ?? ''}`
-  } catch {
-    // The cause is omitted because its message would repeat the URL, including the password.
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: 'the database URL is invalid (its value is not shown)',
-      fix: 'Use the form postgres://user:password@host:5432/name, and percent-encode special characters.',
-    })
-  }
-}
-
-/** Returns the URL of another database on the same server. */
-export function withDatabase(url: string, name: string): string {
-  const target = new URL(url)
-  target.pathname = `/${encodeURIComponent(name)}`
-  return target.href
-}

@@ -6,7 +6,7 @@ import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
+import { claimSchema, type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
@@ -36,6 +36,7 @@ export async function withEachDatabase<T>(
     try {
       if (!creates && !(await hasHoldfastSchema(database)))
         throw missingDatabaseError(service, 'this database')
+      await claimSchema(database, service.name)
       results.push(await work(service, database))
     } finally {
       await database.close()

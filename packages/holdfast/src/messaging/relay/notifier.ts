@@ -13,14 +13,13 @@
  *   H2. A lost notification only delays delivery by one poll interval.
  */
 import type { Database } from '../../db/index.ts'
+import { OUTBOX_CHANNEL } from '../../outbox/index.ts'
 import type { Timers } from '../../world/index.ts'
 
 /**
  * The debounce interval, which is much shorter than a poll interval and much longer than a commit.
  */
 const DEBOUNCE_MS = 20
-
-const CHANNEL = 'hf_outbox'
 
 /** Sends and receives the notifications for one service's outbox. */
 export class Notifier {
@@ -39,7 +38,7 @@ export class Notifier {
    * called.
    */
   listen(onNotification: () => void): void {
-    this.#unlisten = this.#database.listen?.(CHANNEL, onNotification)
+    this.#unlisten = this.#database.listen?.(OUTBOX_CHANNEL, onNotification)
   }
 
   /** Schedules a notification to the other processes. */
@@ -61,4 +60,4 @@ export class Notifier {
   }
 }
 
-const NOTIFY = `select pg_notify('${CHANNEL}', '')`
+const NOTIFY = `select pg_notify('${OUTBOX_CHANNEL}', '')`

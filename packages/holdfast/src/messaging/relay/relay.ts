@@ -21,6 +21,7 @@
  *       other partitions of its edge (`dispatcher.ts`).
  *   Y6. No error stops the relay. After database errors it backs off exponentially.
  *   Y7. A relay whose own work keeps failing reports that in `health` (`health.ts`).
+ *   Y8. An idle relay holds no lease, so it renews none, and any instance can deliver at once.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Deadline } from '../../time/index.ts'
@@ -30,6 +31,7 @@ import type { ServiceContext } from '../../context/index.ts'
 import { Wakeup } from './wakeup.ts'
 import {
   BacklogGauge,
+  backlogOf,
   LowWatermarks,
   PARTITIONS,
   findDuePartitions,
@@ -37,9 +39,11 @@ import {
   type Partition,
   LongTransactionMonitor,
   isProducer,
+  selectNextDue,
 } from '../../outbox/index.ts'
 import type { Broker } from '../broker/broker.ts'
 import { type DispatchControl, Dispatcher } from './dispatcher.ts'
+import { type DueAt, IdleBackoff } from './idle-backoff.ts'
 import { Notifier } from './notifier.ts'
 import { FailureStreaks, type RelayHealth } from './health.ts'
 import { backoffMs } from './retry-policy.ts'
@@ -66,13 +70,16 @@ export interface Relay {
 }
 
 /**
- * An idle outbox is polled every 500 ms to 1 s. The jitter keeps relays from polling at the same
+ * Until the relay sleeps, an empty outbox is polled every 500 ms to 1 s. The jitter keeps relays from polling at the same
  * time.
  */
 const POLL_MS_MIN = 500
 
 /** The poll interval under load, which matches how often the low watermarks can advance. */
 const BUSY_POLL_MS = 250
+
+/** How often a sleeping relay ignores the watermarks, which a failover can make wrong. */
+const FULL_PROBE_MS = 60_000
 
 /** Creates the relay for all outgoing event edges of a service. */
 export function createRelay(serviceContext: ServiceContext, broker: Broker): Relay {
@@ -97,6 +104,8 @@ class EventRelay implements Relay {
   readonly #watermarks: LowWatermarks
   readonly #watermarkOf: WatermarkLookup = (partition) => this.#watermarks.get(partition)
   readonly #notifier: Notifier
+  readonly #idle: IdleBackoff
+  #isSleeping = false
   /**
    * Runs a function in the relay's own async context, so that it does not inherit the trace and
    * deadline of the caller of `wake`.
@@ -117,6 +126,7 @@ class EventRelay implements Relay {
     this.#broker = broker
     this.#nextBusyPoll = Deadline.in(clock, 0)
     this.#dispatchers = new Map(edges.map((each) => [each.name, this.#createDispatcher(each)]))
+    this.#idle = new IdleBackoff(serviceContext)
     this.#failures = new FailureStreaks(clock)
     this.#subscriptions = new SubscriptionMonitor(serviceContext)
     this.#leases = new PartitionLeases(
@@ -144,7 +154,8 @@ class EventRelay implements Relay {
   }
 
   wake(edges?: readonly string[]): void {
-    if (edges === undefined) this.#wakeAll()
+    this.#idle.markBusy()
+    if (edges === undefined || this.#isSleeping) this.#wakeAll()
     for (const edge of edges ?? []) {
       this.#edgeWakeCounts.set(edge, (this.#edgeWakeCounts.get(edge) ?? 0) + 1)
       this.#runInOwnContext(() => this.#dispatchNow(edge))
@@ -189,6 +200,7 @@ class EventRelay implements Relay {
     this.#dispatchers.set(edge.name, this.#createDispatcher(edge))
     this.#leases.add(partitionsOf(edge.name))
     if (!isRunning) this.#running = this.#run()
+    if (this.#isSleeping) this.#wakeAll()
   }
 
   /**
@@ -217,8 +229,10 @@ class EventRelay implements Relay {
       try {
         await this.#poll()
         failures = 0
-        await this.#pollWakeup.wait(timers, POLL_MS_MIN * (1 + random.float()))
+        if (this.#canSleep()) await this.#sleep()
+        else await this.#pollWakeup.wait(timers, POLL_MS_MIN * (1 + random.float()))
       } catch (error) {
+        this.#idle.markBusy()
         this.#onDatabaseError(error)
         this.#reportError(error)
         // Wakeups do not shorten this wait. They come from traffic and would add load to a failing
@@ -227,6 +241,34 @@ class EventRelay implements Relay {
         failures += 1
         await this.#retryWakeup.wait(timers, delayMs)
       }
+    }
+  }
+
+  /** A backlog keeps the relay awake even if it cannot be delivered, because it must be measured. */
+  #canSleep(): boolean {
+    if (!this.#idle.isIdle || this.#dispatches.size > 0) return false
+    const { database } = this.#serviceContext
+    return [...this.#dispatchers.keys()].every((edge) => !backlogOf(database, edge)?.oldestMs)
+  }
+
+  async #sleep(): Promise<void> {
+    const { clock } = this.#serviceContext.world
+    const partitions = [...this.#dispatchers.keys()].flatMap(partitionsOf)
+    let nextFullProbe = Deadline.in(clock, FULL_PROBE_MS)
+    const dueAt: DueAt = (bind) => {
+      if (!nextFullProbe.hasPassed()) return selectNextDue(partitions, this.#watermarkOf, bind)
+      nextFullProbe = Deadline.in(clock, FULL_PROBE_MS)
+      return selectNextDue(partitions, () => '0', bind)
+    }
+    this.#isSleeping = true
+    try {
+      await this.#leases.release()
+      await this.#idle.sleep(this.#pollWakeup, dueAt, {
+        dueInMs: () => this.#subscriptions.dueInMs,
+        run: () => this.#subscriptions.refresh(),
+      })
+    } finally {
+      this.#isSleeping = false
     }
   }
 
@@ -378,7 +420,10 @@ class EventRelay implements Relay {
           }),
         ...callbacks,
         isRecoveringFromCrash: () => this.#leases.isRecoveringFromCrash,
-        onDelivered: (count) => this.#watermarks.recordDelivered(count),
+        onDelivered: (count) => {
+          if (count > 0) this.#idle.markBusy()
+          this.#watermarks.recordDelivered(count)
+        },
         watermarkOf: this.#watermarkOf,
       },
     )

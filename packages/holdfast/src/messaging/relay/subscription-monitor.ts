@@ -53,6 +53,11 @@ export class SubscriptionMonitor {
     }))
   }
 
+  /** The time until `refresh` has something to do, in milliseconds. */
+  get dueInMs(): number {
+    return isProducer(this.#serviceContext) ? this.#nextHeartbeat.remainingMs() : HEARTBEAT_MS
+  }
+
   /** Sends a heartbeat if one is due. */
   async refresh(): Promise<void> {
     if (!this.#nextHeartbeat.hasPassed() || !isProducer(this.#serviceContext)) return

@@ -20,8 +20,8 @@ export class Wakeup {
     this.#wakeWaiter?.()
   }
 
-  /** Waits for a signal for at most `delayMs`. */
-  async wait(timers: Timers, delayMs: number): Promise<void> {
+  /** Waits for a signal for at most `delayMs`, and returns true if there was one. */
+  async wait(timers: Timers, delayMs: number): Promise<boolean> {
     assert(this.#wakeWaiter === undefined, 'a Wakeup must have only one waiter at a time')
     if (!this.#isSignaled) {
       await new Promise<void>((resolve) => {
@@ -33,7 +33,9 @@ export class Wakeup {
         this.#wakeWaiter = wakeWaiter
       })
     }
+    const isSignaled = this.#isSignaled
     this.#wakeWaiter = undefined
     this.#isSignaled = false
+    return isSignaled
   }
 }

@@ -1,0 +1,76 @@
+/**
+ * Reads and edits database URLs in every form that `pg` accepts.
+ *
+ * Invariants:
+ *   U1. No error or description contains a part of the password, even if it was not percent-encoded.
+ */
+import { type ConnectionOptions, parse } from 'pg-connection-string'
+import { HoldfastError } from '../../errors/index.ts'
+
+/** Splits a URL into the scheme with the authority, the path, and the rest. */
+const PARTS = /^([^/?#]*(?:\/\/[^/?#]*)?)([^?#]*)(.*)$/s
+
+/**
+ * Parses a URL and reads the certificate files that it names.
+ *
+ * @throws HF_CONFIG_INVALID (effect none)
+ */
+export function parseUrl(url: string): ConnectionOptions {
+  try {
+    return parse(url)
+  } catch (error) {
+    // The cause is omitted because it may repeat the URL.
+    const [path, code] = ['path', 'code'].map((key): unknown => Reflect.get(Object(error), key))
+    if (typeof path === 'string' && !isAmbiguous(url)) {
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail: `the database URL names the file ${path}, which cannot be read (${String(code)})`,
+        fix: 'Check the sslrootcert, sslcert and sslkey parameters, and that the files are mounted.',
+      })
+    }
+    const needsRoot = error instanceof Error && error.message.includes('sslmode=verify-ca')
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: 'the database URL is invalid (its value is not shown)',
+      fix: needsRoot
+        ? 'With sslmode=verify-ca, also set sslrootcert.'
+        : 'Use the form postgres://user:password@host:5432/name, and percent-encode special characters.',
+    })
+  }
+}
+
+/**
+ * Returns true if a part of the password may have been read as the host, the port or the database.
+ * That happens when it contains `/`, `?` or `#`, which leaves an `@` after the apparent host.
+ */
+export function isAmbiguous(url: string): boolean {
+  const [, authority = '', path = '', rest = ''] = PARTS.exec(url) ?? []
+  const others = rest.replaceAll(/[?&](?:user|password)=[^&#]*/g, '')
+  return /\/\/.*:/s.test(authority) && `${path}${others}`.includes('@')
+}
+
+/** Describes the server as `host:port/name`, without the user name or password. */
+export function describeServer(url: string, isHidden: boolean): string {
+  const { host, port, database } = parseUrl(url)
+  if (isHidden)
+    return "PostgreSQL (the address is not shown, because the URL has an '@' after the host: percent-encode special characters in the password)"
+  const { PGHOST, PGPORT } = process.env
+  return `PostgreSQL at ${host || PGHOST || 'localhost'}:${port || PGPORT || 5432}/${database ?? ''}`
+}
+
+/** Describes a database whose name was derived from `url`. */
+export function describeDatabase(url: string, name: string): string {
+  return isAmbiguous(url) ? 'its database' : `the database '${name}'`
+}
+
+/** Returns the URL of another database on the same server. */
+export function withDatabase(url: string, name: string): string {
+  if (url.startsWith('/')) return `${url.split(' ')[0]} ${name}`
+
+  if (url.startsWith('socket:')) {
+    const [base, query] = url.split(/\?(.*)/s)
+    const parameters = new URLSearchParams(query)
+    parameters.set('db', name)
+    return `${base}?${parameters.toString()}`
+  }
+  const [, authority = '', , rest = ''] = PARTS.exec(url) ?? []
+  return `${authority}/${encodeURI(name)}${rest}`
+}

@@ -1,0 +1,73 @@
+/**
+ * Names the schema that holds Holdfast's tables, so that services can share a database (ADR 0051).
+ *
+ * Holdfast's SQL is written with the schema `hf`. A service whose own tables are in the schema
+ * `orders` has Holdfast's in `hf_orders`, and the name is replaced just before a statement is sent.
+ *
+ * Invariants:
+ *   S1. Only the text of Holdfast's own statements is changed: never a parameter, a statement of
+ *       the application, or a script.
+ *   S2. The name is a valid identifier without quotes.
+ */
+import { assert } from '../errors/index.ts'
+import type { Executor } from './connection.ts'
+
+/** The schema that Holdfast's SQL is written with. */
+export const DEFAULT_SCHEMA = 'hf'
+
+/** Selects the name of each schema that has Holdfast's tables and that the current role may use. */
+export const USABLE_SCHEMAS_SQL: string = `
+  select nspname::text as name from pg_catalog.pg_namespace n
+  where nspname ~ '^hf(_[a-z0-9_]+)?$' and has_schema_privilege(n.oid, 'usage') and exists (
+    select from pg_catalog.pg_class where relnamespace = n.oid and relname = 'migration')`
+
+/** The schema that belongs to the first schema of the search path. It need not exist. */
+const OWN_SCHEMA = `(case
+  when coalesce(current_schema(), 'public') in ('public', 'pg_catalog') then 'hf'
+  when current_schema() ~ '^[a-z0-9_]{1,40}$' then 'hf_' || current_schema()
+  else 'hf_' || left(encode(sha256(convert_to(current_schema(), 'UTF8')), 'hex'), 16) end)`
+
+/**
+ * A SQL expression for the schema of a service's connection. An existing `hf` remains in use when
+ * a schema is added to the front of the search path.
+ */
+export const SERVICE_SCHEMA_SQL: string = `(case
+  when to_regnamespace(${OWN_SCHEMA}) is null and 'hf' in (${USABLE_SCHEMAS_SQL}) then 'hf'
+  else ${OWN_SCHEMA} end)`
+
+/** An ORM may use any search path, so a role that has access to only one schema gets that one. */
+const SELECT_CALLER_SCHEMA = `
+  select coalesce((select min(name) from (${USABLE_SCHEMAS_SQL}) as usable
+      having count(*) = 1 and to_regnamespace(nullif(${OWN_SCHEMA}, 'hf')) is null),
+    ${SERVICE_SCHEMA_SQL}) as schema`
+
+/** Replaces `hf.` in one of Holdfast's own statements or channel names. */
+export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
+  if (schema === DEFAULT_SCHEMA) return text
+  assert(/^hf_[a-z0-9_]+$/.test(schema), "the name of Holdfast's schema needs no quotes")
+  return text.replaceAll(/\bhf\./g, `${schema}.`)
+}
+
+const schemasByExecutor = new WeakMap<Executor, string>()
+
+/**
+ * Returns an executor for Holdfast's statements on top of one that the application supplied. Unless
+ * that executor knows its schema, the first use costs one query.
+ */
+export function inFrameworkSchema(executor: Executor): Executor {
+  return {
+    '~schema': DEFAULT_SCHEMA,
+    query(text, params) {
+      const known = executor['~schema'] ?? schemasByExecutor.get(executor)
+      if (known !== undefined) return executor.query(qualify(text, known), params)
+      return find(executor).then((schema) => executor.query(qualify(text, schema), params))
+    },
+  }
+}
+
+async function find(executor: Executor): Promise<string> {
+  const { rows } = await executor.query<{ schema?: string }>(SELECT_CALLER_SCHEMA, [])
+  const schema = rows[0]?.schema ?? DEFAULT_SCHEMA
+  schemasByExecutor.set(executor, schema)
+  return schema
+}
