@@ -29,7 +29,8 @@ export function migrationFailedError(
   error: unknown,
   step?: Step,
 ): HoldfastError {
-  if (isHoldfastError(error, 'HF_DB_UNREACHABLE')) return error
+  if (isHoldfastError(error) && ['HF_DB_UNREACHABLE', 'HF_CONFIG_INVALID'].includes(error.code))
+    return error
   const { message, code, position } = parseServerError(isHoldfastError(error) ? error.cause : error)
   const before = migration.sql.slice(0, step?.offset ?? 0)
   // PostgreSQL counts characters from 1, not UTF-16 code units.

@@ -25,6 +25,7 @@ import { expireAllLeases } from '../coordination/index.ts'
 import { edgeOperations, type Service, type System } from '../model/index.ts'
 import { guardListener, type TelemetryListener } from '../telemetry/index.ts'
 import {
+  claimSchema,
   type ConnectionPool,
   migrate,
   type MigrateResult,
@@ -153,6 +154,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
+      await claimSchema(database, service.name)
       const migrated = await migrate(database, migrations)
       await checkForRestore(serviceContext)
       await verifyTenancy(service, database)
