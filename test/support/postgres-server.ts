@@ -38,9 +38,11 @@ const SETTINGS = [
   'track_commit_timestamp=on',
 ]
 
-/** Uses the version in `TEST_POSTGRES_VERSION`, or else the newest one that is installed. */
-export async function createPostgresDirectory(): Promise<PostgresDirectory> {
-  const bin = dirname(requireServer(...postgresServers()))
+/** By default, uses the version in `TEST_POSTGRES_VERSION`, or else the newest installed one. */
+export async function createPostgresDirectory(
+  program: string = requireServer(...postgresServers()),
+): Promise<PostgresDirectory> {
+  const bin = dirname(program)
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   // PostgreSQL refuses to run as root.
   const user =

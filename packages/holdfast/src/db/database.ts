@@ -84,9 +84,10 @@ export interface Database {
   ): Promise<readonly Rows<unknown>[]>
   /**
    * Runs a statement that PostgreSQL refuses in a transaction, such as CREATE INDEX CONCURRENTLY.
-   * It is never retried, because a failure can leave a part of its work behind.
+   * It is never retried, because a failure can leave a part of its work behind. Only
+   * migrations need it.
    */
-  runStandalone(text: string, options: { readonly timeoutMs: number }): Promise<void>
+  runStandalone?(text: string, options: { readonly timeoutMs: number }): Promise<void>
   /**
    * Runs `work` in a transaction, which commits if `work` returns and rolls back if it throws.
    * After a conflict, `work` is retried from the start if the deadline allows.

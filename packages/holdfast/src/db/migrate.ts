@@ -22,13 +22,7 @@
 import { HoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import { qualify } from './framework-schema.ts'
-import {
-  type Migration,
-  checksumOf,
-  fileNameOf,
-  sortMigrations,
-  invalidMigrationsError,
-} from './migration.ts'
+import { type Migration, checksumOf, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
 import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
 import { atomicScriptOf } from './migration-plan.ts'

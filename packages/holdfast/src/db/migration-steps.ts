@@ -16,7 +16,7 @@
  *   P3. An index build counts as complete only if the index is valid (`index-builds.ts`).
  *   P4. Completed statements cannot be edited. The others can.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { assert, HoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import { listIndexes, settleIndexBuild } from './index-builds.ts'
 import { checksumOf, fileNameOf, type Migration } from './migration.ts'
@@ -108,6 +108,7 @@ export class StepRunner {
   async #runStandalone(claimed: Claimed): Promise<void> {
     const { migration, step, claim, indexes, isRetry } = claimed
     const tagged = { ...step, sql: `${tagOf(claim)}${step.sql}` }
+    assert(this.#database.runStandalone !== undefined, 'the database runs standalone statements')
     let failure: HoldfastError | undefined
     try {
       await this.#database.runStandalone(tagged.sql, { timeoutMs: STANDALONE_MS_MAX })
