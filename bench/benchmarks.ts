@@ -5,6 +5,7 @@ import { growth } from './growth/bench.ts'
 import type { Benchmark } from './method/benchmark.ts'
 import { overload } from './overload/bench.ts'
 import { policy } from './policy/bench.ts'
+import { pooler } from './pooler/bench.ts'
 import { sagas } from './sagas/bench.ts'
 import { scale } from './scale/bench.ts'
 import { sim } from './sim/bench.ts'
@@ -17,6 +18,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     call,
     events,
     sagas,
+    pooler,
     overload,
     scale,
     sim,

@@ -174,4 +174,12 @@ export const targets: readonly Target[] = [
     subject: 'holdfast',
     bound: { atMost: 1.5 },
   },
+  {
+    description: 'Transfers per second through PgBouncer, relative to a direct connection',
+    benchmark: 'pooler',
+    metric: 'rate',
+    subject: 'pgbouncer',
+    reference: 'baseline',
+    bound: { atLeast: 0.8 },
+  },
 ]

@@ -26,6 +26,8 @@ export const noMigrations = sql({ migrations: new URL('file:///unused/') })
 const noRows = async <Row>(): Promise<Rows<Row>> => ({ rows: [], rowCount: 0 })
 
 const noopTransaction: Transaction = {
+  schema: 'hf',
+  application: { query: noRows },
   query: noRows,
   queryAll: async () => [],
   script: async () => {},

@@ -113,6 +113,8 @@ const noSql: Database = {
   queryAll: unsupported,
   transaction: async (_options, work) =>
     work({
+      schema: 'hf',
+      application: { query: unsupported },
       query: unsupported,
       queryAll: unsupported,
       script: unsupported,

@@ -12,7 +12,7 @@ import { type Database, migrate, openDatabase } from '../../packages/holdfast/sr
 import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { freshPostgresUrl, postgres } from '../support/databases.ts'
+import { access, freshPostgresUrl, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
@@ -193,7 +193,8 @@ onPostgres(
 const isUnknown = (code: Code) => (error: unknown) =>
   isHoldfastError(error, code) && error.effect === 'unknown'
 
-onPostgres('a connection that reports a read-only error is discarded', async (database) => {
+// A pooler keeps its own server connection when a client disconnects.
+if (access !== 'pgbouncer') onPostgres('a connection that reports a read-only error is discarded', async (database) => {
   const queryBackendPid = async (): Promise<unknown> =>
     (await database.query('select pg_backend_pid() as pid')).rows[0]
   const before = await queryBackendPid()

@@ -120,6 +120,8 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
         const early: Statement[] = []
         const isEarly = nodeRandom.float() < 0.5
         const value = await work({
+          schema: tx.schema,
+          application: tx.application,
           query: (text, params) => tx.query(text, params),
           queryAll: (all) => tx.queryAll(all),
           script: (text) => tx.script(text),

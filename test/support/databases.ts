@@ -23,6 +23,8 @@ import {
   ensureDatabase,
 } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
+import { createRoles } from './documented-roles.ts'
+import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'
 import { type PostgresServer, startPostgres } from './postgres-server.ts'
 
 /** A connection pool for a database that belongs to one test. */
@@ -54,9 +56,20 @@ export const postgres: DatabaseEngine = {
   name: 'postgres',
   isConcurrent: true,
   async fresh() {
-    const url = await freshPostgresUrl()
+    const url = await applyAccess(await freshPostgresUrl())
     return withUrl(connectPostgres({ url, poolSize: POOL_SIZE }), url)
   },
+}
+
+/** How `postgres.fresh` connects: `pgbouncer`, `restricted` or, by default, directly as a superuser. */
+export const access: string | undefined = process.env['TEST_DATABASE_ACCESS']
+
+async function applyAccess(url: string): Promise<string> {
+  if (access === 'pgbouncer')
+    return (await (pooler ??= startPgBouncer([url], 'transaction'))).through(url)
+  if (access !== 'restricted') return url
+  await createRoles(url, 'neighbor')
+  return (await createRoles(url, 'orders')).service
 }
 
 const suite = process.env['TEST_SUITE']
@@ -84,6 +97,7 @@ const cleanups: (() => Promise<unknown>)[] = []
 const TEMPLATES = join(tmpdir(), 'holdfast-templates')
 const spare: ConnectionPool[] = []
 let server: Promise<PostgresServer> | undefined
+let pooler: Promise<PgBouncer> | undefined
 let databases = 0
 
 // Registered at module level, because a hook registered when the server starts would belong to the
@@ -91,6 +105,7 @@ let databases = 0
 after(async () => {
   await Promise.all(cleanups.map((cleanup) => cleanup()))
   await Promise.all(spare.map((connections) => connections.close()))
+  await (await pooler?.catch(() => undefined))?.[Symbol.asyncDispose]()
   // If the server did not start, the test that asked for it has already failed.
   await (await server?.catch(() => undefined))?.stop()
 })

@@ -110,6 +110,8 @@ function unsupported(): never {
 }
 
 const transaction: Transaction = {
+  schema: 'hf',
+  application: { query: unsupported },
   query: unsupported,
   queryAll: unsupported,
   script: unsupported,

@@ -76,6 +76,7 @@ if (import.meta.main) {
     ...postgresServers(),
     'nats-server',
     'redis-server',
+    'pgbouncer',
     'etcd-server',
     'chromium',
   ] as const

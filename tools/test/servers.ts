@@ -15,6 +15,7 @@ export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
   | 'nats-server'
   | 'redis-server'
+  | 'pgbouncer'
   | 'etcd-server'
   | 'chromium'
 

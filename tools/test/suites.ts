@@ -27,7 +27,7 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server' | 'chromium'
+type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server' | 'chromium' | 'pgbouncer'
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -35,6 +35,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['databases.ts', /\b(postgres|freshPostgresUrl)\b/, 'postgres'],
   ['broker-rig.ts', /\b(Rig|failureOfStart)\b/, 'postgres'],
   ['postgres-server.ts', /./, 'postgres'],
+  ['pgbouncer.ts', /./, 'pgbouncer'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
@@ -51,7 +52,7 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const others = (['nats-server', 'redis-server', 'etcd-server', 'chromium'] as const).filter(
+  const others = (['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer'] as const).filter(
     (each) => needs.has(each),
   )
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
@@ -63,7 +64,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []
   }
   // Tests of a broker or the browser are slow and are not about the database, so one PostgreSQL version is enough for them.
-  return postgresServers()
+  const direct = postgresServers()
     .slice(0, others.length > 0 ? 1 : undefined)
     .map((server) => ({
       file,
@@ -72,6 +73,20 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       isIsolated: isChaos,
       servers: [server, ...others],
     }))
+  return [...direct, ...(DATABASE_CONFORMANCE.test(file) ? direct.slice(0, 1).flatMap(variantsOf) : [])]
+}
+
+/** The files that also run through PgBouncer, and with a restricted role in a shared database. */
+const DATABASE_CONFORMANCE =
+  /^test\/conformance\/(database(-values|-concurrency)?|inbox|lease-store)\.test\.ts$/
+
+function variantsOf(job: SuiteJob): readonly SuiteJob[] {
+  return (['pgbouncer', 'restricted'] as const).map((access) => ({
+    ...job,
+    label: `${job.file} (${access})`,
+    env: { ...job.env, TEST_DATABASE_ACCESS: access },
+    servers: access === 'pgbouncer' ? [...job.servers, access] : job.servers,
+  }))
 }
 
 /** Follows the file's imports through the helper modules under `test/`. */

@@ -187,6 +187,7 @@ class SagaWorker implements BackgroundWorker {
     })
     // The operator's settings may have changed, so a poll precedes the next claim.
     this.#nextPoll = Deadline.in(world.clock, 0)
+    this.#wakeup.signal()
   }
 
   async #poll(): Promise<void> {

@@ -1,0 +1,1 @@
+create table lines (n serial primary key, id text not null);

@@ -1,0 +1,120 @@
+/**
+ * Two services that use every kind of background work. `orders` takes `POST /orders`, emits an event
+ * and starts a saga, and `ledger` writes one line for each event.
+ */
+import assert from 'node:assert/strict'
+import { command, contract, event, saga, schedule, service, sql, subscribe, system } from 'holdfast'
+import { acceptToken, type System } from 'holdfast'
+import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
+import { z } from 'zod'
+import { queryOnce } from '../postgres-cluster.ts'
+import { waitFor } from '../leaders/wait-for.ts'
+
+const Order = z.object({ id: z.string() })
+
+export const orders = contract('orders', {
+  place: command({
+    input: Order,
+    idempotencyKey: (order) => order.id,
+    http: { route: 'POST /orders' },
+  }),
+  placed: event({ payload: Order }),
+})
+
+const ordersDatabase = sql({ migrations: new URL('./orders/', import.meta.url) })
+
+export const confirmation = saga(orders, ordersDatabase, {
+  name: 'confirmation',
+  state: Order,
+  id: (order) => order.id,
+  timeout: '1h',
+  steps: (steps) =>
+    steps.local('confirm', async ({ tx, id }) => {
+      await tx.query(`update orders set note = note || ' and hf.saga' where id = $1`, [id])
+    }),
+})
+
+export const ordersService = service(orders, ordersDatabase, {
+  sagas: [confirmation],
+  schedules: [
+    schedule('yearly', { cron: '0 0 29 2 *' }, async ({ tx }) => {
+      await tx.query(`insert into orders (id) values ('scheduled') on conflict do nothing`)
+    }),
+  ],
+  handlers: {
+    place: async ({ tx, input, emit, sagas }) => {
+      await acceptToken(tx, { name: 'pricing', token: 1n })
+      await tx.query('insert into orders (id) values ($1)', [input.id])
+      await sagas.start(confirmation, input)
+      emit.placed(input)
+    },
+  },
+})
+
+const ledgerService = service(
+  contract('ledger', {}),
+  sql({ migrations: new URL('./ledger/', import.meta.url) }),
+  {
+    handlers: {},
+    subscriptions: [
+      subscribe(orders.placed, async ({ tx, event: { id } }) => {
+        await tx.query('insert into lines (id) values ($1)', [id])
+      }),
+    ],
+  },
+)
+
+export const shop: System = system('shop', { services: [ordersService, ledgerService] })
+
+/** The database URL of each service. */
+export interface ShopUrls {
+  readonly orders: string
+  readonly ledger: string
+}
+
+/** A running shop, and the errors that it has reported. */
+export type RunningShop = RunningSystem & AsyncDisposable & { readonly errors: readonly unknown[] }
+
+/** Starts both services. */
+export async function startShop(
+  urls: Partial<ShopUrls>,
+  { environment, ...options }: ServeOptions = {},
+): Promise<RunningShop> {
+  const errors: unknown[] = []
+  const running = await serve(shop, {
+    ...options,
+    environment: {
+      PORT: '0',
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '30000',
+      DATABASE_URL_ORDERS: urls.orders,
+      DATABASE_URL_LEDGER: urls.ledger,
+      ...environment,
+    },
+    onTelemetry: (each) => void (each.type === 'error' && errors.push(each.error)),
+  })
+  return { ...running, errors, [Symbol.asyncDispose]: () => running.drain() }
+}
+
+/** Places an order. */
+export async function place({ origin }: RunningSystem, id: string): Promise<void> {
+  const response = await fetch(`${origin}/orders`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ id }),
+  })
+  assert.ok(response.ok, await response.text())
+}
+
+/** Waits until the query returns a row. */
+export async function waitForRow(url: string, text: string): Promise<void> {
+  await waitFor(text, async () => (await queryOnce(url, text)).length > 0)
+}
+
+/** Waits until the order's event is booked and its saga has run, with their SQL unchanged. */
+export async function waitForOrder(urls: ShopUrls, id: string): Promise<void> {
+  await waitForRow(urls.ledger, `select from lines where id = '${id}'`)
+  await waitForRow(
+    urls.orders,
+    `select from orders where id = '${id}' and note = 'see hf.outbox and hf.saga'`,
+  )
+}
