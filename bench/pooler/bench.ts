@@ -26,10 +26,14 @@ function subject(name: 'direct' | 'pgbouncer', role: Subject['role']): Subject {
       resources.defer(() => postgres.stop())
       const url = await postgres.fresh('bank')
       const databaseUrl =
-        name === 'direct' ? url : resources.use(await startPgBouncer([url], 'transaction')).through(url)
+        name === 'direct'
+          ? url
+          : resources.use(await startPgBouncer([url], 'transaction')).through(url)
       const { client } = await startPair(resources, 'holdfast, transfer', { databaseUrl })
       await client.run('callFor', CALLERS, WARM_UP_MS)
-      return async () => ({ rate: valueOf(await client.run('callFor', CALLERS, SAMPLE_MS), 'rate') })
+      return async () => ({
+        rate: valueOf(await client.run('callFor', CALLERS, SAMPLE_MS), 'rate'),
+      })
     },
   }
 }

@@ -194,18 +194,19 @@ const isUnknown = (code: Code) => (error: unknown) =>
   isHoldfastError(error, code) && error.effect === 'unknown'
 
 // A pooler keeps its own server connection when a client disconnects.
-if (access !== 'pgbouncer') onPostgres('a connection that reports a read-only error is discarded', async (database) => {
-  const queryBackendPid = async (): Promise<unknown> =>
-    (await database.query('select pg_backend_pid() as pid')).rows[0]
-  const before = await queryBackendPid()
-  const rejected = database.transaction(bounds, async (tx) => {
-    await tx.query('set transaction read only')
-    await tx.query('insert into t values (1)')
-  })
+if (access !== 'pgbouncer')
+  onPostgres('a connection that reports a read-only error is discarded', async (database) => {
+    const queryBackendPid = async (): Promise<unknown> =>
+      (await database.query('select pg_backend_pid() as pid')).rows[0]
+    const before = await queryBackendPid()
+    const rejected = database.transaction(bounds, async (tx) => {
+      await tx.query('set transaction read only')
+      await tx.query('insert into t values (1)')
+    })
 
-  await assert.rejects(rejected, failsWith('HF_DB_READ_ONLY'))
-  assert.notDeepEqual(await queryBackendPid(), before)
-})
+    await assert.rejects(rejected, failsWith('HF_DB_READ_ONLY'))
+    assert.notDeepEqual(await queryBackendPid(), before)
+  })
 
 test('postgres: callers queue for a connection when the pool is exhausted, up to their timeout', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })

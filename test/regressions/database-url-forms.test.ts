@@ -64,7 +64,16 @@ test('each form of URL reaches the database of the service', async (t) => {
 })
 
 test('no error contains a part of a password that was not escaped', async () => {
-  const passwords = ['1/SeCrEt', '1?SeCrEt', '1#SeCrEt', 'x/SeCrEt', '1?a=SeCrEt', 'a@127.0.0.1:1/SeCrEt', 'SeCrEt%', 'SeCrEt[ ']
+  const passwords = [
+    '1/SeCrEt',
+    '1?SeCrEt',
+    '1#SeCrEt',
+    'x/SeCrEt',
+    '1?a=SeCrEt',
+    'a@127.0.0.1:1/SeCrEt',
+    'SeCrEt%',
+    'SeCrEt[ ',
+  ]
   const urls = passwords.map((password) => `postgres://127.0.0.1:${password}@127.0.0.1:1/shop`)
 
   for (const failure of await Promise.all(urls.map(failureOf))) {
@@ -130,7 +139,10 @@ test("the application's driver and server settings do not affect Holdfast's stat
     `default_transaction_isolation = 'serializable'`,
   ]
   const name = new URL(urls.orders).pathname.slice(1)
-  await queryOnce(urls.orders, settings.map((each) => `alter database ${name} set ${each}`).join(';'))
+  await queryOnce(
+    urls.orders,
+    settings.map((each) => `alter database ${name} set ${each}`).join(';'),
+  )
   await using cleanup = new AsyncDisposableStack()
   const { BOOL, INT2, INT4, INT8, FLOAT8, JSONB, TIMESTAMPTZ } = pg.types.builtins
   for (const oid of [BOOL, INT2, INT4, INT8, FLOAT8, JSONB, TIMESTAMPTZ]) {

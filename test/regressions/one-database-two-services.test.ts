@@ -67,7 +67,10 @@ test('services with the documented roles work, and cannot read each other', asyn
 
   await waitForOrder(urls, 'a')
   await assert.rejects(queryOnce(urls.ledger, 'table hf_orders.outbox'), { code: '42501' })
-  assert.deepEqual(await queryOnce(urls.orders, `select where to_regnamespace('hf') is not null`), [])
+  assert.deepEqual(
+    await queryOnce(urls.orders, `select where to_regnamespace('hf') is not null`),
+    [],
+  )
 })
 
 test('one role is enough if each URL names a schema, whatever its name', async () => {

@@ -96,7 +96,11 @@ test('the exit code says whether everything passed, including after the last tes
 
 test('a file is assigned to the suites by its folder and its imports', () => {
   assert.deepEqual(kindsOf('test/docs.test.ts'), ['unit'])
-  assert.deepEqual(kindsOf('test/conformance/inbox.test.ts'), ['unit', 'integration postgresql', 'integration postgresql pgbouncer'])
+  assert.deepEqual(kindsOf('test/conformance/inbox.test.ts'), [
+    'unit',
+    'integration postgresql',
+    'integration postgresql pgbouncer',
+  ])
   assert.deepEqual(kindsOf('test/failures/read-only-database.test.ts'), ['integration postgresql'])
   assert.deepEqual(runsOf('test/chaos/nats.test.ts'), ['integration postgresql nats-server'])
   assert.deepEqual(runsOf('test/chaos/kill-pglite.test.ts'), ['integration'])

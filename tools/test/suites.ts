@@ -27,7 +27,14 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server' | 'chromium' | 'pgbouncer'
+type Need =
+  | 'engines'
+  | 'postgres'
+  | 'nats-server'
+  | 'redis-server'
+  | 'etcd-server'
+  | 'chromium'
+  | 'pgbouncer'
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -52,9 +59,9 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const others = (['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer'] as const).filter(
-    (each) => needs.has(each),
-  )
+  const others = (
+    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer'] as const
+  ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
     const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))
@@ -73,7 +80,10 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       isIsolated: isChaos,
       servers: [server, ...others],
     }))
-  return [...direct, ...(DATABASE_CONFORMANCE.test(file) ? direct.slice(0, 1).flatMap(variantsOf) : [])]
+  return [
+    ...direct,
+    ...(DATABASE_CONFORMANCE.test(file) ? direct.slice(0, 1).flatMap(variantsOf) : []),
+  ]
 }
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */

@@ -10,7 +10,13 @@ export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'
 export { withHeaders } from './http/with-headers.ts'
 export { natsGuarantees } from './nats/guarantees.ts'
-export { connectService, missingDatabaseError, nodeWorld, outbox, postgresOptionsOf } from './node.ts'
+export {
+  connectService,
+  missingDatabaseError,
+  nodeWorld,
+  outbox,
+  postgresOptionsOf,
+} from './node.ts'
 export { pgliteManifest, pgliteVersion } from './pglite/locate-package.ts'
 export { connectPglite } from './pglite/pglite.ts'
 export { connectPostgres, ensureDatabase } from './postgres/pool.ts'

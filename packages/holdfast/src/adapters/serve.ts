@@ -120,8 +120,10 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       isDevelopment: nodeEnv === 'development',
       environment,
       overrides: options.overrides,
-      connect: async (service) => 
-        connectService(config, service, { credentials: () => options.databaseCredentials?.(service.name) }),
+      connect: async (service) =>
+        connectService(config, service, {
+          credentials: () => options.databaseCredentials?.(service.name),
+        }),
       onTelemetry,
       onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),

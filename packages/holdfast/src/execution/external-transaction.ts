@@ -32,7 +32,13 @@ import {
 import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
 import type { World } from '../world/index.ts'
 import { capture } from '../serialization/index.ts'
-import { BacklogGauge, createEmitter, notifyOnCommit, prepareOutboxWrite, writeEvents } from '../outbox/index.ts'
+import {
+  BacklogGauge,
+  createEmitter,
+  notifyOnCommit,
+  prepareOutboxWrite,
+  writeEvents,
+} from '../outbox/index.ts'
 import { Deadline } from '../time/index.ts'
 
 /** One notification ends a relay's sleep. One in every transaction would serialize their commits. */

@@ -21,7 +21,14 @@ import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
-import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, selectNextWake } from './store.ts'
+import {
+  BATCH_ROWS,
+  claim,
+  type ClaimedSaga,
+  findReadyKeys,
+  poll,
+  selectNextWake,
+} from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
 
 const SLOTS = 32

@@ -11,7 +11,14 @@ import { slotsOf } from '../model/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import { formatTimestamp } from '../world/index.ts'
 import { runAttempt } from './attempt.ts'
-import { changeSchedule, insertSchedule, readNowMs, readSchedules, selectNextStep, type Stored } from './store.ts'
+import {
+  changeSchedule,
+  insertSchedule,
+  readNowMs,
+  readSchedules,
+  selectNextStep,
+  type Stored,
+} from './store.ts'
 import {
   chooseStep,
   type DeclaredSchedule,
@@ -89,7 +96,9 @@ class Scheduler implements BackgroundWorker {
       if (this.#runs.size > 0 || !this.#idle.isIdle)
         await this.#wakeup.wait(this.#serviceContext.world.timers, delayMs)
       else
-        await this.#idle.sleep(this.#wakeup, (bind) => selectNextStep([...this.#declared.values()], bind))
+        await this.#idle.sleep(this.#wakeup, (bind) =>
+          selectNextStep([...this.#declared.values()], bind),
+        )
     }
   }
 

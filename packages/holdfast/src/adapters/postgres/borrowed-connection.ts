@@ -58,7 +58,11 @@ export function borrowConnection(pool: PgPoolLike): ConnectionPool {
         schema,
         // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `Connection`.
         async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
-          const { rows, rowCount } = await client.query({ text, values: [...params], types: DEFAULT_TYPES })
+          const { rows, rowCount } = await client.query({
+            text,
+            values: [...params],
+            types: DEFAULT_TYPES,
+          })
           // `Row` is the type that the author of the statement declared.
           return { rows: rows as Row[], rowCount: rowCount ?? rows.length }
         },

@@ -55,7 +55,11 @@ export class Connector {
    * @param isHidden - True if errors must not name the server.
    * @throws HF_CONFIG_INVALID (effect none) if the URL is invalid.
    */
-  constructor(url: string, credentials?: CredentialsProvider, isHidden: boolean = isAmbiguous(url)) {
+  constructor(
+    url: string,
+    credentials?: CredentialsProvider,
+    isHidden: boolean = isAmbiguous(url),
+  ) {
     this.description = describeServer(url, isHidden)
     this.#isHidden = isHidden
     this.#url = url

@@ -159,4 +159,3 @@ class PostgresPool implements ConnectionPool {
     this.#scheduleSweep()
   }
 }
-
