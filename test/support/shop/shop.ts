@@ -36,6 +36,7 @@ export const confirmation = saga(orders, ordersDatabase, {
 
 export const ordersService = service(orders, ordersDatabase, {
   sagas: [confirmation],
+  authorize: { place: 'anyone' },
   schedules: [
     schedule('yearly', { cron: '0 0 29 2 *' }, async ({ tx }) => {
       await tx.query(`insert into orders (id) values ('scheduled') on conflict do nothing`)
