@@ -115,7 +115,8 @@ onPostgres('two transactions that deadlock both commit', async (database) => {
   const updateBoth = async (one: number, other: number): Promise<void> =>
     database.transaction({ timeoutMs: 20_000, lockTimeoutMs: 10_000 }, async (tx) => {
       runs += 1
-      await tx.query("set local deadlock_timeout = '20ms'")
+      // Only a superuser may shorten the wait.
+      if (access !== 'restricted') await tx.query("set local deadlock_timeout = '20ms'")
       await tx.query('update t set n = n + 1 where a = $1', [one])
       arrived[one - 1]?.open()
       await arrived[other - 1]?.opened

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { connectPostgres, ensureDatabase } from 'holdfast/node'
+import { connectPostgres, ensureDatabase, fromPg } from 'holdfast/node'
 import pg from 'pg'
 import { postgresOptionsOf } from '../../packages/holdfast/src/adapters/index.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
@@ -168,4 +168,8 @@ test("the application's driver and server settings do not affect Holdfast's stat
   )
   assert.deepEqual(own.rows, [{ at: new Date(0), ms: 1_234_567.25, level: 'read committed' }])
   assert.deepEqual(application.rows, [{ n: 'parsed 1' }])
+  const client = new pg.Client(urls.orders)
+  await client.connect()
+  cleanup.defer(() => client.end())
+  assert.deepEqual((await fromPg(client).query('select 1 as n')).rows, [{ n: 1 }])
 })

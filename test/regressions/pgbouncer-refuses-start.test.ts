@@ -76,13 +76,18 @@ for (const ignored of [[], ['ignore_startup_parameters = statement_timeout']]) {
     t.after(() => database.close())
 
     const { rows } = await database.query('show statement_timeout')
+    const inTransaction = await database.transaction({ timeoutMs: 30_000, lockTimeoutMs: 700 }, (tx) =>
+      tx.query(`select current_setting('lock_timeout') as lock,
+        current_setting('statement_timeout')::interval between '1ms' and '30s' as "isLimited"`),
+    )
     const sleeping = database.transaction({ timeoutMs: 300 }, (tx) =>
       tx.query('select pg_sleep(600)'),
     )
 
     assert.deepEqual(rows, [{ statement_timeout: '1min' }])
+    assert.deepEqual(inTransaction.rows, [{ lock: '700ms', isLimited: true }])
     await assert.rejects(sleeping, { code: /HF_DB_TIMEOUT|HF_DB_UNREACHABLE/ })
-    // The only server connection is free again, so the statement was canceled.
+    // The only server connection is free again, so the statement has ended.
     assert.deepEqual(await queryOnce(pooler.through(url), SESSION_STATE), CLEAN)
   })
 }

@@ -1,13 +1,14 @@
 /**
  * Adapts a caller-managed `pg`, PGlite or Prisma transaction to an executor.
  *
- * The adapters are structurally typed and import none of these libraries, so they accept a
+ * The adapters are structurally typed, so they accept a
  * `pg.Client`, a pooled client or any wrapper with a compatible `query` method. Kysely, Drizzle and
  * postgres.js have their own entry points.
  *
  * Invariants: X1 to X4 of `external-transaction.ts`.
  */
 import type { SqlExecutor } from '../../model/index.ts'
+import { DEFAULT_TYPES } from '../postgres/driver-isolation.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
 /** The part of a `pg` client that Holdfast uses. The caller must already have sent `begin`. */
@@ -18,11 +19,17 @@ export interface PgLike {
   ): Promise<{ readonly rows: unknown[]; readonly rowCount: number | null }>
 }
 
-/** Adapts a `pg` client with an open transaction to an executor. */
+/**
+ * Adapts a `pg` client with an open transaction to an executor. The executor ignores custom type
+ * parsers, unless the client is a wrapper that has only `query`.
+ */
 export function fromPg(client: PgLike): SqlExecutor {
   assertNotClient('pg', hasMember(client, 'totalCount'))
+  const isDriver = hasMember(client, 'getTypeParser')
   return createExternalExecutor('pg', async (text, params) => {
-    const { rows, rowCount } = await client.query(text, params)
+    // The driver's own client also accepts an object in place of the text.
+    const query = isDriver ? ({ text, types: DEFAULT_TYPES } as never) : text
+    const { rows, rowCount } = await client.query(query, params)
     return { rows, rowCount: rowCount ?? rows.length }
   })
 }
