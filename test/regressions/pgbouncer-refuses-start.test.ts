@@ -76,8 +76,10 @@ for (const ignored of [[], ['ignore_startup_parameters = statement_timeout']]) {
     t.after(() => database.close())
 
     const { rows } = await database.query('show statement_timeout')
-    const inTransaction = await database.transaction({ timeoutMs: 30_000, lockTimeoutMs: 700 }, (tx) =>
-      tx.query(`select current_setting('lock_timeout') as lock,
+    const inTransaction = await database.transaction(
+      { timeoutMs: 30_000, lockTimeoutMs: 700 },
+      (tx) =>
+        tx.query(`select current_setting('lock_timeout') as lock,
         current_setting('statement_timeout')::interval between '1ms' and '30s' as "isLimited"`),
     )
     const sleeping = database.transaction({ timeoutMs: 300 }, (tx) =>

@@ -23,7 +23,7 @@ import type { Duplex } from 'node:stream'
 import { type Client, type ClientConfig, DatabaseError, type QueryResult } from 'pg'
 import type { Rows, RowMode } from '../../model/index.ts'
 import { type Connection, isStalePreparedStatement, type Statement } from '../../db/index.ts'
-import { nodeRandom, randomHex } from '../../world/index.ts'
+import { afterUnref, nodeRandom, randomHex } from '../../world/index.ts'
 import { getArrayRowParser } from '../sql-clients/array-row-parsers.ts'
 import { createClient, DEFAULT_TYPES } from './driver-isolation.ts'
 import { type Session, startTransaction } from './session.ts'
@@ -201,8 +201,8 @@ export class PgConnection {
 
   /** Closes the connection gracefully, or by force if the server does not respond. */
   endInBackground(): void {
-    const timer = setTimeout(() => this.destroy(), END_MS_MAX).unref()
-    void Promise.allSettled([this.end()]).then(() => clearTimeout(timer))
+    const cancel = afterUnref(END_MS_MAX, () => this.destroy())
+    void Promise.allSettled([this.end()]).then(cancel)
   }
 
   /** Closes the stream immediately. The server rolls back any open transaction when it notices. */

@@ -10,7 +10,7 @@
  */
 import type { Connection, ConnectionPool } from '../../db/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
-import { nodeClock, nodeTimers, sleep } from '../../world/index.ts'
+import { afterUnref, nodeClock, nodeTimers, sleep } from '../../world/index.ts'
 import { checkout, type PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
 import type { CredentialsProvider } from './credentials.ts'
@@ -68,7 +68,7 @@ class PostgresPool implements ConnectionPool {
   #isClosed = false
   /** The fewest idle connections since the last sweep. That many were not needed in between. */
   #idleMin = 0
-  #sweepTimer: NodeJS.Timeout | undefined
+  #cancelSweep: (() => void) | undefined
 
   constructor(connector: Connector, poolSize: number) {
     this.#connector = connector
@@ -109,7 +109,7 @@ class PostgresPool implements ConnectionPool {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    clearTimeout(this.#sweepTimer)
+    this.#cancelSweep?.()
     for (const unlisten of this.#listeners) unlisten()
     this.#semaphore.close()
     for (const connection of this.#idle.splice(0)) {
@@ -146,14 +146,14 @@ class PostgresPool implements ConnectionPool {
   }
 
   #scheduleSweep(): void {
-    if (this.#sweepTimer !== undefined || this.#idle.length < 2) return
+    if (this.#cancelSweep !== undefined || this.#idle.length < 2) return
     this.#idleMin = this.#idle.length
-    this.#sweepTimer = setTimeout(() => this.#closeUnused(), IDLE_MS_MAX).unref()
+    this.#cancelSweep = afterUnref(IDLE_MS_MAX, () => this.#closeUnused())
   }
 
   /** The last connection stays open, so that the next request or lease renewal does not wait. */
   #closeUnused(): void {
-    this.#sweepTimer = undefined
+    this.#cancelSweep = undefined
     const count = Math.min(this.#idleMin, this.#idle.length - 1)
     for (const connection of this.#idle.splice(0, count)) connection.endInBackground()
     this.#scheduleSweep()
