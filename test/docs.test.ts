@@ -128,9 +128,7 @@ test('the configuration reference lists exactly the environment variables that a
   )
     .map((source) => source.text)
     .join('\n')
-  const names = text.matchAll(
-    /['`]((?:HOST|PORT|NODE_ENV|DATABASE_URL|HOLDFAST_)[A-Z_]*)(?:['`]|\$)/g,
-  )
+  const names = text.matchAll(/['`]((?:HOST|PORT|NODE_ENV|DATABASE_|HOLDFAST_)[A-Z_]*)(?:['`]|\$)/g)
 
   assert.deepEqual(described, [...new Set([...names].map(([, name = '']) => name))].toSorted())
 })

@@ -36,7 +36,7 @@ test('each form of URL reaches the database of the service', async (t) => {
     pipeline(client, connect(Number(port), '127.0.0.1'), client, () => {}),
   )
   await new Promise<void>((resolve) => socket.listen(join(folder.path, '.s.PGSQL.5432'), resolve))
-  t.after(() => socket.close())
+  t.after(() => void socket.close())
   await ensureDatabase(url, `${name}_orders`)
   const user = `postgres:${password}`
 
@@ -55,10 +55,11 @@ test('each form of URL reaches the database of the service', async (t) => {
     const options = postgresOptionsOf(config, ordersService, credentials)
     assert.ok(options !== undefined)
     const database = openDatabase(connectPostgres(options), world)
+    t.after(() => database.close())
     // oxlint-disable-next-line no-await-in-loop -- one form at a time.
-    const { rows } = await database
-      .query('select current_database() as name', [], { timeoutMs: 30_000 })
-      .finally(() => database.close())
+    const { rows } = await database.query('select current_database() as name', [], {
+      timeoutMs: 30_000,
+    })
     assert.deepEqual(rows, [{ name: `${name}_orders` }], DATABASE_URL)
   }
 })

@@ -35,11 +35,12 @@ async function createUrls(): Promise<ShopUrls> {
   return { orders: await freshPostgresUrl(), ledger: await freshPostgresUrl() }
 }
 
+const isProbe = (text: string): boolean =>
+  ['hf.outbox', 'hf.saga', 'hf.schedule'].every((table) => text.includes(table))
+
 /** Waits for a probe on behalf of the relay, the saga worker and the scheduler. */
 async function waitUntilAsleep({ orders: url }: ShopUrls): Promise<void> {
   const start = statementsOf(url).length
-  const isProbe = (text: string): boolean =>
-    ['hf.outbox', 'hf.saga', 'hf.schedule'].every((table) => text.includes(table))
   await waitFor('all workers sleep', () => statementsOf(url).slice(start).some(isProbe))
 }
 

@@ -52,14 +52,15 @@ for (const mode of ['session', 'transaction'] as const) {
   })
 }
 
+const inSchemas = (base: string) => ({
+  orders: `${base}?options=-csearch_path%3Dorders`,
+  ledger: `${base}?options=-c%20search_path%3Dledger,public&lock_timeout=9000`,
+})
+
 test("a running system leaves nothing on the server connection, not even the URL's options", async () => {
   const url = await freshPostgresUrl()
   await queryOnce(url, 'create schema orders; create schema ledger')
   await using pooler = await startPgBouncer([url], 'transaction', ONE_CONNECTION)
-  const inSchemas = (base: string) => ({
-    orders: `${base}?options=-csearch_path%3Dorders`,
-    ledger: `${base}?options=-c%20search_path%3Dledger,public&lock_timeout=9000`,
-  })
   await using running = await startShop(inSchemas(pooler.through(url)))
 
   await place(running, 'a')
@@ -129,10 +130,18 @@ test('a fence accepts the current lease and rejects a released one', async () =>
   await client.connect()
   const runFenced = async (): Promise<void> => {
     await client.query('begin')
-    await fence(fromPg(client), lease).finally(() => client.query('commit'))
+    try {
+      await fence(fromPg(client), lease)
+    } finally {
+      await client.query('commit')
+    }
   }
 
-  await runFenced().finally(() => running.stop())
+  try {
+    await runFenced()
+  } finally {
+    await running.stop()
+  }
 
   await assert.rejects(runFenced(), { code: 'HF_LEASE_LOST' })
   await client.end()

@@ -224,8 +224,8 @@ function readDatabaseUrl(
 }
 
 function readPasswordFile(environment: Environment, service: string): string | undefined {
-  const name = 'DATABASE_PASSWORD_FILE'
-  return environment[`${name}_${toEnvName(service)}`] || environment[name] || undefined
+  const own = environment[`DATABASE_PASSWORD_FILE_${toEnvName(service)}`]
+  return own || environment['DATABASE_PASSWORD_FILE'] || undefined
 }
 
 function readNats(environment: Environment, problems: string[]): Config['nats'] {
