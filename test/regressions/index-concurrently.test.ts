@@ -190,6 +190,16 @@ if (engines.includes(postgres)) {
     await assertAppliedOnce(database)
   })
 
+  test('P2: a statement is not taken over while it runs, however long that is', async () => {
+    await using database = open(connectPostgres({ url: await freshPostgresUrl() }))
+    const block = `do $$ begin insert into log values ('run'); commit; perform pg_sleep(7); end $$`
+    const files = numbered(TABLE, `-- holdfast:no-transaction\n${block}`)
+
+    await Promise.all([migrate(database, files), migrate(database, files)])
+
+    assert.deepEqual(await column(database, 'table log'), ['run'])
+  })
+
   test("a standalone statement is not limited by the connection's timeout", async () => {
     await using database = open(connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 }))
     const timeout = `current_setting('statement_timeout')`

@@ -5,8 +5,13 @@ import type { ServiceContext } from '../context/index.ts'
 import { recoverFromRestore } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 
-/** @throws HF_DB_RESTORE_INCOMPLETE (effect none) */
+/**
+ * Checks a migrated database on a PostgreSQL server. Other databases are never restored from a dump.
+ *
+ * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
+ */
 export async function checkForRestore(context: ServiceContext): Promise<void> {
+  if (context.database.isServer !== true) return
   if (!(await recoverFromRestore(context.database))) return
   const error = new HoldfastError('HF_DB_RESTORED', {
     detail: 'the database was restored from a dump or moved to another cluster',
