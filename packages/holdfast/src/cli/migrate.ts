@@ -3,9 +3,9 @@
  * service.
  */
 import { HoldfastError } from '../errors/index.ts'
-import { assertSeparateFolders, migrationsFor } from '../host/index.ts'
+import { assertSeparateFolders, migrationsFor, serviceMigrationStatus } from '../host/index.ts'
 import type { Service } from '../model/index.ts'
-import { type Database, migrate, migrationStatus } from '../db/index.ts'
+import { type Database, migrate } from '../db/index.ts'
 import { selectService, withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
 import { paint, print, printJson } from './output.ts'
@@ -35,10 +35,9 @@ export async function migrateAll(folder: string, options: Options): Promise<void
   const system = await loadSystem(folder)
   const migrateService = async (service: Service, database: Database): Promise<Result> => {
     assertSeparateFolders(system, [service])
-    const declared = await migrationsFor(service, database)
     const { applied, adopted } = options.dryRun
-      ? { applied: (await migrationStatus(database, declared)).pending, adopted: [] }
-      : await migrate(database, declared, { baseline })
+      ? { applied: (await serviceMigrationStatus(service, database)).pending, adopted: [] }
+      : await migrate(database, await migrationsFor(service, database), { baseline })
     return {
       service: service.name,
       files: applied.map(({ fileName }) => fileName),
