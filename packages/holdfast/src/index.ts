@@ -80,6 +80,7 @@ export {
   type CorsOptions,
   type DatabaseDeclaration,
   type DatabaseOptions,
+  type Durability,
   type Dependency,
   type DependencyContext,
   type DependencyOptions,

@@ -48,16 +48,33 @@ export interface SqlExecutor {
  */
 export type TransactionIsolation = 'read committed' | 'serializable'
 
+/**
+ * What a commit must survive before Holdfast acknowledges it.
+ *
+ * With `server`, a commit is as durable as the server's configuration makes it, and nothing is
+ * verified.
+ *
+ * With `quorum`, a commit is acknowledged only after the server's synchronous standbys have flushed
+ * it. A service does not start on a server that has no `synchronous_standby_names`. While the quorum
+ * is missing, writes fail with HF_DB_NO_QUORUM and reads continue. An embedded database has no
+ * standbys, so it is accepted only outside production.
+ *
+ * @see docs/quorum.md; ADR 0053
+ */
+export type Durability = 'server' | 'quorum'
+
 /** The database options of a service, which are the same for every SQL client. */
 export interface DatabaseOptions {
   /** The folder that contains the `NNNN_name.sql` migration files. */
   readonly migrations: URL
   /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
+  /** What a commit must survive before it is acknowledged. @defaultValue 'server' */
+  readonly durability?: Durability
 }
 
 /** The property names of `DatabaseOptions`. */
-export const DATABASE_OPTIONS: readonly string[] = ['migrations', 'isolation']
+export const DATABASE_OPTIONS: readonly string[] = ['migrations', 'isolation', 'durability']
 
 /**
  * A service's database: the location of its migrations and the SQL client that its handlers use.
@@ -67,6 +84,8 @@ export interface DatabaseDeclaration<Tx = unknown> {
   readonly migrations: URL
   /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
+  /** What a commit must survive before it is acknowledged. @defaultValue 'server' */
+  readonly durability?: Durability
   /** Wraps a transaction in the SQL client that handlers receive as `tx`. */
   readonly wrapExecutor: (executor: SqlExecutor) => Tx
 }

@@ -85,6 +85,7 @@ export {
   DATABASE_OPTIONS,
   type DatabaseDeclaration,
   type DatabaseOptions,
+  type Durability,
   type Rows,
   type RowMode,
   sql,

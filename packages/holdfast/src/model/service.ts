@@ -140,6 +140,7 @@ export function service<C extends Contract, Tx>(
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertOneOf(where, 'durability', db.durability ?? 'server', ['server', 'quorum'])
   assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
