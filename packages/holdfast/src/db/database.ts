@@ -54,6 +54,16 @@ export interface TransactionOptions {
   readonly isolation?: TransactionIsolation
 }
 
+/** The options of statements outside a transaction. */
+export interface StatementOptions {
+  readonly timeoutMs?: number
+  /**
+   * True if nothing depends on the write surviving a crash, and it does not wait for standbys. It
+   * then needs no quorum. @defaultValue false
+   */
+  readonly isLosable?: boolean
+}
+
 /** Provides access to the database that one service owns. */
 export interface Database {
   readonly exclusive: boolean
@@ -61,7 +71,7 @@ export interface Database {
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
-    options?: { readonly timeoutMs?: number },
+    options?: StatementOptions,
   ): Promise<Rows<Row>>
   /**
    * Runs several statements in order and returns the rows of each. `timeoutMs` defaults to 5 s.
@@ -72,7 +82,7 @@ export interface Database {
    */
   queryAll(
     statements: readonly Statement[],
-    options?: { readonly timeoutMs?: number },
+    options?: StatementOptions,
   ): Promise<readonly Rows<unknown>[]>
   /**
    * Runs `work` in a transaction, which commits if `work` returns and rolls back if it throws.
@@ -85,5 +95,7 @@ export interface Database {
   listen?(channel: string, onNotification: () => void): (() => void) | undefined
   /** See `ConnectionPool.openDedicated`. Returns `undefined` if the pool does not support it. */
   openDedicated?(): Database | undefined
+  /** Present if writes need a quorum. Commits an empty transaction. @throws HF_DB_NO_QUORUM */
+  verifyQuorum?(): Promise<void>
   close(): Promise<void>
 }

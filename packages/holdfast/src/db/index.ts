@@ -7,7 +7,15 @@ export { openDatabase } from './create-database.ts'
 export type { Database, Transaction, TransactionOptions } from './database.ts'
 export { migrate, type MigrateResult, migrationStatus } from './migrate.ts'
 export { type Migration, type MigrationFile, parseMigrations } from './migration.ts'
+export { openDurableDatabase, verifyDurability } from './quorum-database.ts'
+export {
+  CONFIRM_QUORUM,
+  INSPECT_QUORUM,
+  type QuorumStatus,
+  REQUIRE_QUORUM,
+  STANDBY_WAIT_MS_MAX,
+} from './quorum-sql.ts'
 export { purgeQuotas, takeQuota } from './rate-limit-store.ts'
-export { databaseError, findDatabaseError, isStalePreparedStatement } from './sqlstate.ts'
+export { databaseError, findDatabaseError, isServerError, isStalePreparedStatement } from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
 export { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'

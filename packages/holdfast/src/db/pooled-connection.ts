@@ -137,7 +137,7 @@ export class PooledConnection {
 }
 
 /** Runs statements on a connection that does not support pipelining. Stops at the first error. */
-async function runSequentially<Row>(
+export async function runSequentially<Row>(
   connection: Connection,
   statements: readonly Statement[],
 ): Promise<readonly Rows<Row>[]> {

@@ -52,7 +52,7 @@ export async function takeQuota(
   const { rows } = await database.query<{ isTaken: boolean; fullInS: number | null }>(
     TAKE_QUOTA_SQL,
     params,
-    { timeoutMs },
+    { timeoutMs, isLosable: true },
   )
   const [row] = rows
   if (row === undefined || row.isTaken) return 0

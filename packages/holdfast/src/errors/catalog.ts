@@ -260,6 +260,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the database is read-only',
     fix: 'Wait for the failover to finish, or connect to the primary.',
   },
+  HF_DB_NO_QUORUM: {
+    effect: 'none',
+    status: 503,
+    title: 'the database has no quorum',
+    fix: 'Start the synchronous standbys, and check that synchronous_standby_names lists them. `holdfast doctor` shows their state.',
+  },
   HF_DB_FULL: {
     effect: 'none',
     status: 503,

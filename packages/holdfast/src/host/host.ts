@@ -28,7 +28,8 @@ import {
   migrate,
   type MigrateResult,
   type Migration,
-  openDatabase,
+  openDurableDatabase,
+  verifyDurability,
 } from '../db/index.ts'
 import type { IncomingRequest, WireHandler, World } from '../world/index.ts'
 import { type Health, createHealth, type Phase } from './health.ts'
@@ -99,7 +100,7 @@ export interface HostStats {
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
   const onTelemetry = guardListener(options.onTelemetry, service.name)
-  const database = openDatabase(connections, world)
+  const database = openDurableDatabase(connections, world, service.db)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -152,6 +153,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
+      await verifyDurability(database, service.db, options.environment?.['NODE_ENV'])
       const migrated = await migrate(database, migrations)
       await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.

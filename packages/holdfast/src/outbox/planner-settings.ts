@@ -26,7 +26,10 @@ export async function queryWithRelaySettings(
   statements: readonly Statement[],
   options?: { readonly timeoutMs?: number },
 ): Promise<readonly Rows<unknown>[]> {
-  const [, ...results] = await database.queryAll([SETTINGS, ...statements], options)
+  const [, ...results] = await database.queryAll([SETTINGS, ...statements], {
+    ...options,
+    isLosable: true,
+  })
   return results
 }
 

@@ -187,11 +187,26 @@ export async function deleteAndFetch(
     // The query determines the row type.
     messages = (read?.rows ?? []) as readonly OutboxRow[]
   }
-  if (isReplicated && messages.length > 0)
-    await database.query(AWAIT_STANDBY, [edge, partitions, messages.map(({ seq }) => seq)])
+  if ((isReplicated || database.verifyQuorum !== undefined) && messages.length > 0)
+    messages = await keepReplicated(database, { edge, partitions }, messages)
   const isComplete =
     !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
   return { messages: await claimForDelivery(database, messages), isComplete }
+}
+
+/**
+ * Waits until the synchronous standbys have the messages. After a failover since the fetch, the new
+ * primary may lack some of them, and those must not be sent.
+ */
+async function keepReplicated(
+  database: Database,
+  { edge, partitions }: PartitionGroup,
+  messages: readonly OutboxRow[],
+): Promise<readonly OutboxRow[]> {
+  const params = [edge, partitions, messages.map(({ seq }) => seq)]
+  const { rows } = await database.query<{ id: string }>(AWAIT_STANDBY, params)
+  const ids = new Set(rows.map(({ id }) => id))
+  return messages.filter(({ id }) => ids.has(id))
 }
 
 /** The columns that `FETCH_READY` returns on every row, even if no message is pending. */
@@ -348,9 +363,9 @@ const FETCH_READY = `
 // A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`). If it were
 // delivered then, a failover could lose the transaction that emitted an already delivered event.
 // Locking any row makes this commit wait until everything written before it is replicated.
+const FETCHED = `hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])`
 const AWAIT_STANDBY = `
-  select 1 from hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])
-  limit 1 for key share`
+  select id from ${FETCHED} and exists (select 1 from ${FETCHED} limit 1 for key share)`
 
 // The partition list lets the query use the index. `is true` makes PostgreSQL keep the IDs in a
 // hashed set. Without it they would be joined, and an array would be searched linearly for every

@@ -36,6 +36,7 @@ const PERMANENT_CODES: ReadonlySet<Code> = new Set([
 const TRANSIENT_CODES: ReadonlySet<Code> = new Set([
   'HF_DB_FULL',
   'HF_DB_LOCK_TIMEOUT',
+  'HF_DB_NO_QUORUM',
   'HF_DB_READ_ONLY',
   'HF_DB_TIMEOUT',
   'HF_DB_UNREACHABLE',

@@ -6,7 +6,7 @@ import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
+import { type ConnectionPool, type Database, openDurableDatabase } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
@@ -28,11 +28,8 @@ export async function withEachDatabase<T>(
     if (only !== undefined && service !== only) continue
     // oxlint-disable no-await-in-loop -- a command must not open a database before it needs it.
     const connections = await connect(config, service, creates)
-    const database = openDatabase(connections, {
-      clock: nodeClock,
-      timers: nodeTimers,
-      random: nodeRandom,
-    })
+    const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+    const database = openDurableDatabase(connections, world, service.db)
     try {
       if (!creates && !(await hasHoldfastSchema(database)))
         throw missingDatabaseError(service, 'this database')

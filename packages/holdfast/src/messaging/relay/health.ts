@@ -98,7 +98,8 @@ export class FailureStreaks {
  * as the database is back.
  */
 function isDatabaseDown(error: unknown): boolean {
-  return isHoldfastError(error, 'HF_DB_UNREACHABLE') || isHoldfastError(error, 'HF_DB_READ_ONLY')
+  const codes = ['HF_DB_UNREACHABLE', 'HF_DB_READ_ONLY', 'HF_DB_NO_QUORUM'] as const
+  return codes.some((code) => isHoldfastError(error, code))
 }
 
 /**
