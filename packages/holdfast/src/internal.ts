@@ -39,12 +39,16 @@ export {
   JSON_OPTION,
 } from './cli/index.ts'
 export {
+  CONFIRM_QUORUM,
   type Connection,
   type ConnectionPool,
   currentTransaction,
+  INSPECT_QUORUM,
   migrate,
   type Migration,
   openDatabase,
+  REQUIRE_QUORUM,
+  STANDBY_WAIT_MS_MAX,
 } from './db/index.ts'
 export { type LookupResult, type Lookup, ServiceDiscovery } from './discovery/index.ts'
 export {

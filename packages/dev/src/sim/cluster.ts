@@ -132,7 +132,8 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
     const hasProgram = databaseUsers.some((each) => 'program' in each)
-    const server = createDatabaseServer(options, prepared, { users, hasProgram })
+    const isSynchronous = databaseUsers.some(needsQuorum)
+    const server = createDatabaseServer(options, prepared, { users, hasProgram, isSynchronous })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
@@ -201,7 +202,12 @@ function createDatabaseServer(
   {
     users,
     hasProgram,
-  }: { readonly users: readonly (readonly Process[])[]; readonly hasProgram: boolean },
+    isSynchronous,
+  }: {
+    readonly users: readonly (readonly Process[])[]
+    readonly hasProgram: boolean
+    readonly isSynchronous: boolean
+  },
 ): DatabaseServer {
   const { seed, scheduler, faults } = clusterOptions
   const onCommit = (ordinal: number, client: Incarnation): void => {
@@ -222,8 +228,13 @@ function createDatabaseServer(
     clockError: chooseClockError(`db:${name}`, clusterOptions),
     onCommit,
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
-    ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
+    isSynchronous,
+    ...((hasProgram || isSynchronous) && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
+}
+
+function needsQuorum(user: DatabaseUser): boolean {
+  return 'service' in user && user.service.db.durability === 'quorum'
 }
 
 /** PostgreSQL's default `max_connections`. An unmodified program's pool applies its own limit. */

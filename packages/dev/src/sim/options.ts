@@ -163,7 +163,10 @@ export interface SimulateOptions {
    * '200ms' }`. The `failover` fault promotes the standby and can lose the most recent acknowledged
    * commits.
    *
-   * @defaultValue none, so commits are never lost
+   * A database with `durability: 'quorum'` always has a synchronous standby. For it, the value is the
+   * longest time for which the standby is unreachable, and defaults to 8 s.
+   *
+   * @defaultValue none, so acknowledged commits are never lost
    */
   readonly standby?: Readonly<Record<string, Duration>>
   /**

@@ -64,7 +64,10 @@ export function summarize(
       edges: distinct((result) => result.faultTargets.edges),
       processes: distinct((result) => result.faultTargets.processes),
       databases: distinct((result) => result.faultTargets.databases),
-      standbys: Object.keys(options.standby ?? {}),
+      standbys: [
+        ...Object.keys(options.standby ?? {}),
+        ...distinct((result) => result.faultTargets.synchronous ?? []),
+      ],
       replicas: Object.keys(options.replicas ?? {}),
       brokered:
         options.broker === 'faulty' ? distinct((result) => result.faultTargets.brokered) : [],

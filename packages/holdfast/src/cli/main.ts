@@ -43,12 +43,22 @@ function addOperationalCommands(cli: Command): void {
     .option('--dry-run', 'only print what would be applied')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
+  cli
+    .command('doctor')
+    .description('check the deployment against its declarations; exit with 1 if a check fails')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--instances <n>', 'instances of each service, for the connection budget', '1')
+    .option('--strict', 'also exit with 1 if a result is unknown')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await doctor()).runDoctor(folder, options))
   addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addScheduleCommands(cli.command('schedules').description('inspect and run cron schedules'))
   addDeadLetterCommands(
     cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
   )
 }
+
+const doctor = () => import('./doctor/doctor.ts')
 
 const schedules = () => import('./schedules.ts')
 

@@ -9,7 +9,8 @@ export const NO_QUORUM_SQLSTATE = 'HF0Q1'
 export const STANDBY_WAIT_MS_MAX = 2_000
 
 /**
- * Runs directly before COMMIT, so that it overrides the role's and the handler's settings.
+ * Runs directly before COMMIT, so that it overrides the role's and the handler's settings. A canceled
+ * wait for the standbys is reported only by a warning, so warnings must reach the client.
  *
  * PostgreSQL waits for standbys only if a transaction has an ID and has written WAL. One that changed
  * nothing may still report what an unreplicated commit left behind, so it writes an empty record.
@@ -20,6 +21,9 @@ export const REQUIRE_QUORUM: string = `do $$ begin
   end if;
   if current_setting('synchronous_commit') <> 'remote_apply' then
     set local synchronous_commit = on;
+  end if;
+  if current_setting('client_min_messages') = 'error' then
+    set local client_min_messages = warning;
   end if;
   if pg_current_xact_id_if_assigned() is null then
     perform pg_logical_emit_message(true, 'holdfast', '');

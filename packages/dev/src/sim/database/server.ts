@@ -39,6 +39,7 @@ import type { Postgres } from './postgres.ts'
 import { type ClockError, EPOCH_MS, type Incarnation } from '../process/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
+import { Replication } from './replication.ts'
 import { chooseErrorQuery, connectionLossWeight, pauseWeight } from './statement-faults.ts'
 import { Session, type TextConnection, type TextConnectionPool } from './session.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
@@ -63,6 +64,7 @@ export class DatabaseServer {
    * seeds.
    */
   readonly isPipelined: boolean
+  readonly replication: Replication
   readonly #seed: number
   readonly #scheduler: Scheduler
   readonly #faults: Faults
@@ -100,6 +102,8 @@ export class DatabaseServer {
     /** Called when a commit takes effect, with its ordinal and the client that sent it. */
     readonly onCommit: (ordinal: number, client: Incarnation) => void
     readonly fencing?: FencingMonitor
+    /** True if commits wait for a standby. @defaultValue false */
+    readonly isSynchronous?: boolean
   }) {
     this.name = options.name
     this.#seed = options.seed
@@ -110,6 +114,7 @@ export class DatabaseServer {
     this.#fencing = options.fencing
     const { name, seed, scheduler, clockError } = options
     this.#clockError = clockError
+    this.replication = new Replication(options)
     const cancel = (): void => options.postgres.cancel()
     this.#actor = new DatabaseContext(`db:${name}`, seed, scheduler, clockError, cancel)
     this.#connectionsMax = options.connectionsMax ?? chooseConnectionsMax(seed, name)
@@ -406,11 +411,11 @@ export class DatabaseServer {
     }
     const run = (): void =>
       'error' in outcome ? statement.reject(outcome.error) : statement.resolve(outcome.result)
-    this.#scheduler.at({
-      afterUs: trip.responseUs + this.#actor.sleptUs,
-      actor: session.client,
-      label: `reply ${this.name}#${trip.ordinal}`,
-      run,
+    const afterUs = trip.responseUs + this.#actor.sleptUs
+    const label = `reply ${this.name}#${trip.ordinal}`
+    this.replication.respond(session, {
+      send: () => void this.#scheduler.at({ afterUs, actor: session.client, label, run }),
+      fail: () => this.#dropConnection(session, statement, trip),
     })
   }
 
@@ -447,9 +452,12 @@ export class DatabaseServer {
   /** Attempts a statement immediately, and reports the commit if it causes one. */
   #attempt(session: Session, statement: Query): AttemptOutcome {
     const { text } = statement
-    const outcome = this.#interleaver.attemptOrDeadlock(session.transaction, statement)
+    const query = this.replication.rewrite(statement)
+    const outcome = this.#interleaver.attemptOrDeadlock(session.transaction, query)
     if ('status' in outcome) return outcome
-    if (classifyStatement(text).isUserStatement) session.mayHaveChanged = true
+    const rowCount = 'result' in outcome ? outcome.result.rowCount : undefined
+    this.replication.onStatement(session, text, rowCount)
+    if (classifyStatement(query.text).isUserStatement) session.mayHaveChanged = true
     if ('error' in outcome) this.#note(text, `failed: ${messageOf(outcome.error)}`)
     else this.#note(text, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)

@@ -1,11 +1,12 @@
 /**
- * Simulates failover to an asynchronous standby, which loses the commits that it has not received.
+ * Simulates failover to a standby, which loses the commits that it has not received.
  *
  * A database snapshot stands for a standby that has replayed everything up to that moment. The
- * primary continues to acknowledge commits. At failover, the snapshot is restored.
+ * primary continues to commit, and acknowledges those commits only if the standby is asynchronous
+ * (`replication.ts`). At failover, the snapshot is restored.
  *
  * Invariants:
- *   A1. Only the latest commits are lost: those acknowledged within the replication lag.
+ *   A1. Only the latest commits are lost: those made within the replication lag.
  *   A2. Every connection breaks, and its in-flight statements have no effect.
  *   A3. A database has at most one failover in progress, and the run does not finish until it
  *       completes.
@@ -20,6 +21,9 @@ const PROMOTION_US = 200_000
 /** How often a standby checks whether the primary is between transactions, in microseconds. */
 const POLL_US = 200
 
+/** The default for the longest outage of a synchronous standby. It exceeds the default deadline. */
+const OUTAGE_MS_MAX = 8_000
+
 /** The parts of the simulation that standbys use. */
 export interface StandbyContext {
   readonly servers: ReadonlyMap<string, DatabaseServer>
@@ -29,7 +33,7 @@ export interface StandbyContext {
 }
 
 /**
- * Creates the standbys that a scenario declares.
+ * Creates the standbys that a scenario declares, and those of databases with quorum durability.
  *
  * @throws HF_CONFIG_INVALID if a standby names an unknown database.
  */
@@ -37,7 +41,10 @@ export function createStandbys(
   declared: Readonly<Record<string, Duration>>,
   context: StandbyContext,
 ): readonly Standby[] {
-  return Object.entries(declared).map(([name, lag]) => {
+  const synchronous = [...context.servers.values()]
+    .filter(({ name, replication }) => replication.isSynchronous && !Object.hasOwn(declared, name))
+    .map((server) => new Standby(server, OUTAGE_MS_MAX, context))
+  const standbys = Object.entries(declared).map(([name, lag]) => {
     const server = context.servers.get(name)
     if (server !== undefined) return new Standby(server, durationMs(lag), context)
     const known = [...context.servers.keys()].join(', ')
@@ -45,6 +52,7 @@ export function createStandbys(
       detail: `standby: unknown database '${name}'. Valid databases: ${known}`,
     })
   })
+  return [...standbys, ...synchronous]
 }
 
 /** The standby of one database. */
@@ -68,17 +76,27 @@ export class Standby {
     return this.#isFailingOver
   }
 
-  /** Stops replication now and promotes the standby after `lagMs`. */
-  failOver(lagMs: number): void {
+  /**
+   * Stops replication now and promotes the standby after `lagMs`. If `mayReconnect` is true, a
+   * synchronous standby catches up instead, and the primary stays.
+   */
+  failOver(lagMs: number, { mayReconnect }: { readonly mayReconnect: boolean }): void {
     if (this.#isFailingOver) return
     this.#isFailingOver = true
-    this.#startLag(lagMs)
+    const { replication } = this.#server
+    if (!mayReconnect || !replication.isSynchronous) return this.#startLag(lagMs)
+    replication.disconnectStandby()
+    this.#at(lagMs * 1_000, 'the standby reconnects', () => {
+      replication.reconnectStandby()
+      this.#isFailingOver = false
+    })
   }
 
   #startLag(lagMs: number): void {
     const run = async (): Promise<void> => {
       if (!this.#server.isIdle) return this.#startLag(lagMs)
       const { commits } = this.#server
+      this.#server.replication.disconnectStandby()
       const restore = await this.#server.takeSnapshot()
       const promote = async (): Promise<void> => this.#promote(restore, commits)
       this.#at(lagMs * 1_000, 'promote the standby', promote)
@@ -94,6 +112,7 @@ export class Standby {
       `the last ${lost} commits were lost`,
     )
     this.#server.disconnectAll()
+    this.#server.replication.promoteStandby()
     await restore()
     this.#context.onPromote(this.name)
     this.#at(PROMOTION_US, 'the standby is the primary', () => {

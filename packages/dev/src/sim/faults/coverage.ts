@@ -31,6 +31,8 @@ export interface FaultTargets {
   readonly edges: readonly string[]
   readonly processes: readonly string[]
   readonly databases: readonly string[]
+  /** The databases that have a synchronous standby. */
+  readonly synchronous?: readonly string[]
   /** The edges whose events pass through the broker, if there is one. */
   readonly brokered: readonly string[]
   /** The commands, queries and subscriptions. */
@@ -85,7 +87,7 @@ export function computeCoverage(input: {
   readonly edges: readonly string[]
   readonly processes: readonly string[]
   readonly databases: readonly string[]
-  /** The databases that have an asynchronous standby. */
+  /** The databases that have a standby. */
   readonly standbys: readonly string[]
   /** Read replicas, by host. */
   readonly replicas: readonly string[]

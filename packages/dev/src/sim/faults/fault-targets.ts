@@ -19,6 +19,9 @@ export function collectFaultTargets(
     edges: network.edges,
     processes: processes.map(({ name }) => name),
     databases: [...servers.keys()],
+    synchronous: [...servers.values()]
+      .filter(({ replication }) => replication.isSynchronous)
+      .map(({ name }) => name),
     brokered: hasBroker ? system.eventEdges.map(({ name }) => name) : [],
     operations: listOperations(system),
     serviceOf: Object.fromEntries(

@@ -65,7 +65,7 @@ export const FAULT_KINDS = [
  * - Service discovery: `discovery-flap`.
  * - Clocks: `clock-skew`, `clock-jump`.
  * - Databases: `db-connection-lost`, `sql-error`, `slow-statement`, `failover` (requires
- *   `standby`), `replica-lag` (requires `replicas`).
+ *   `standby` or quorum durability), `replica-lag` (requires `replicas`).
  * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`.
  * - Saga steps: `saga-refusal`, `saga-response-loss`, `saga-crash`, `saga-cancel`, `saga-late-call`.
  */

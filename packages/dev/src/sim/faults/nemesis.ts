@@ -225,6 +225,7 @@ function injectFailover({ seed, faults, standbys }: NemesisContext, ordinal: num
   const lag = { min: LAG_MS_MIN, max: Math.max(standby.lagMsMax, LAG_MS_MIN) }
   standby.failOver(
     faults.scaleDuration(name, sampleLogUniform(lag, randomFor(seed, 'failover lag', ordinal))),
+    { mayReconnect: randomFor(seed, 'failover outcome', ordinal) < 0.3 },
   )
 }
 

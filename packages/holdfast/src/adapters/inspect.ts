@@ -1,0 +1,40 @@
+/**
+ * Read-only inspections of NATS and of certificate files, for `holdfast doctor`.
+ */
+import { HoldfastError } from '../errors/index.ts'
+import type { Config } from '../host/index.ts'
+import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
+import type { NatsInspection, NatsState } from './nats/inspect.ts'
+import { CertificateFiles } from './tls/certificate-files.ts'
+
+/** Loads the optional NATS client and reads the streams. @throws HF_BROKER_*, HF_CONFIG_INVALID */
+export async function inspectNats(options: NatsInspection): Promise<NatsState> {
+  const { inspect } = await import('./nats/inspect.ts').catch((cause: unknown) => {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: 'NATS is configured, but its client is not installed',
+      fix: 'npm install @nats-io/transport-node @nats-io/jetstream',
+      cause,
+    })
+  })
+  return inspect(options)
+}
+
+/**
+ * Validates a service's certificate as its host does, and returns when it expires.
+ *
+ * @throws HF_CERTIFICATE_INVALID (effect none), also if the renewal is overdue.
+ */
+export async function inspectCertificate(
+  tls: Extract<Config['security'], { readonly kind: 'tls' }>,
+  service: string,
+): Promise<Date> {
+  const paths = {
+    certFile: expandServiceName(tls.certFile, service),
+    keyFile: expandServiceName(tls.keyFile, service),
+    caFile: expandServiceName(tls.caFile, service),
+  }
+  const files = await CertificateFiles.open(paths, new ServiceIdentities(tls).idOf(service))
+  const [problem] = await files.reload()
+  if (problem !== undefined) throw problem
+  return files.current.pair.chain[0].validToDate
+}

@@ -1,0 +1,69 @@
+/**
+ * Compares the connections that all instances can open with the limits of the server, the database
+ * and the role.
+ */
+import type { Database } from '../../db/index.ts'
+import type { Service } from '../../model/index.ts'
+import { fail, pass, type Verdict } from './check.ts'
+import { readRow } from './read-rows.ts'
+
+/** Where a service connects to, and the limits there. A limit of -1 means none. */
+export interface ConnectionLimits {
+  readonly server: string
+  readonly database: string
+  readonly role: string
+  readonly serverMax: number
+  readonly databaseMax: number
+  readonly roleMax: number
+}
+
+/** The connections that all instances of a service can open. */
+export interface Demand extends ConnectionLimits {
+  readonly connections: number
+}
+
+const LIMITS = `
+  select extract(epoch from pg_postmaster_start_time())::text as server,
+    current_database()::text as database, session_user::text as role,
+    current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+      - coalesce(current_setting('reserved_connections', true)::int, 0)
+      - (select count(*)::int from pg_stat_activity
+          where datid is not null and usesysid is not null and application_name <> 'holdfast')
+      as "serverMax",
+    case when rolsuper then -1 else datconnlimit end as "databaseMax",
+    case when rolsuper then -1 else rolconnlimit end as "roleMax"
+  from pg_roles, pg_database where rolname = session_user and datname = current_database()`
+
+/** Reads the limits. The connections of other applications are subtracted from the server's. */
+export function readLimits(database: Database): Promise<ConnectionLimits> {
+  return readRow(database, LIMITS)
+}
+
+/**
+ * The most connections that one instance opens: its pool, one for notifications, one to detect a
+ * failover, one for the leases of leaders and one to inspect the quorum.
+ */
+export function connectionsPerInstance({ leaders, db }: Service, poolSize: number): number {
+  return poolSize + 2 + Number(leaders.length > 0) + Number(db.durability === 'quorum')
+}
+
+/** `all` has the demands of every service, including this one. */
+export function checkBudget(own: Demand, all: readonly Demand[]): Verdict {
+  const neighbors = all.filter(({ server }) => server === own.server)
+  const total = (demands: readonly Demand[]): number =>
+    demands.reduce((sum, { connections }) => sum + connections, 0)
+  const sameAs = (key: 'database' | 'role') => neighbors.filter((each) => each[key] === own[key])
+  const scopes = [
+    { name: 'the server', needed: total(neighbors), max: Math.max(own.serverMax, 0) },
+    { name: 'the database', needed: total(sameAs('database')), max: own.databaseMax },
+    { name: 'the role', needed: total(sameAs('role')), max: own.roleMax },
+  ].filter(({ max }) => max >= 0)
+  const describe = ({ name, needed, max }: (typeof scopes)[number]): string =>
+    `up to ${needed} connections are needed, and ${name} allows ${max}`
+  const exceeded = scopes.filter(({ needed, max }) => needed > max)
+  if (exceeded.length === 0) return pass(scopes.map(describe).join('; '))
+  return fail(
+    exceeded.map(describe).join('; '),
+    'Lower HOLDFAST_DB_POOL_SIZE, raise max_connections or the CONNECTION LIMIT, or use a pooler.',
+  )
+}

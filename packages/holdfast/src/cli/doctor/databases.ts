@@ -1,0 +1,126 @@
+/**
+ * Runs the checks of `holdfast doctor` on the database of each service.
+ */
+import { connectPostgres, detectPoolerMode, postgresOptionsOf } from '../../adapters/index.ts'
+import { type Database, openDatabase } from '../../db/index.ts'
+import type { Config } from '../../host/index.ts'
+import type { Service } from '../../model/index.ts'
+import { type Clock, nodeRandom, nodeTimers } from '../../world/index.ts'
+import {
+  type CheckResult,
+  fail,
+  fromError,
+  pass,
+  runCheck,
+  unknown,
+  type Verdict,
+} from './check.ts'
+import { checkBudget, connectionsPerInstance, type Demand, readLimits } from './connection-budget.ts'
+import { readRow } from './read-rows.ts'
+import {
+  checkClock,
+  checkMigrations,
+  checkPrimary,
+  checkPrivileges,
+  checkTransactions,
+  checkVersion,
+} from './server-checks.ts'
+import { checkStandbys } from './standbys.ts'
+
+/** What the checks need to know about the deployment. */
+export interface Deployment {
+  readonly config: Config
+  readonly nodeEnv: string | undefined
+  /** How many instances of each service run at the same time. */
+  readonly instances: number
+  readonly clock: Clock
+  readonly transactionAgeMsMax: number
+}
+
+type Postgres = NonNullable<ReturnType<typeof postgresOptionsOf>>
+
+/** The results for one service, without the budget, which depends on the other services. */
+interface ServiceReport {
+  readonly results: readonly CheckResult[]
+  readonly demand?: Demand | undefined
+}
+
+/** Checks the databases of all services concurrently, with one connection each. */
+export async function checkDatabases(
+  services: readonly Service[],
+  deployment: Deployment,
+): Promise<readonly CheckResult[]> {
+  const reports = await Promise.all(
+    services.map(async (service) => ({
+      subject: service.name,
+      ...(await checkService(service, deployment)),
+    })),
+  )
+  const demands = reports.flatMap(({ demand }) => demand ?? [])
+  return reports.flatMap(({ subject, results, demand }) =>
+    demand === undefined
+      ? results
+      : [...results, { check: 'connection-budget', subject, ...checkBudget(demand, demands) }],
+  )
+}
+
+async function checkService(service: Service, deployment: Deployment): Promise<ServiceReport> {
+  const only = (verdict: Verdict): ServiceReport => ({
+    results: [{ check: 'database', subject: service.name, ...verdict }],
+  })
+  let database: Database | undefined
+  try {
+    const postgres = postgresOptionsOf(deployment.config, service)
+    if (postgres === undefined) return only(judgeEmbedded(service, deployment))
+    const world = { clock: deployment.clock, timers: nodeTimers, random: nodeRandom }
+    database = openDatabase(connectPostgres({ ...postgres, poolSize: 1 }), world)
+    await readRow(database, 'select 1')
+    return await checkServer(service, deployment, { database, postgres })
+  } catch (error) {
+    return only(fromError(error, 'fail'))
+  } finally {
+    await database?.close()
+  }
+}
+
+/** An embedded database is not opened, because that writes to its files and locks them. */
+function judgeEmbedded({ db }: Service, { nodeEnv }: Deployment): Verdict {
+  const fix = 'Set DATABASE_URL as in the deployment.'
+  return db.durability === 'quorum' && nodeEnv === 'production'
+    ? fail("durability is 'quorum', but an embedded database has no standbys", fix)
+    : unknown('the database is embedded, and is not inspected', fix)
+}
+
+async function checkServer(
+  service: Service,
+  { config, instances, clock, transactionAgeMsMax }: Deployment,
+  { database, postgres }: { readonly database: Database; readonly postgres: Postgres },
+): Promise<ServiceReport> {
+  const run = (check: string, work: () => Verdict | Promise<Verdict>): Promise<CheckResult> =>
+    runCheck(check, service.name, work)
+  let demand: Demand | undefined
+  const pooler = await run('pooler', async () => {
+    const mode = await detectPoolerMode(postgres)
+    if (mode !== 'direct') return pass(`a pooler in ${mode} mode, which is supported`)
+    const connections = instances * connectionsPerInstance(service, config.poolSize)
+    demand = { ...(await readLimits(database)), connections }
+    return pass('a direct connection')
+  })
+  const results = await Promise.all([
+    run('database', () => checkPrimary(database)),
+    run('postgres-version', () => checkVersion(database)),
+    run('privileges', () => checkPrivileges(database)),
+    run('standbys', () => checkStandbys(database, service.db.durability)),
+    run('migrations', () => checkMigrations(database, service)),
+    run('clock-skew', () => checkClock(database, clock)),
+    run('long-transactions', () => checkTransactions(database, transactionAgeMsMax)),
+  ])
+  if (demand !== undefined) return { results: [...results, pooler], demand }
+  const budget = await run('connection-budget', () =>
+    unknown(
+      `each instance opens up to ${connectionsPerInstance(service, config.poolSize)} connections, but the limits on the way to the server are not visible`,
+      "Compare this with the pooler's max_client_conn, and its pool sizes with max_connections.",
+    ),
+  )
+  return { results: [...results, pooler, budget] }
+}

@@ -1,0 +1,116 @@
+/**
+ * The `holdfast doctor` command, which checks a deployment against its declarations. It changes
+ * nothing, and each check has a time limit (docs/doctor.md).
+ */
+import { inspectCertificate } from '../../adapters/index.ts'
+import { escapeText, HoldfastError } from '../../errors/index.ts'
+import { assertPortsAreProtected, readConfig } from '../../host/index.ts'
+import type { System } from '../../model/index.ts'
+import { nodeClock } from '../../world/index.ts'
+import { paint, print, printJson } from '../output.ts'
+import { loadSystem } from '../project/load-system.ts'
+import {
+  type CheckResult,
+  fail,
+  fromError,
+  pass,
+  runCheck,
+  unknown,
+  type Verdict,
+} from './check.ts'
+import { checkDatabases, type Deployment } from './databases.ts'
+import { checkEtcd } from './etcd.ts'
+import { checkNats } from './nats.ts'
+
+const NODE_VERSION_MIN = 24
+
+/** The age at which a running service also reports a transaction. */
+const TRANSACTION_AGE_MS_MAX = 60_000
+
+const COLORS = { pass: 'green', fail: 'red', unknown: 'yellow' } as const
+
+/** Prints the results. The exit code is 1 if a check failed or, with `strict`, is unknown. */
+export async function runDoctor(
+  folder: string,
+  options: { readonly json?: boolean; readonly strict?: boolean; readonly instances: string },
+): Promise<void> {
+  if (!/^[1-9]\d{0,3}$/.test(options.instances)) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: '--instances must be an integer from 1 to 9999',
+      fix: 'Pass the most instances of each service that run at the same time.',
+    })
+  }
+  const instances = Number(options.instances)
+  const checks = await diagnose(await loadSystem(folder), process.env, { instances })
+  const count = (status: Verdict['status']): number =>
+    checks.filter((each) => each.status === status).length
+  const summary = { pass: count('pass'), fail: count('fail'), unknown: count('unknown') }
+  const ok = summary.fail === 0 && (options.strict !== true || summary.unknown === 0)
+  if (!ok) process.exitCode = 1
+  if (options.json) return printJson({ ok, summary, checks })
+  const width = Math.max(...checks.map(({ subject }) => subject.length))
+  for (const result of checks) {
+    const { status, subject, check, detail } = result
+    const label = paint(COLORS[status], status.padEnd(7))
+    print(`${label}  ${subject.padEnd(width)}  ${check.padEnd(17)}  ${escapeText(detail)}`)
+    if (result.status !== 'pass') print(`         fix: ${escapeText(result.fix)}`)
+  }
+  print(`\n${summary.pass} passed, ${summary.fail} failed, ${summary.unknown} unknown`)
+}
+
+/**
+ * Runs all checks that apply to the services in `HOLDFAST_SERVICES`.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) if the environment is invalid.
+ */
+export async function diagnose(
+  system: System,
+  environment: Readonly<Record<string, string | undefined>>,
+  overrides: Partial<Pick<Deployment, 'instances' | 'clock' | 'transactionAgeMsMax'>> = {},
+): Promise<readonly CheckResult[]> {
+  const config = readConfig(environment, system)
+  const deployment: Deployment = {
+    config,
+    nodeEnv: environment['NODE_ENV'],
+    instances: 1,
+    clock: nodeClock,
+    transactionAgeMsMax: TRANSACTION_AGE_MS_MAX,
+    ...overrides,
+  }
+  const { services: names, etcd, nats } = config
+  const services = system.services.filter(({ name }) => names.includes(name))
+  const databases = checkDatabases(services, deployment)
+  const others = [
+    runCheck('node-version', 'process', checkNode),
+    ...names.map((name) => runCheck('certificate', name, () => checkCertificate(name, deployment))),
+  ]
+  if (etcd !== undefined) others.push(runCheck('etcd-quorum', 'etcd', () => checkEtcd(etcd)))
+  if (nats !== undefined) {
+    for (const name of names) {
+      const servers = config.natsServersByService.get(name) ?? nats.servers
+      others.push(runCheck('nats-quorum', name, () => checkNats(system, name, { ...nats, servers })))
+    }
+  }
+  const results = [...(await databases), ...(await Promise.all(others))]
+  return results.toSorted((a, b) => names.indexOf(a.subject) - names.indexOf(b.subject))
+}
+
+function checkNode(): Verdict {
+  const name = `Node.js ${process.versions.node}`
+  if (Number.parseInt(process.versions.node, 10) >= NODE_VERSION_MIN) return pass(name)
+  return fail(`${name} is too old`, `Upgrade to ${NODE_VERSION_MIN} or later.`)
+}
+
+async function checkCertificate(name: string, { config, nodeEnv }: Deployment): Promise<Verdict> {
+  const { security } = config
+  if (security.kind === 'mesh')
+    return unknown('the service mesh holds the certificates', "Use the mesh's own tools.")
+  try {
+    if (security.kind === 'tls')
+      return pass(`valid until ${(await inspectCertificate(security, name)).toISOString()}`)
+    assertPortsAreProtected(config, nodeEnv)
+    return pass('none is needed, because this configuration allows plain text')
+  } catch (error) {
+    return fromError(error, 'fail')
+  }
+}
