@@ -19,6 +19,7 @@ const COMMIT: Statement = { text: 'commit', params: [] }
 
 /** Wraps a connection from `acquire` until `release`. */
 export class QuorumConnection implements Connection {
+  readonly schema: string | undefined
   readonly #connection: Connection
   readonly #gate: QuorumGate
   readonly #removeWriter: () => void
@@ -28,13 +29,19 @@ export class QuorumConnection implements Connection {
   #rejectRunning: ((error: HoldfastError) => void) | undefined
 
   constructor(connection: Connection, gate: QuorumGate) {
+    this.schema = connection.schema
     this.#connection = connection
     this.#gate = gate
     this.#removeWriter = gate.addWriter((reason) => this.#abandon(reason))
   }
 
-  async query<Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) {
-    const [rows] = await this.runPipelined<Row>([{ text, params, rowMode }])
+  async query<Row>(
+    text: string,
+    params: readonly unknown[] = [],
+    rowMode?: RowMode,
+    isApplication?: boolean,
+  ): Promise<Rows<Row>> {
+    const [rows] = await this.runPipelined<Row>([{ text, params, rowMode, isApplication }])
     return rows ?? { rows: [], rowCount: 0 }
   }
 

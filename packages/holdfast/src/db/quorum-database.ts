@@ -14,11 +14,15 @@ import type { World } from '../world/index.ts'
 import type { ConnectionPool, Statement } from './connection.ts'
 import { openDatabase } from './create-database.ts'
 import type { Database, StatementOptions } from './database.ts'
+import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { QuorumConnection } from './quorum-connection.ts'
 import { QuorumGate } from './quorum-gate.ts'
 import { INSPECT_QUORUM, type QuorumStatus } from './quorum-sql.ts'
 
 type DatabaseWorld = Pick<World, 'clock' | 'timers' | 'random'>
+
+/** Holdfast's statements name its schema `hf`, and the pool replaces that name. */
+type GatedDatabase = Database & { readonly '~schema': string }
 
 const VERIFY_TIMEOUT_MS = 10_000
 
@@ -47,13 +51,11 @@ export function openDurableDatabase(
   if (durability !== 'quorum' || connections.exclusive) return openDatabase(connections, world)
   const gate = new QuorumGate(world.timers, () => inspect(connections, world))
   const database = withGate(connections, world, gate)
-  return {
-    ...database,
-    async close() {
-      gate.stop()
-      await database.close()
-    },
+  const close = async (): Promise<void> => {
+    gate.stop()
+    await database.close()
   }
+  return { ...database, close }
 }
 
 /**
@@ -75,13 +77,15 @@ export async function verifyDurability(
   await database.verifyQuorum?.()
 }
 
-function withGate(connections: ConnectionPool, world: DatabaseWorld, gate: QuorumGate): Database {
+function withGate(connections: ConnectionPool, world: DatabaseWorld, gate: QuorumGate): GatedDatabase {
   const reads = openDatabase(connections, world)
   const writes = openDatabase(guardPool(connections, gate), world)
   const choose = (texts: readonly { text: string }[], options?: StatementOptions): Database =>
     options?.isLosable !== true && texts.some(({ text }) => WRITES.test(text)) ? writes : reads
   return {
+    '~schema': DEFAULT_SCHEMA,
     exclusive: false,
+    isServer: connections.isServer === true,
     query: <Row>(text: string, params?: readonly unknown[], options?: StatementOptions) =>
       choose([{ text }], options).query<Row>(text, params, options),
     queryAll: (statements, options) => choose(statements, options).queryAll(statements, options),
