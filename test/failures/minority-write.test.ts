@@ -1,0 +1,79 @@
+/**
+ * A4: a primary that is cut off from its standby acknowledges a write, which the failover then loses.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Durability } from 'holdfast'
+import { serve } from 'holdfast/node'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { waitFor } from '../support/leaders/wait-for.ts'
+import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
+import { setStandbyNames, untilReplicating } from '../support/replication.ts'
+import { createVault } from '../support/vault/vault.ts'
+
+const ONLY_VAULT = { PORT: '0', HOLDFAST_SERVICES: 'vault', HOLDFAST_ACCESS: 'audit' }
+
+const start = (durability: Durability, environment: Record<string, string>) =>
+  serve(createVault(durability), { environment: { ...ONLY_VAULT, ...environment } })
+
+/**
+ * The standby is lost, and the primary stops requiring it, as Patroni does without
+ * `synchronous_mode_strict`. Then the primary fails too, and the standby is promoted.
+ */
+async function writeAlone(durability: Durability) {
+  await using cluster = await startCluster()
+  const { primary, standby } = cluster
+  await untilReplicating(primary.url)
+  const running = await start(durability, { DATABASE_URL_VAULT: primary.url })
+  await using stack = new AsyncDisposableStack()
+  stack.defer(() => running.drain())
+  const origin = running.services[0]?.origin ?? ''
+  const call = async (operation: string, id: string) => {
+    const response = await fetch(`${origin}/vault/${operation}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '30000' },
+      body: JSON.stringify({ id }),
+    })
+    return { ok: response.ok, body: await response.text() }
+  }
+  await waitFor('the first write succeeds', async () => (await call('store', 'before')).ok)
+
+  await standby.crash()
+  await setStandbyNames(primary.url, '')
+  const write = await call('store', 'alone')
+  await waitFor('a read succeeds', async () => (await call('has', 'before')).body === 'true')
+  const readiness = await (await fetch(`${origin}/readyz`)).text()
+  await primary.crash()
+  await standby.start()
+  await standby.promote()
+
+  const rows = await queryOnce<{ id: string }>(standby.url, 'select id from item')
+  return { write, readiness, survivors: rows.map(({ id }) => id) }
+}
+
+test('without the declaration, a primary on its own acknowledges a write that is then lost', async () => {
+  const { write, survivors } = await writeAlone('server')
+
+  assert.equal(write.ok, true)
+  assert.deepEqual(survivors, ['before'])
+})
+
+test('with quorum durability, it rejects the write and keeps serving reads', async () => {
+  const { write, readiness, survivors } = await writeAlone('quorum')
+
+  assert.equal(write.ok, false)
+  assert.match(write.body, /HF_DB_(NO_QUORUM|COMMIT_UNKNOWN)/)
+  assert.match(readiness, /"writes":"down"/)
+  assert.deepEqual(survivors, ['before'])
+})
+
+test('a service that needs a quorum does not start on a server without one', async () => {
+  await using cluster = await startCluster()
+  const { url } = cluster.primary
+  await setStandbyNames(url, '')
+
+  await assert.rejects(start('quorum', { DATABASE_URL_VAULT: url }), (error) =>
+    isHoldfastError(error, 'HF_DB_NO_QUORUM'),
+  )
+  assert.deepEqual(await queryOnce(url, `select from pg_namespace where nspname = 'hf'`), [])
+})

@@ -1,0 +1,66 @@
+/**
+ * The system of the quorum tests. `vault` stores an item, and then tells `mirror` about it twice: with
+ * an event, and from a saga.
+ */
+import {
+  command,
+  contract,
+  type Durability,
+  edge,
+  event,
+  query,
+  saga,
+  service,
+  sql,
+  type SqlExecutor,
+  subscribe,
+  system,
+  type System,
+} from 'holdfast'
+import { z } from 'zod'
+
+const Item = z.object({ id: z.string() })
+const keyed = command({ input: Item, idempotencyKey: ({ id }) => id })
+
+export const vault = contract('vault', {
+  store: keyed,
+  has: query({ input: Item, output: z.boolean() }),
+  stored: event({ payload: Item }),
+})
+const mirror = contract('mirror', { copy: command({ input: Item, idempotencyKey: 'from-caller' }) })
+const copies = edge(mirror, { only: ['copy'], deadline: '3s' })
+const migrations = new URL('./migrations/', import.meta.url)
+
+async function save(tx: SqlExecutor, id: string): Promise<void> {
+  await tx.query('insert into item values ($1) on conflict do nothing', [id])
+}
+
+/** Builds the system. The durability applies to `vault`. */
+export function createVault(durability: Durability): System {
+  const database = sql({ migrations, durability })
+  const copying = saga(vault, database, {
+    name: 'copying',
+    state: Item,
+    id: ({ id }) => id,
+    timeout: '1h',
+    steps: (steps) => steps.pivot('copy', copies.copy, { input: ({ state }) => state }),
+  })
+  const vaultService = service(vault, database, {
+    uses: [copies],
+    sagas: [copying],
+    handlers: {
+      store: async ({ tx, input, emit, sagas }) => {
+        await save(tx, input.id)
+        emit.stored(input)
+        await sagas.start(copying, input)
+      },
+      has: async ({ tx, input }) =>
+        (await tx.query('select from item where id = $1', [input.id])).rowCount > 0,
+    },
+  })
+  const mirrorService = service(mirror, sql({ migrations }), {
+    handlers: { copy: ({ tx, input }) => save(tx, `saga ${input.id}`) },
+    subscriptions: [subscribe(vault.stored, ({ tx, event: { id } }) => save(tx, `event ${id}`))],
+  })
+  return system('vaults', { services: [vaultService, mirrorService] })
+}
