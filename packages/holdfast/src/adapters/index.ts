@@ -11,7 +11,13 @@ export { formatOrigin, toListenError } from './http/origin.ts'
 export { withHeaders } from './http/with-headers.ts'
 export { inspectCertificate, inspectNats } from './inspect.ts'
 export { natsGuarantees } from './nats/guarantees.ts'
-export { connectService, missingDatabaseError, nodeWorld, outbox, postgresOptionsOf } from './node.ts'
+export {
+  connectService,
+  missingDatabaseError,
+  nodeWorld,
+  outbox,
+  postgresOptionsOf,
+} from './node.ts'
 export { pgliteManifest, pgliteVersion } from './pglite/locate-package.ts'
 export { connectPglite } from './pglite/pglite.ts'
 export { connectPostgres, ensureDatabase } from './postgres/pool.ts'

@@ -21,7 +21,14 @@ import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
-import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, selectNextWake } from './store.ts'
+import {
+  BATCH_ROWS,
+  claim,
+  type ClaimedSaga,
+  findReadyKeys,
+  poll,
+  selectNextWake,
+} from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
 
 const SLOTS = 32
@@ -187,6 +194,7 @@ class SagaWorker implements BackgroundWorker {
     })
     // The operator's settings may have changed, so a poll precedes the next claim.
     this.#nextPoll = Deadline.in(world.clock, 0)
+    this.#wakeup.signal()
   }
 
   async #poll(): Promise<void> {

@@ -165,4 +165,3 @@ class PostgresPool implements ConnectionPool {
     this.#scheduleSweep()
   }
 }
-
