@@ -36,7 +36,10 @@ await queryOnce(
 )
 const appUrl = primary.url.replace('postgres@', 'app@')
 
-function open(url = appUrl, durability: 'quorum' | 'server' = 'quorum'): Database & AsyncDisposable {
+function open(
+  url = appUrl,
+  durability: 'quorum' | 'server' = 'quorum',
+): Database & AsyncDisposable {
   const connections = connectPostgres({ url, poolSize: POOL_SIZE })
   const database = openDurableDatabase(connections, world, { durability })
   return Object.assign(database, { [Symbol.asyncDispose]: () => database.close() })
@@ -166,7 +169,8 @@ test('W1: a commit that is released by emptying synchronous_standby_names is not
 /** Every path that acts on an earlier commit without having to change anything itself. */
 const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
   'a write that changes nothing': (database) => insert(database, 'local'),
-  'a duplicate': (database) => database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
+  'a duplicate': (database) =>
+    database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
   'the relay': fetchEvents,
   'a saga worker': (database) => poll(database, ['booking']),
   'a lease': (database) =>

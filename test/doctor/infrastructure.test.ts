@@ -30,7 +30,9 @@ async function createStream(servers: readonly string[]): Promise<void> {
     await (await jetstreamManager(connection)).streams.add({ name, num_replicas: 3 })
     return true
   }
-  await waitFor('the stream exists', () => add().catch(() => false)).finally(() => connection.close())
+  await waitFor('the stream exists', () => add().catch(() => false)).finally(() =>
+    connection.close(),
+  )
 }
 
 describe('quorums', { concurrency: true }, () => {

@@ -43,7 +43,10 @@ test('pending migrations fail, and the command does not apply them', async () =>
 
   assert.equal(code, 1)
   assert.match(out, /fail +vault +migrations .*0001_item\.sql\n +fix: Run `holdfast migrate`/)
-  assert.deepEqual(await queryOnce(primary.url, `select from pg_namespace where nspname = 'hf'`), [])
+  assert.deepEqual(
+    await queryOnce(primary.url, `select from pg_namespace where nspname = 'hf'`),
+    [],
+  )
 })
 
 test('a healthy deployment passes every check', async () => {
@@ -90,7 +93,10 @@ test('a role that cannot see the standbys gets unknown, which fails only with --
 })
 
 test('the connection budget counts instances, and the limit of the role', async () => {
-  assert.match(await check('connection-budget', appUrl, { instances: 8 }), /^fail: up to 104 .*server/)
+  assert.match(
+    await check('connection-budget', appUrl, { instances: 8 }),
+    /^fail: up to 104 .*server/,
+  )
   await queryOnce(primary.url, 'alter role app connection limit 12')
   assert.match(await check('connection-budget', appUrl), /^fail: up to 13 .*role allows 12/)
   await queryOnce(primary.url, 'alter role app connection limit -1')

@@ -9,6 +9,7 @@ import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 import { setStandbyNames, untilReplicating } from '../support/replication.ts'
+import { callVault, readReadiness } from '../support/vault/client.ts'
 import { createVault } from '../support/vault/vault.ts'
 
 const ONLY_VAULT = { PORT: '0', HOLDFAST_SERVICES: 'vault', HOLDFAST_ACCESS: 'audit' }
@@ -28,21 +29,14 @@ async function writeAlone(durability: Durability) {
   await using stack = new AsyncDisposableStack()
   stack.defer(() => running.drain())
   const origin = running.services[0]?.origin ?? ''
-  const call = async (operation: string, id: string) => {
-    const response = await fetch(`${origin}/vault/${operation}`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '30000' },
-      body: JSON.stringify({ id }),
-    })
-    return { ok: response.ok, body: await response.text() }
-  }
+  const call = (operation: string, id: string) => callVault(origin, operation, id)
   await waitFor('the first write succeeds', async () => (await call('store', 'before')).ok)
 
   await standby.crash()
   await setStandbyNames(primary.url, '')
   const write = await call('store', 'alone')
   await waitFor('a read succeeds', async () => (await call('has', 'before')).body === 'true')
-  const readiness = await (await fetch(`${origin}/readyz`)).text()
+  const readiness = await readReadiness(origin)
   await primary.crash()
   await standby.start()
   await standby.promote()

@@ -78,5 +78,8 @@ test('R1: commits wait for the standby, and a long outage makes writes fail fast
 test('R3: a lease that is granted after a promotion has a token of a new timeline', async () => {
   const { timelines } = await storeItems('quorum', { faults: ['failover', 'crash'] })
 
-  assert.ok(timelines.some((timeline) => timeline > 1), `timelines: ${timelines.join(', ')}`)
+  assert.ok(
+    timelines.some((timeline) => timeline > 1),
+    `timelines: ${timelines.join(', ')}`,
+  )
 })

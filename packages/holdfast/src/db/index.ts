@@ -19,6 +19,11 @@ export {
   STANDBY_WAIT_MS_MAX,
 } from './quorum-sql.ts'
 export { purgeQuotas, takeQuota } from './rate-limit-store.ts'
-export { databaseError, findDatabaseError, isServerError, isStalePreparedStatement } from './sqlstate.ts'
+export {
+  databaseError,
+  findDatabaseError,
+  isServerError,
+  isStalePreparedStatement,
+} from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
 export { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'

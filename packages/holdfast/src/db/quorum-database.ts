@@ -77,7 +77,11 @@ export async function verifyDurability(
   await database.verifyQuorum?.()
 }
 
-function withGate(connections: ConnectionPool, world: DatabaseWorld, gate: QuorumGate): GatedDatabase {
+function withGate(
+  connections: ConnectionPool,
+  world: DatabaseWorld,
+  gate: QuorumGate,
+): GatedDatabase {
   const reads = openDatabase(connections, world)
   const writes = openDatabase(guardPool(connections, gate), world)
   const choose = (texts: readonly { text: string }[], options?: StatementOptions): Database =>

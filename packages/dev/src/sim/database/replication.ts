@@ -75,7 +75,8 @@ export class Replication {
     const { writes, rollsBack } = classifyStatement(text)
     // The row count of a statement that starts with WITH says nothing about its writes.
     const hasChangedRows = writes && (rowCount !== 0 || /^\s*with\b/i.test(text))
-    state.hasWal ||= text === REQUIRE_QUORUM || (hasChangedRows && !WRITES_UNLOGGED_TABLE.test(text))
+    state.hasWal ||=
+      text === REQUIRE_QUORUM || (hasChangedRows && !WRITES_UNLOGGED_TABLE.test(text))
     state.isAsync = text !== REQUIRE_QUORUM && (state.isAsync || TURNS_SYNC_OFF.test(text))
     if (session.transaction.state !== 'none') return void this.#transactions.set(session, state)
     this.#transactions.delete(session)

@@ -45,7 +45,11 @@ export async function inspect(options: NatsInspection): Promise<NatsState> {
         const { config, cluster } = await manager.streams.info(name)
         const followers = (cluster?.replicas ?? []).filter((each) => each.current && !each.offline)
         const hasLeader = config.num_replicas === 1 || Boolean(cluster?.leader)
-        return { name, replicas: config.num_replicas, current: hasLeader ? followers.length + 1 : 0 }
+        return {
+          name,
+          replicas: config.num_replicas,
+          current: hasLeader ? followers.length + 1 : 0,
+        }
       } catch (error) {
         if (error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound)
           return { name, replicas: 0, current: 0 }

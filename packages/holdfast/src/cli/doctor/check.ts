@@ -50,7 +50,9 @@ export async function runCheck(
 ): Promise<CheckResult> {
   const timeout = Promise.withResolvers<Verdict>()
   const cancel = nodeTimers.after(CHECK_MS_MAX, () =>
-    timeout.resolve(unknown(`no result within ${CHECK_MS_MAX} ms`, 'Check the load of the server.')),
+    timeout.resolve(
+      unknown(`no result within ${CHECK_MS_MAX} ms`, 'Check the load of the server.'),
+    ),
   )
   try {
     return { check, subject, ...(await Promise.race([run(), timeout.promise])) }

@@ -15,7 +15,12 @@ import {
   unknown,
   type Verdict,
 } from './check.ts'
-import { checkBudget, connectionsPerInstance, type Demand, readLimits } from './connection-budget.ts'
+import {
+  checkBudget,
+  connectionsPerInstance,
+  type Demand,
+  readLimits,
+} from './connection-budget.ts'
 import { readRow } from './read-rows.ts'
 import {
   checkClock,
@@ -111,9 +116,10 @@ async function checkServer(
     run('postgres-version', () => checkVersion(database)),
     run('privileges', () => checkPrivileges(database)),
     run('standbys', () => checkStandbys(database, service.db.durability)),
-    run('migrations', () => checkMigrations(database, service)),
     run('clock-skew', () => checkClock(database, clock)),
     run('long-transactions', () => checkTransactions(database, transactionAgeMsMax)),
+    // This comes last, because a running migration can make it wait for a lock.
+    run('migrations', () => checkMigrations(database, service)),
   ])
   if (demand !== undefined) return { results: [...results, pooler], demand }
   const budget = await run('connection-budget', () =>

@@ -88,7 +88,9 @@ export async function diagnose(
   if (nats !== undefined) {
     for (const name of names) {
       const servers = config.natsServersByService.get(name) ?? nats.servers
-      others.push(runCheck('nats-quorum', name, () => checkNats(system, name, { ...nats, servers })))
+      others.push(
+        runCheck('nats-quorum', name, () => checkNats(system, name, { ...nats, servers })),
+      )
     }
   }
   const results = [...(await databases), ...(await Promise.all(others))]

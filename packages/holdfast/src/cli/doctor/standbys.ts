@@ -34,9 +34,13 @@ export function parseStandbyNames(text: string): {
   readonly required: number
   readonly names: readonly string[]
 } {
-  const [, count = '1', list = text] = /^\s*(?:(?:any|first)\s+)?(\d+)\s*\((.*)\)\s*$/is.exec(text) ?? []
+  const [, count = '1', list = text] =
+    /^\s*(?:(?:any|first)\s+)?(\d+)\s*\((.*)\)\s*$/is.exec(text) ?? []
   const names = (list.match(/"(?:[^"]|"")*"|[^\s,"]+/g) ?? []).map((name) =>
-    name.replace(/^"(.*)"$/s, '$1').replaceAll('""', '"').toLowerCase(),
+    name
+      .replace(/^"(.*)"$/s, '$1')
+      .replaceAll('""', '"')
+      .toLowerCase(),
   )
   return { required: Number(count), names }
 }
@@ -53,7 +57,8 @@ export async function checkStandbys(
   }
   if (settings.names === '') {
     if (durability !== 'quorum') return pass('no quorum is declared or configured')
-    const fix = "Add two standbys, and set synchronous_standby_names = 'ANY 1 (a, b)' to their names."
+    const fix =
+      "Add two standbys, and set synchronous_standby_names = 'ANY 1 (a, b)' to their names."
     return fail("durability is 'quorum', but synchronous_standby_names is empty", fix)
   }
   const { waiting } = await readRow<QuorumStatus>(database, INSPECT_QUORUM)

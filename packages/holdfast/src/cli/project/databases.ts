@@ -6,7 +6,12 @@ import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { claimSchema, type ConnectionPool, type Database, openDurableDatabase } from '../../db/index.ts'
+import {
+  claimSchema,
+  type ConnectionPool,
+  type Database,
+  openDurableDatabase,
+} from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
