@@ -70,6 +70,7 @@ test('a healthy deployment passes every check', async () => {
     'pooler pass',
     'postgres-version pass',
     'privileges pass',
+    'restore pass',
     'standbys pass',
   ])
   assert.deepEqual([code, report.ok], [0, true])
@@ -139,6 +140,15 @@ test('an unreachable database fails without showing the password', async () => {
   assert.equal(code, 1)
   assert.match(out, /"check":"database","subject":"vault","status":"fail"/)
   assert.ok(!`${out}${errors}`.includes(PASSWORD))
+})
+
+test('a restore without its constraints fails', async () => {
+  await queryOnce(
+    primary.url,
+    `update hf.restore set identity = 'other'; alter table hf.inbox drop constraint inbox_pkey`,
+  )
+
+  assert.match(await check('restore'), /^fail: .*primary key of hf\.inbox/)
 })
 
 test('the address of a standby fails', async () => {

@@ -32,6 +32,13 @@ async function storeItems(durability: Durability, options: Partial<SimulateOptio
         const stored = new Set((await sql('vault')`select id from item`).map(({ id }) => id))
         const copies = (await sql('mirror')`select id from item`).map(({ id }) => String(id))
         phantoms.push(...[...acknowledged, ...copies].filter((id) => !stored.has(id.split(' ')[1])))
+        // A retry stores a lost item again, and emits a second event for it.
+        const announced = copies
+          .filter((id) => id.startsWith('event'))
+          .map((id) => id.split(' ')[1])
+        phantoms.push(
+          ...announced.filter((id, at) => announced.indexOf(id) < at).map((id) => `event ${id}`),
+        )
         const [lease] = await sql('vault')`select (max(token) >> 32)::int as timeline from hf.lease`
         timelines.push(Number(lease?.['timeline']))
       },
@@ -56,6 +63,7 @@ test('with quorum durability, nothing reports a commit that only the primary has
 
   assert.deepEqual([...calm.violations, ...rough.violations], [])
   assert.deepEqual([...calm.phantoms, ...rough.phantoms], [])
+  assert.ok(Math.max(...rough.timelines) > 1, 'R3: a promotion starts a new timeline')
   const coverage = calm.result.coverage.find(({ target }) => target === 'db:vault')
   assert.ok((coverage?.faults['failover'] ?? 0) > 0)
 })
@@ -73,13 +81,4 @@ test('R1: commits wait for the standby, and a long outage makes writes fail fast
     return
   }
   assert.fail('no seed lost the quorum')
-})
-
-test('R3: a lease that is granted after a promotion has a token of a new timeline', async () => {
-  const { timelines } = await storeItems('quorum', { faults: ['failover', 'crash'] })
-
-  assert.ok(
-    timelines.some((timeline) => timeline > 1),
-    `timelines: ${timelines.join(', ')}`,
-  )
 })

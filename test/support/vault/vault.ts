@@ -60,7 +60,9 @@ export function createVault(durability: Durability): System {
   })
   const mirrorService = service(mirror, sql({ migrations }), {
     handlers: { copy: ({ tx, input }) => save(tx, `saga ${input.id}`) },
-    subscriptions: [subscribe(vault.stored, ({ tx, event: { id } }) => save(tx, `event ${id}`))],
+    subscriptions: [
+      subscribe(vault.stored, ({ tx, id, event: item }) => save(tx, `event ${item.id} ${id}`)),
+    ],
   })
   return system('vaults', { services: [vaultService, mirrorService] })
 }

@@ -95,6 +95,11 @@ function withGate(
     queryAll: (statements, options) => choose(statements, options).queryAll(statements, options),
     transaction: (options, work) =>
       (options.readOnly === true ? reads : writes).transaction(options, work),
+    // It cannot be guarded, but the transaction that records a migration afterward is.
+    async runStandalone(text, options) {
+      gate.assertOpen()
+      await reads.runStandalone(text, options)
+    },
     listen: (channel, onNotification) => reads.listen?.(channel, onNotification),
     openDedicated() {
       const dedicated = connections.openDedicated?.()

@@ -88,7 +88,12 @@ export interface DatabaseOptions {
 }
 
 /** The property names of `DatabaseOptions`. */
-export const DATABASE_OPTIONS: readonly string[] = ['migrations', 'migratedBy', 'isolation', 'durability']
+export const DATABASE_OPTIONS: readonly string[] = [
+  'migrations',
+  'migratedBy',
+  'isolation',
+  'durability',
+]
 
 /**
  * A service's database: the location of its migrations and the SQL client that its handlers use.

@@ -27,6 +27,7 @@ import {
   checkMigrations,
   checkPrimary,
   checkPrivileges,
+  checkRestore,
   checkTransactions,
   checkVersion,
 } from './server-checks.ts'
@@ -118,7 +119,8 @@ async function checkServer(
     run('standbys', () => checkStandbys(database, service.db.durability)),
     run('clock-skew', () => checkClock(database, clock)),
     run('long-transactions', () => checkTransactions(database, transactionAgeMsMax)),
-    // This comes last, because a running migration can make it wait for a lock.
+    // These come last, because a running migration can make them wait for a lock.
+    run('restore', () => checkRestore(database)),
     run('migrations', () => checkMigrations(database, service)),
   ])
   if (demand !== undefined) return { results: [...results, pooler], demand }

@@ -1,9 +1,9 @@
 /**
  * The checks of `holdfast doctor` that each read one property of a PostgreSQL database.
  */
-import { type Database, inspectPrivileges, migrationStatus } from '../../db/index.ts'
+import { type Database, inspectPrivileges, restoreStatus } from '../../db/index.ts'
 import { isHoldfastError } from '../../errors/index.ts'
-import { readMigrations } from '../../host/index.ts'
+import { serviceMigrationStatus } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
 import type { Clock } from '../../world/index.ts'
 import { formatDuration } from '../format.ts'
@@ -54,7 +54,7 @@ export async function checkPrivileges(database: Database): Promise<Verdict> {
 /** Checks that the applied migrations are the declared ones. */
 export async function checkMigrations(database: Database, service: Service): Promise<Verdict> {
   try {
-    const { applied, pending } = await migrationStatus(database, await readMigrations(service))
+    const { applied, pending } = await serviceMigrationStatus(service, database)
     if (pending.length === 0) return pass(`${applied.length} applied, none pending`)
     const files = pending.map(({ scope, fileName }) => `${scope}/${fileName}`)
     return fail(`${files.length} pending: ${files.join(', ')}`, 'Run `holdfast migrate`.')
@@ -62,6 +62,17 @@ export async function checkMigrations(database: Database, service: Service): Pro
     const isInvalid = isHoldfastError(error) && error.code.startsWith('HF_MIGRATION_')
     return fromError(error, isInvalid ? 'fail' : 'unknown')
   }
+}
+
+/** Checks that the database is not a partly restored copy. */
+export async function checkRestore(database: Database): Promise<Verdict> {
+  const status = await restoreStatus(database)
+  if (status.state === 'incomplete')
+    return fail(`the restore is incomplete: ${status.reason}`, 'Finish or repeat the restore.')
+  if (status.state === 'repaired') return pass(`restored, and repaired at ${status.at}`)
+  return pass(
+    status.state === 'restored' ? 'restored; the next start repairs it' : 'no restore was detected',
+  )
 }
 
 /** The server read its clock between the request and the response, which bounds the difference. */
