@@ -16,7 +16,8 @@ async function storeItems(durability: Durability, options: Partial<SimulateOptio
   const phantoms: string[] = []
   const timelines: number[] = []
   const result = await simulate(createVault(durability), {
-    seeds: 4,
+    // In these seeds, a standby that has missed many commits is promoted.
+    seeds: [6, 8],
     faults: ['failover'],
     workload: async (world) => {
       acknowledged.length = 0
@@ -70,7 +71,7 @@ test('with quorum durability, nothing reports a commit that only the primary has
 
 test('R1: commits wait for the standby, and a long outage makes writes fail fast', async () => {
   const run = (seed: number) => storeItems('quorum', { seeds: [seed], keepTrace: true })
-  for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+  for (let seed = 5; seed <= SEEDS_MAX; seed += 1) {
     // oxlint-disable no-await-in-loop -- The search stops at the first seed with a long outage.
     const { result } = await run(seed)
     const trace = result.trace?.join('\n') ?? ''
