@@ -121,12 +121,13 @@ test('the same holds behind PgBouncer in transaction mode', async () => {
   await assertBoundedWithoutQuorum(pooler.through(url), 'pooled')
 })
 
+async function start(): Promise<string> {
+  await using database = open()
+  return await outcomeOf(database.verifyQuorum?.())
+}
+
 test('startup fails while the standby is down, and restarts add no waiting backends', async () => {
   await using _ = await loseStandby()
-  const start = async (): Promise<string> => {
-    await using database = open()
-    return await outcomeOf(database.verifyQuorum?.())
-  }
 
   const outcomes = [await start(), await start(), await start()]
 

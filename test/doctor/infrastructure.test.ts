@@ -25,14 +25,14 @@ const until = (name: string, environment: Record<string, string>, pattern: RegEx
 
 async function createStream(servers: readonly string[]): Promise<void> {
   const connection = await connect({ servers: [...servers] })
+  await using stack = new AsyncDisposableStack()
+  stack.defer(() => connection.close())
   const name = 'holdfast-vaults-vault-mirror'
   const add = async (): Promise<boolean> => {
     await (await jetstreamManager(connection)).streams.add({ name, num_replicas: 3 })
     return true
   }
-  await waitFor('the stream exists', () => add().catch(() => false)).finally(() =>
-    connection.close(),
-  )
+  await waitFor('the stream exists', () => add().catch(() => false))
 }
 
 describe('quorums', { concurrency: true }, () => {

@@ -8,7 +8,7 @@ import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { createVault, vault } from '../support/vault/vault.ts'
 
 const ITEMS = 30
-const SEEDS_MAX = 20
+const SEEDS_MAX = 25
 
 /** Stores items during failovers. Returns what was acknowledged or passed on, but does not exist. */
 async function storeItems(durability: Durability, options: Partial<SimulateOptions>) {
@@ -69,8 +69,9 @@ test('with quorum durability, nothing reports a commit that only the primary has
   assert.ok((coverage?.faults['failover'] ?? 0) > 0)
 })
 
+const run = (seed: number) => storeItems('quorum', { seeds: [seed], keepTrace: true })
+
 test('R1: commits wait for the standby, and a long outage makes writes fail fast', async () => {
-  const run = (seed: number) => storeItems('quorum', { seeds: [seed], keepTrace: true })
   for (let seed = 5; seed <= SEEDS_MAX; seed += 1) {
     // oxlint-disable no-await-in-loop -- The search stops at the first seed with a long outage.
     const { result } = await run(seed)

@@ -131,9 +131,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const shared = { replicas, discovery, createTelemetryListener, ready, started }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
-    const hasProgram = databaseUsers.some((each) => 'program' in each)
-    const isSynchronous = databaseUsers.some(needsQuorum)
-    const server = createDatabaseServer(options, prepared, { users, hasProgram, isSynchronous })
+    const server = createDatabaseServer(options, prepared, { users, databaseUsers })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
@@ -201,15 +199,15 @@ function createDatabaseServer(
   { name, postgres }: Pick<PreparedDatabase, 'name' | 'postgres'>,
   {
     users,
-    hasProgram,
-    isSynchronous,
+    databaseUsers,
   }: {
     readonly users: readonly (readonly Process[])[]
-    readonly hasProgram: boolean
-    readonly isSynchronous: boolean
+    readonly databaseUsers: readonly DatabaseUser[]
   },
 ): DatabaseServer {
   const { seed, scheduler, faults } = clusterOptions
+  const hasProgram = databaseUsers.some((each) => 'program' in each)
+  const isSynchronous = databaseUsers.some(needsQuorum)
   const onCommit = (ordinal: number, client: Incarnation): void => {
     clusterOptions.onCommit()
     const serviceIndex = Math.floor(

@@ -35,6 +35,6 @@ export async function inspectCertificate(
   }
   const files = await CertificateFiles.open(paths, new ServiceIdentities(tls).idOf(service))
   const [problem] = await files.reload()
-  if (problem !== undefined) throw problem
+  if (problem instanceof Error) throw problem
   return files.current.pair.chain[0].validToDate
 }

@@ -119,7 +119,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       networks: await openServiceNetworks(config, networks, onTelemetry),
       config: { ...config, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
-      environment,
+      environment: { ...environment, NODE_ENV: nodeEnv },
       overrides: options.overrides,
       connect: async (service) =>
         connectService(config, service, {

@@ -31,10 +31,10 @@ const UNVERIFIED = {
  */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, world, environment, onTelemetry } = options
-  const host = createHost(options)
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
-  if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host
   const nodeEnv = read('NODE_ENV')
+  const host = createHost({ ...options, environment: { ...environment, NODE_ENV: nodeEnv } })
+  if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host
   let nextReportMs = -Infinity
   const handle: WireHandler = async (request) => {
     if (request.caller !== undefined || allowsPlaintext(request.remoteAddress ?? '', nodeEnv))

@@ -20,7 +20,8 @@ export async function checkEtcd({ endpoints, prefix = 'holdfast' }: EtcdOptions)
     const alarms = fieldOf(status, 'errors')
     return Array.isArray(alarms) ? alarms.map(String) : []
   }
-  const outcomes = await Promise.allSettled(endpoints.map(read)).finally(() => network.close())
+  const outcomes = await Promise.allSettled(endpoints.map(read))
+  await network.close()
   const failures = outcomes.flatMap((each) =>
     each.status === 'rejected' ? fromError(each.reason, 'fail').detail : [],
   )
