@@ -52,14 +52,15 @@ for (const mode of ['session', 'transaction'] as const) {
   })
 }
 
+const inSchemas = (base: string) => ({
+  orders: `${base}?options=-csearch_path%3Dorders`,
+  ledger: `${base}?options=-c%20search_path%3Dledger,public&lock_timeout=9000`,
+})
+
 test("a running system leaves nothing on the server connection, not even the URL's options", async () => {
   const url = await freshPostgresUrl()
   await queryOnce(url, 'create schema orders; create schema ledger')
   await using pooler = await startPgBouncer([url], 'transaction', ONE_CONNECTION)
-  const inSchemas = (base: string) => ({
-    orders: `${base}?options=-csearch_path%3Dorders`,
-    ledger: `${base}?options=-c%20search_path%3Dledger,public&lock_timeout=9000`,
-  })
   await using running = await startShop(inSchemas(pooler.through(url)))
 
   await place(running, 'a')
@@ -76,8 +77,10 @@ for (const ignored of [[], ['ignore_startup_parameters = statement_timeout']]) {
     t.after(() => database.close())
 
     const { rows } = await database.query('show statement_timeout')
-    const inTransaction = await database.transaction({ timeoutMs: 30_000, lockTimeoutMs: 700 }, (tx) =>
-      tx.query(`select current_setting('lock_timeout') as lock,
+    const inTransaction = await database.transaction(
+      { timeoutMs: 30_000, lockTimeoutMs: 700 },
+      (tx) =>
+        tx.query(`select current_setting('lock_timeout') as lock,
         current_setting('statement_timeout')::interval between '1ms' and '30s' as "isLimited"`),
     )
     const sleeping = database.transaction({ timeoutMs: 300 }, (tx) =>
@@ -127,10 +130,18 @@ test('a fence accepts the current lease and rejects a released one', async () =>
   await client.connect()
   const runFenced = async (): Promise<void> => {
     await client.query('begin')
-    await fence(fromPg(client), lease).finally(() => client.query('commit'))
+    try {
+      await fence(fromPg(client), lease)
+    } finally {
+      await client.query('commit')
+    }
   }
 
-  await runFenced().finally(() => running.stop())
+  try {
+    await runFenced()
+  } finally {
+    await running.stop()
+  }
 
   await assert.rejects(runFenced(), { code: 'HF_LEASE_LOST' })
   await client.end()
