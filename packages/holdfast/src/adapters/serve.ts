@@ -119,7 +119,8 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       networks: await openServiceNetworks(config, networks, onTelemetry),
       config: { ...config, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
-      environment: { ...environment, NODE_ENV: nodeEnv },
+      environment,
+      nodeEnv,
       overrides: options.overrides,
       connect: async (service) =>
         connectService(config, service, {

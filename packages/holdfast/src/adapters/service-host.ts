@@ -33,7 +33,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, world, environment, onTelemetry } = options
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   const nodeEnv = read('NODE_ENV')
-  const host = createHost({ ...options, environment: { ...environment, NODE_ENV: nodeEnv } })
+  const host = createHost({ nodeEnv, ...options })
   if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host
   let nextReportMs = -Infinity
   const handle: WireHandler = async (request) => {

@@ -56,6 +56,8 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: ServiceContext['etcd']
+  /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
+  readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -155,7 +157,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
-      await verifyDurability(database, service.db, options.environment?.['NODE_ENV'])
+      await verifyDurability(database, service.db, options.nodeEnv)
       await claimSchema(database, service.name)
       const migrated = await migrate(database, migrations)
       await checkForRestore(serviceContext)

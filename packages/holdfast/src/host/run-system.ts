@@ -36,6 +36,7 @@ export interface SystemOptions extends DependencySources {
   readonly config: Config
   /** Makes the public port list its routes, at `/` and in a 404. @defaultValue false */
   readonly isDevelopment?: boolean
+  readonly nodeEnv?: string | undefined
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
   readonly onUnknownRoute?: UnknownRouteListener | undefined
@@ -203,6 +204,7 @@ async function startAll(
     onTelemetry,
     broker,
     environment,
+    nodeEnv,
     overrides,
   }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
@@ -230,6 +232,7 @@ async function startAll(
       onTelemetry,
       broker,
       environment,
+      nodeEnv,
       overrides,
     })
     hosts.set(service.name, host)
