@@ -131,8 +131,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const shared = { replicas, discovery, createTelemetryListener, ready, started }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
-    const hasProgram = databaseUsers.some((each) => 'program' in each)
-    const server = createDatabaseServer(options, prepared, { users, hasProgram })
+    const server = createDatabaseServer(options, prepared, { users, databaseUsers })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
@@ -200,10 +199,15 @@ function createDatabaseServer(
   { name, postgres }: Pick<PreparedDatabase, 'name' | 'postgres'>,
   {
     users,
-    hasProgram,
-  }: { readonly users: readonly (readonly Process[])[]; readonly hasProgram: boolean },
+    databaseUsers,
+  }: {
+    readonly users: readonly (readonly Process[])[]
+    readonly databaseUsers: readonly DatabaseUser[]
+  },
 ): DatabaseServer {
   const { seed, scheduler, faults } = clusterOptions
+  const hasProgram = databaseUsers.some((each) => 'program' in each)
+  const isSynchronous = databaseUsers.some(needsQuorum)
   const onCommit = (ordinal: number, client: Incarnation): void => {
     clusterOptions.onCommit()
     const serviceIndex = Math.floor(
@@ -222,8 +226,13 @@ function createDatabaseServer(
     clockError: chooseClockError(`db:${name}`, clusterOptions),
     onCommit,
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
-    ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
+    isSynchronous,
+    ...((hasProgram || isSynchronous) && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
+}
+
+function needsQuorum(user: DatabaseUser): boolean {
+  return 'service' in user && user.service.db.durability === 'quorum'
 }
 
 /** PostgreSQL's default `max_connections`. An unmodified program's pool applies its own limit. */

@@ -9,6 +9,7 @@ export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'
 export { withHeaders } from './http/with-headers.ts'
+export { inspectCertificate, inspectNats } from './inspect.ts'
 export { natsGuarantees } from './nats/guarantees.ts'
 export {
   connectService,

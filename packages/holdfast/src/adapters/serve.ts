@@ -120,6 +120,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       config: { ...config, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
       environment,
+      nodeEnv,
       overrides: options.overrides,
       connect: async (service) =>
         connectService(config, service, {

@@ -49,6 +49,14 @@ function addOperationalCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
   cli
+    .command('doctor')
+    .description('check the deployment against its declarations; exit with 1 if a check fails')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--instances <n>', 'instances of each service, for the connection budget', '1')
+    .option('--strict', 'also exit with 1 if a result is unknown')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await doctor()).runDoctor(folder, options))
+  cli
     .command('restored')
     .description('repair databases after a restore; without --yes, only print their status')
     .argument(...FOLDER_ARGUMENT)
@@ -63,6 +71,8 @@ function addOperationalCommands(cli: Command): void {
     cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
   )
 }
+
+const doctor = () => import('./doctor/doctor.ts')
 
 const schedules = () => import('./schedules.ts')
 

@@ -149,7 +149,7 @@ function inSchema(statement: Statement, schema: string): Statement {
 }
 
 /** Runs statements on a connection that does not support pipelining. Stops at the first error. */
-async function runSequentially<Row>(
+export async function runSequentially<Row>(
   connection: Connection,
   statements: readonly Statement[],
 ): Promise<readonly Rows<Row>[]> {

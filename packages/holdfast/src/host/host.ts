@@ -30,7 +30,8 @@ import {
   migrate,
   type MigrateResult,
   type Migration,
-  openDatabase,
+  openDurableDatabase,
+  verifyDurability,
 } from '../db/index.ts'
 import type { IncomingRequest, WireHandler, World } from '../world/index.ts'
 import { type Health, createHealth, type Phase } from './health.ts'
@@ -55,6 +56,8 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: ServiceContext['etcd']
+  /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
+  readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -101,7 +104,7 @@ export interface HostStats {
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
   const onTelemetry = guardListener(options.onTelemetry, service.name)
-  const database = openDatabase(connections, world)
+  const database = openDurableDatabase(connections, world, service.db)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -154,6 +157,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
+      await verifyDurability(database, service.db, options.nodeEnv)
       await claimSchema(database, service.name)
       const migrated = await migrate(database, migrations)
       await checkForRestore(serviceContext)

@@ -14,6 +14,7 @@ import { afterUnref, nodeClock, nodeTimers, sleep } from '../../world/index.ts'
 import { checkout, type PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
 import type { CredentialsProvider } from './credentials.ts'
+import { FailoverWatch } from './failover-watch.ts'
 import { listenOn } from './listener.ts'
 import { Semaphore } from './semaphore.ts'
 
@@ -61,6 +62,7 @@ class PostgresPool implements ConnectionPool {
   readonly exclusive = false
   readonly isServer = true
   readonly #connector: Connector
+  readonly #failover: FailoverWatch
   readonly #semaphore: Semaphore
   readonly #idle: PgConnection[] = []
   readonly #inUse = new Set<PgConnection>()
@@ -72,6 +74,7 @@ class PostgresPool implements ConnectionPool {
 
   constructor(connector: Connector, poolSize: number) {
     this.#connector = connector
+    this.#failover = new FailoverWatch((timeoutMs) => connector.open(timeoutMs))
     this.#semaphore = new Semaphore({
       name: connector.description,
       slotsMax: poolSize,
@@ -85,8 +88,9 @@ class PostgresPool implements ConnectionPool {
     await this.#semaphore.acquire(waitMsMax)
     try {
       const remainingMs = waitMsMax - (nodeClock.monotonicMs() - startedMs)
-      const connection = this.#takeIdle() ?? (await this.#connector.open(remainingMs))
+      const connection = this.#takeIdle() ?? (await this.#failover.open(remainingMs))
       this.#inUse.add(connection)
+      this.#failover.onCheckout(connection)
       return checkout(connection, (options) => this.#release(connection, options.broken))
     } catch (error) {
       this.#semaphore.release()
@@ -95,7 +99,7 @@ class PostgresPool implements ConnectionPool {
   }
 
   listen(channel: string, onNotification: () => void): () => void {
-    const unlisten = listenOn(() => this.#connector.open(CONNECT_MS_MAX), channel, onNotification)
+    const unlisten = listenOn(() => this.#failover.open(CONNECT_MS_MAX), channel, onNotification)
     this.#listeners.add(unlisten)
     return () => {
       unlisten()
@@ -109,6 +113,7 @@ class PostgresPool implements ConnectionPool {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#failover.stop()
     this.#cancelSweep?.()
     for (const unlisten of this.#listeners) unlisten()
     this.#semaphore.close()
@@ -139,6 +144,7 @@ class PostgresPool implements ConnectionPool {
 
   #release(connection: PgConnection, isBroken: boolean): void {
     this.#inUse.delete(connection)
+    this.#failover.onRelease(connection, isBroken)
     if (isBroken || this.#isClosed || !connection.isClean) connection.destroy()
     else this.#idle.push(connection)
     this.#semaphore.release()
