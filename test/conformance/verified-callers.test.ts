@@ -64,6 +64,7 @@ test('with development certificates, only an edge or the producer has an effect'
   const environment = {
     ...variables,
     NODE_ENV: 'production',
+    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     PORT: '0',
     DATABASE_URL_ORDERS: await freshPostgresUrl(),
     DATABASE_URL_PAYMENTS: paymentsUrl,

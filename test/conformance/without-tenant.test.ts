@@ -194,7 +194,7 @@ for (const nodeEnv of ['development', 'production', '']) {
   test(`with NODE_ENV='${nodeEnv}', a 404 names the webhook's route only in development`, async () => {
     await using shop = await start(
       { webhooks },
-      { NODE_ENV: nodeEnv, HOLDFAST_ALLOW_PLAINTEXT: 'true' },
+      { NODE_ENV: nodeEnv, HOLDFAST_ALLOW_PLAINTEXT: 'true', HOLDFAST_SHUTDOWN_DELAY_MS: '0' },
     )
 
     const text = await (await fetch(`${shop.origin}/nothing`)).text()

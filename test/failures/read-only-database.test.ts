@@ -56,7 +56,7 @@ describe('a database that becomes read-only', () => {
       assert.deepEqual([status, json['code'], json['effect']], [503, 'HF_DB_READ_ONLY', 'none'])
     }
     assert.deepEqual([balance.status, balance.json], [200, { cents: 300 }])
-    assert.equal(ready.status, 503)
+    assert.equal(ready.status, 200, 'the instance stays in rotation for queries')
     assert.deepEqual([ready.json['reads'], ready.json['writes']], ['up', 'down'])
     assert.equal(alive.status, 200, 'the liveness check passes, so the process is not restarted')
   })
@@ -76,6 +76,6 @@ describe('a database that becomes read-only', () => {
       [],
     )
     assert.equal(await host.countCharges(), ORDERS.length)
-    assert.equal(ready.status, 200)
+    assert.deepEqual([ready.status, ready.json['writes']], [200, 'up'])
   })
 })

@@ -57,7 +57,7 @@ async function start(settings: Readonly<Record<string, string>>) {
   const environment = { ...settings, PORT: '0', DATABASE_URL: await freshPostgresUrl() }
   const [callers, alerts]: [string[], string[]] = [[], []]
   const running = await serve(shop, {
-    environment: { ...environment, NODE_ENV: 'production' },
+    environment: { ...environment, NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' },
     onTelemetry: (each) => {
       if (each.type === 'request.completed') callers.push(each.caller)
       if (each.type === 'error') alerts.push(String(each.error))

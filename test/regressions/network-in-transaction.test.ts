@@ -32,13 +32,14 @@ interface Line {
 
 test('holdfast dev reports each use of the network in a transaction once, with its line', async (t) => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'holdfast-network-'))
-  const first = await freePorts(4)
+  const first = await freePorts(5)
   const port = first + 3
   const remote = createServer((_, response) => response.end()).listen(port, '127.0.0.1')
   t.after(() => remote.close().closeAllConnections())
   const env = {
     ...process.env,
     PORT: String(first),
+    HOLDFAST_INTERNAL_PORT_REPORTS: String(first + 4),
     HOLDFAST_ACCESS: 'audit',
     HOLDFAST_DIR: directory.path,
     DATABASE_URL: await freshPostgresUrl(),
@@ -73,7 +74,7 @@ test('holdfast dev reports each use of the network in a transaction once, with i
     body: JSON.stringify({ n: 1, port }),
   }
   const post = async (path: string) =>
-    curl(`https://127.0.0.1:${first + 2}`, { ...request, path }, { certFile: pem, keyFile: pem })
+    curl(`https://127.0.0.1:${first + 4}`, { ...request, path }, { certFile: pem, keyFile: pem })
 
   // `insert` sends SQL and an event, and `reactsToFailure` calls another service.
   const others = ['insert', 'reactsToFailure', 'fetchesInPrepare']

@@ -13,6 +13,8 @@ export function installServers(servers: readonly Server[]): void {
     // NATS is not on conda-forge, but its Debian package works without being installed.
     const isInCondaForge = server !== 'nats-server' && server !== 'chromium'
     const isInstalled =
+      // Installing the package would start a web server on port 80.
+      (server === 'nginx' && unpackDebianPackage(server)) ||
       installWithApt(server) ||
       (server === 'nats-server' && unpackDebianPackage(server)) ||
       (isInCondaForge && installFromCondaForge(server))
@@ -78,6 +80,7 @@ if (import.meta.main) {
     'redis-server',
     'etcd-server',
     'chromium',
+    'nginx',
   ] as const
   installServers(servers)
   for (const server of servers) console.log(`${server.padEnd(14)} ${findServer(server)}`)

@@ -17,6 +17,7 @@ export type Server =
   | 'redis-server'
   | 'etcd-server'
   | 'chromium'
+  | 'nginx'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
 

@@ -17,7 +17,7 @@ const TARGET_ARGUMENT = [
 ] as const
 const DEV_SETTINGS = `
 Environment:
-  PORT          public port (default: 4000); services use the ports that follow
+  PORT          public port (default: 4000); services follow in alphabetical order
   DATABASE_URL  PostgreSQL server, instead of embedded databases
   HOLDFAST_DIR  directory for databases, certificates and logs (default: .holdfast)
 

@@ -90,8 +90,8 @@ export interface ServeOptions {
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, onTelemetry = () => undefined } = options
   const access = options.access ?? environment['HOLDFAST_ACCESS']
-  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
   const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
+  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access, NODE_ENV: nodeEnv }, system)
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()

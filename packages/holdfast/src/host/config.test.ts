@@ -156,3 +156,44 @@ for (const [name, environment] of Object.entries({
       (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && error.detail.includes(name),
     )
   })
+
+const named = (...names: string[]) =>
+  system('shop', {
+    services: names.map((name) => service(contract(name, {}), orders.db, { handlers: {} })),
+  })
+
+const portsOf = (environment: Record<string, string>, ...names: string[]) =>
+  Object.fromEntries(readConfig(environment, named(...names)).servicePorts)
+
+test('internal ports do not depend on the order of services', () => {
+  assert.deepEqual(portsOf({}, 'orders', 'cartItems'), { cartItems: 4_001, orders: 4_002 })
+  assert.deepEqual(portsOf({}, 'cartItems', 'orders'), { cartItems: 4_001, orders: 4_002 })
+  assert.deepEqual(portsOf({ HOLDFAST_SERVICES: 'orders' }, 'cartItems', 'orders'), {
+    orders: 4_001,
+  })
+  assert.deepEqual(
+    portsOf({ PORT: '0', HOLDFAST_INTERNAL_PORT_CART_ITEMS: '7001' }, 'orders', 'cartItems'),
+    { cartItems: 7_001, orders: 0 },
+  )
+})
+
+test('an internal port that is taken twice or names no service is rejected', () => {
+  assert.throws(
+    () => portsOf({ HOLDFAST_INTERNAL_PORT_ORDERS: '4001' }, 'orders', 'ledger'),
+    /'ledger' and 'orders' both have the internal port 4001/,
+  )
+  assert.throws(
+    () => portsOf({ HOLDFAST_INTERNAL_PORT_ORDER: '7001' }, 'orders'),
+    /HOLDFAST_INTERNAL_PORT_ORDER names no service/,
+  )
+})
+
+const delayOf = (environment: Record<string, string>) =>
+  readConfig(environment, shop).shutdownDelayMs
+
+test('only production has a shutdown delay by default', () => {
+  assert.equal(delayOf({}), 0)
+  assert.equal(delayOf({ NODE_ENV: 'production' }), 5_000)
+  assert.equal(delayOf({ NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' }), 0)
+  assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '5s' }), /must be an integer/)
+})

@@ -28,6 +28,10 @@ export interface Config {
   readonly public: Required<PublicOptions>
   /** The public port. With 0, the operating system chooses all ports. */
   readonly port: number
+  /** The internal port of each service in this process, by service name. */
+  readonly servicePorts: ReadonlyMap<string, number>
+  /** How long requests are still served after readiness starts to fail, in ms. */
+  readonly shutdownDelayMs: number
   readonly directory: string
   readonly poolSize: number
   /** The database server for all services, or `undefined` to use embedded databases. */
@@ -68,6 +72,8 @@ export function readConfig(environment: Environment, system: System): Config {
   const problems: string[] = []
   const names = [...system.services, ...system.external].map((each) => each.name)
   const services = readServices(environment, system, problems)
+  const portLimits = { fallback: 4_000, min: 0, max: 65_535 - names.length }
+  const port = readInteger(environment, 'PORT', portLimits, problems)
   const config: Config = {
     host: environment['HOST'] || '127.0.0.1',
     internalHost: readInternalHost(environment, problems),
@@ -81,12 +87,9 @@ export function readConfig(environment: Environment, system: System): Config {
         problems,
       ),
     },
-    port: readInteger(
-      environment,
-      'PORT',
-      { fallback: 4_000, min: 0, max: 65_535 - names.length },
-      problems,
-    ),
+    port,
+    servicePorts: readServicePorts(environment, system, { services, port }, problems),
+    shutdownDelayMs: readShutdownDelay(environment, problems),
     directory: environment['HOLDFAST_DIR'] || '.holdfast',
     poolSize: readInteger(
       environment,
@@ -166,6 +169,39 @@ function readInternalPorts(
     security: readSecurityConfig(environment, { services, identities }, problems),
     healthPort: readInteger(environment, 'HOLDFAST_HEALTH_PORT', limits, problems) || undefined,
   }
+}
+
+/** The default ports follow `PORT` in the order of the names, so reordering a system keeps them. */
+function readServicePorts(
+  environment: Environment,
+  system: System,
+  { services, port }: Pick<Config, 'services' | 'port'>,
+  problems: string[],
+): ReadonlyMap<string, number> {
+  const prefix = 'HOLDFAST_INTERNAL_PORT_'
+  const known = system.services.map(({ name }) => prefix + toEnvName(name))
+  for (const name of Object.keys(environment)) {
+    if (name.startsWith(prefix) && !known.includes(name))
+      problems.push(`${name} names no service. Valid variables: ${known.join(', ')}`)
+  }
+  const ports = new Map<string, number>()
+  for (const [index, name] of services.toSorted().entries()) {
+    const variable = prefix + toEnvName(name)
+    const limits = { fallback: port === 0 ? 0 : port + 1 + index, min: 1, max: 65_535 }
+    const own = readInteger(environment, variable, limits, problems)
+    const [other] = [...ports].find(([, each]) => each === own && own !== 0) ?? []
+    if (other !== undefined)
+      problems.push(`'${other}' and '${name}' both have the internal port ${own}: set ${variable}`)
+    ports.set(name, own)
+  }
+  return ports
+}
+
+/** Only production has a load balancer to wait for. */
+function readShutdownDelay(environment: Environment, problems: string[]): number {
+  const fallback = environment['NODE_ENV'] === 'production' ? 5_000 : 0
+  const limits = { fallback, min: 0, max: 300_000 }
+  return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
 }
 
 function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {

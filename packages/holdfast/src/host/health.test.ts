@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Database } from '../db/index.ts'
+import { HoldfastError } from '../errors/index.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
 import { createHealth } from './health.ts'
 
@@ -30,4 +31,37 @@ test('L1: only one probe runs, however long the database takes to respond', asyn
   await checks.readiness()
 
   assert.equal(queries, 2)
+})
+
+const readOnly = {
+  query: async (text: string) => {
+    if (!text.startsWith('select')) throw new HoldfastError('HF_DB_READ_ONLY', { detail: 'test' })
+  },
+} as unknown as Database
+
+test('on a read-only database, a service is ready for queries but not for events', async () => {
+  const stalled = { status: 'stalled', problems: [] } as const
+  const checks = createHealth(
+    readOnly,
+    new ManualWorld(),
+    () => 'ready',
+    () => stalled,
+  )
+
+  const { ready, writes, code } = await checks.readiness()
+
+  assert.deepEqual([ready, writes, code], [true, 'down', 'HF_DB_READ_ONLY'])
+  assert.equal((await checks.consumerReadiness()).status, 503)
+})
+
+test('after failReadiness, only /readyz fails', async () => {
+  const checks = createHealth(readOnly, new ManualWorld(), () => 'ready')
+  const statusOf = async (path: string) => (await checks.handle({ path }))?.status
+  assert.equal(await statusOf('/readyz'), 200)
+
+  checks.failReadiness()
+
+  assert.equal(await statusOf('/readyz'), 503)
+  assert.equal(await statusOf('/livez'), 200)
+  assert.equal(await statusOf('/orders'), undefined, 'the request is passed on')
 })

@@ -4,14 +4,16 @@
  * `/livez` shows that the event loop is responsive. It never queries the database, because a
  * database outage would then restart every process that depends on it.
  *
- * `/readyz` writes a row, because a database that has become read-only still responds to `select 1`
- * (`docs/failures/read-only-database.md`). It reports reads and writes separately. It also fails
- * while the relay is stalled, because the service would accept commands whose events are not
- * delivered. A consumer or broker that is down is reported but does not make the producer unready.
+ * `/readyz` reports reads and writes separately, and passes while reads work. All instances share
+ * the database, so failing while it is read-only would remove them all and stop queries too
+ * (`docs/failures/read-only-database.md`). It fails while the relay is stalled, because the service
+ * would accept commands whose events are not delivered. A consumer or broker that is down is
+ * reported but does not make the producer unready.
  *
  * Invariants:
- *   L1. At most one probe runs at a time, and its result is cached for one second, so that health
- *       checks cannot overload the database.
+ *   L1. At most one probe of each kind runs at a time, and its result is cached for one second, so
+ *       that health checks cannot overload the database.
+ *   L2. `/readyz` writes no row.
  */
 import type { RelayHealth } from '../messaging/index.ts'
 import { isHoldfastError } from '../errors/index.ts'
@@ -31,6 +33,8 @@ export interface Readiness {
   readonly code?: string
   /** Present while the relay has problems. */
   readonly relay?: RelayHealth
+  /** Present after `failReadiness`. */
+  readonly stopping?: true
 }
 
 /** The health checks of one service. */
@@ -42,19 +46,32 @@ export interface Health {
    */
   handle(request: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined>
   /**
-   * Like `/readyz`, but ignores the relay: a service can consume events while it cannot send its
-   * own.
+   * Tells a relay whether the service can consume events. It writes a row, so that a full disk is
+   * not mistaken for a bad event. It ignores the service's own relay.
    */
   consumerReadiness(): Promise<WireResponse>
+  /**
+   * Makes `/readyz` fail from now on, while requests are still served. Call it some seconds before
+   * `drain`, so that load balancers stop sending requests first. `serve` does this itself.
+   */
+  failReadiness(): void
 }
 
 const PROBE_TIMEOUT_MS = 1_000
 const PROBE_CACHE_MS = 1_000
 
+/** A server that rejects writes rejects this statement too, although it changes no row. */
+const EMPTY_WRITE = 'update hf.lease set token = token where false'
+
+const ROW_WRITE = `insert into hf.lease (name, token, holder, expires_at) values ('beat', 0, '', clock_timestamp())
+  on conflict (name) do update set expires_at = clock_timestamp()`
+
+type DatabaseStatus = Pick<Readiness, 'reads' | 'writes' | 'code'>
+
 /** A database probe. `endedMs` is `undefined` while it is running. */
 interface Probe {
   endedMs: number | undefined
-  readonly result: Promise<Omit<Readiness, 'phase'>>
+  readonly result: Promise<DatabaseStatus>
 }
 
 /** Creates the health checks of a service. `phase` returns its current lifecycle phase. */
@@ -64,26 +81,22 @@ export function createHealth(
   phase: () => Phase,
   relayHealth: () => RelayHealth | undefined = () => undefined,
 ): Health {
-  let cached: Probe | undefined
-  const startProbe = (): Probe => {
-    const started: Probe = { endedMs: undefined, result: probeDatabase(database) }
-    void started.result.finally(() => {
-      started.endedMs = world.clock.monotonicMs()
-    })
-    return started
-  }
-  const databaseReadiness = async (): Promise<Readiness> => {
-    const now = world.clock.monotonicMs()
+  let isStopping = false
+  const probeEmptyWrite = cacheProbe(world, () => probeDatabase(database, EMPTY_WRITE))
+  const probeRowWrite = cacheProbe(world, () => probeDatabase(database, ROW_WRITE))
+  const databaseReadiness = async (needs: 'reads' | 'writes'): Promise<Readiness> => {
     if (phase() !== 'ready') return { ready: false, phase: phase(), reads: 'down', writes: 'down' }
-    if (cached === undefined || now - (cached.endedMs ?? now) > PROBE_CACHE_MS)
-      cached = startProbe()
-    return { ...(await cached.result), phase: phase() }
+    const status = await (needs === 'reads' ? probeEmptyWrite() : probeRowWrite())
+    return { ready: status[needs] === 'up', phase: phase(), ...status }
   }
   const readiness = async (): Promise<Readiness> => {
-    const result = await databaseReadiness()
+    const result = await databaseReadiness('reads')
+    if (isStopping) return { ...result, ready: false, stopping: true }
     const relay = result.phase === 'ready' ? relayHealth() : undefined
     if (relay === undefined) return result
-    return { ...result, ready: result.ready && relay.status !== 'stalled', relay }
+    // No relay can work without writes, so another instance would do no better.
+    const isStalled = relay.status === 'stalled' && result.writes === 'up'
+    return { ...result, ready: result.ready && !isStalled, relay }
   }
   const handle = async ({
     path,
@@ -92,26 +105,46 @@ export function createHealth(
     if (path === '/readyz') return toResponse(await readiness())
     return phase() === 'starting' || phase() === 'stopped' ? notReadyResponse(phase()) : undefined
   }
-  const consumerReadiness = async (): Promise<WireResponse> => toResponse(await databaseReadiness())
-  return { readiness, handle, consumerReadiness }
+  return {
+    readiness,
+    handle,
+    consumerReadiness: async () => toResponse(await databaseReadiness('writes')),
+    failReadiness() {
+      isStopping = true
+    },
+  }
+}
+
+/** Implements L1. */
+function cacheProbe(
+  { clock }: World,
+  probe: () => Promise<DatabaseStatus>,
+): () => Promise<DatabaseStatus> {
+  let cached: Probe | undefined
+  return () => {
+    const now = clock.monotonicMs()
+    if (cached !== undefined && now - (cached.endedMs ?? now) <= PROBE_CACHE_MS)
+      return cached.result
+    const started: Probe = { endedMs: undefined, result: probe() }
+    void started.result.finally(() => {
+      started.endedMs = clock.monotonicMs()
+    })
+    cached = started
+    return started.result
+  }
 }
 
 function toResponse(readiness: Readiness): WireResponse {
   return json(readiness.ready ? 200 : 503, readiness)
 }
 
-async function probeDatabase(database: Database): Promise<Omit<Readiness, 'phase'>> {
+async function probeDatabase(database: Database, write: string): Promise<DatabaseStatus> {
   try {
-    await database.query(
-      `insert into hf.lease (name, token, holder, expires_at) values ('beat', 0, '', clock_timestamp())
-       on conflict (name) do update set expires_at = clock_timestamp()`,
-      [],
-      { timeoutMs: PROBE_TIMEOUT_MS },
-    )
-    return { ready: true, reads: 'up', writes: 'up' }
+    await database.query(write, [], { timeoutMs: PROBE_TIMEOUT_MS })
+    return { reads: 'up', writes: 'up' }
   } catch (error) {
     const code = isHoldfastError(error) ? error.code : 'HF_DB_UNREACHABLE'
-    return { ready: false, reads: await probeReads(database), writes: 'down', code }
+    return { reads: await probeReads(database), writes: 'down', code }
   }
 }
 

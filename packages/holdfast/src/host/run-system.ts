@@ -11,6 +11,7 @@
  *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
  *   Y3. Draining closes the public port first and then the services, so accepted requests finish.
  *   Y4. The configurations of all services are checked together, before anything is started.
+ *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
  */
 import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
@@ -19,12 +20,13 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
-import type { Listener, Network, WireHandler, World } from '../world/index.ts'
+import type { Address, Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
 import { readMigrations } from './migrations.ts'
+import { ShutdownDelay } from './shutdown-delay.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
@@ -60,6 +62,10 @@ export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
+  /**
+   * Fails readiness, keeps serving for `HOLDFAST_SHUTDOWN_DELAY_MS`, and then finishes the accepted
+   * requests and stops.
+   */
   drain(): Promise<void>
 }
 
@@ -78,21 +84,19 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const listeners: Listener[] = []
   const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
-  const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
+  const shutdownDelay = new ShutdownDelay(world.timers, hosts)
   const listen = async (
-    offset: number,
+    address: Address,
     handler: WireHandler,
     network = world.network,
   ): Promise<string> => {
-    const isPublic = offset === 0
-    const host = isPublic ? config.host : config.internalHost
-    const address = { host, port: port(offset), isPublic }
     const listener = await network.listen(address, handler)
     listeners.push(listener)
     return listener.origin
   }
-  const drain = async (): Promise<void> => {
-    await Promise.allSettled(registrations.map(async (each) => each.stop()))
+  const drain = async (delayMs: number): Promise<void> => {
+    const stopped = registrations.map(async (each) => each.stop())
+    await Promise.allSettled([shutdownDelay.wait(delayMs), ...stopped])
     topology.stop()
     await drainAll(hosts, listeners)
   }
@@ -101,17 +105,18 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       isDevelopment,
       onUnknownRoute: options.onUnknownRoute,
     })
-    const origin = await listen(0, gateway)
+    const publicAddress = { host: config.host, port: config.port, isPublic: true }
+    const origin = await listen(publicAddress, shutdownDelay.closingConnections(gateway))
     if (config.healthPort !== undefined) {
       const address = { host: config.internalHost, port: config.healthPort, isPublic: true }
       listeners.push(await world.network.listen(address, onlyHealthChecks(gateway)))
     }
-    for (const [index, { name }] of system.services.entries()) {
-      if (!config.services.includes(name)) continue
+    for (const [name, port] of config.servicePorts) {
+      const address = { host: config.internalHost, port, isPublic: false }
       // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
       origins.set(
         name,
-        await listen(index + 1, forwardToHost(hosts, name), options.networks?.get(name)),
+        await listen(address, forwardToHost(hosts, name), options.networks?.get(name)),
       )
     }
     await topology.start()
@@ -125,9 +130,9 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, drain }
+    return { origin, services, drain: () => drain(config.shutdownDelayMs) }
   } catch (error) {
-    await drain()
+    await drain(0)
     throw error
   }
 }

@@ -66,6 +66,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
       ...certificates.variables,
       ...stubs.variables,
       ...issuer,
+      HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     }
     const running = await serve(system, {
       environment,

@@ -1,0 +1,83 @@
+/** A temporary nginx that balances requests over upstream ports. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { requireServer } from '../../tools/test/servers.ts'
+import { freePorts } from './free-ports.ts'
+import { waitFor } from './leaders/wait-for.ts'
+
+/** A running nginx. */
+export interface Nginx extends AsyncDisposable {
+  readonly origin: string
+  /** Reloads nginx with these upstream ports, and waits until it uses them. */
+  setUpstreams(ports: readonly number[]): Promise<void>
+}
+
+/** Starts an nginx that keeps upstream connections alive and never retries, so every error shows. */
+export async function startNginx(upstreams: readonly number[]): Promise<Nginx> {
+  const program = requireServer('nginx')
+  const directory = await mkdtemp(join(tmpdir(), 'holdfast-nginx-'))
+  const port = await freePorts(1)
+  const origin = `http://127.0.0.1:${port}`
+  const file = join(directory, 'nginx.conf')
+  const write = async (ports: readonly number[]): Promise<void> => {
+    await writeFile(`${file}.new`, configuration(port, ports))
+    await rename(`${file}.new`, file)
+  }
+  const waitUntilUsed = (ports: readonly number[]): Promise<void> =>
+    waitFor('nginx has loaded its configuration', async () => {
+      const init = { headers: { connection: 'close' } }
+      const response = await fetch(`${origin}/upstreams`, init).catch(() => undefined)
+      return (await response?.text()) === ports.join()
+    })
+  await write(upstreams)
+  const nginx = spawn(program, ['-p', directory, '-c', file, '-e', 'stderr'], { stdio: 'ignore' })
+  const exited = once(nginx, 'exit')
+  const stop = (): void => void nginx.kill('SIGTERM')
+  process.once('exit', stop)
+  await waitUntilUsed(upstreams)
+  return {
+    origin,
+    async setUpstreams(ports) {
+      await write(ports)
+      nginx.kill('SIGHUP')
+      await waitUntilUsed(ports)
+    },
+    async [Symbol.asyncDispose]() {
+      process.off('exit', stop)
+      stop()
+      await exited
+      await rm(directory, { recursive: true, force: true })
+    },
+  }
+}
+
+function configuration(port: number, upstreams: readonly number[]): string {
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
+  return `
+    daemon off;
+    pid nginx.pid;
+    events {}
+    http {
+      access_log off;
+      ${temporary.map((each) => `${each}_temp_path ${each};`).join(' ')}
+      upstream instances {
+        ${upstreams.map((each) => `server 127.0.0.1:${each} max_fails=0;`).join(' ')}
+        keepalive 16;
+      }
+      server {
+        listen 127.0.0.1:${port};
+        # A reload closes idle client connections, which would race with the client's next request.
+        keepalive_timeout 0;
+        location = /upstreams { return 200 '${upstreams.join()}'; }
+        location / {
+          proxy_pass http://instances;
+          proxy_http_version 1.1;
+          proxy_set_header Connection '';
+          proxy_next_upstream off;
+        }
+      }
+    }`
+}
