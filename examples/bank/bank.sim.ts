@@ -10,6 +10,11 @@ const TRANSFERS = 30
 /** The IDs of acknowledged transfers. Reset at the start of each run. */
 let acknowledged = new Set<string>()
 
+/** Lets the invariants judge a run outside the simulator, such as that of the cluster test. */
+export function observe(acknowledgedIds: Set<string>): void {
+  acknowledged = acknowledgedIds
+}
+
 export const scenario: Scenario = {
   // With two instances, an in-memory lock or cached balance would not be enough.
   instances: { bank: [1, 2] },

@@ -27,6 +27,12 @@ const SLOW = { sku: 'pear', quantity: 11, cents: 660 }
 let orderIdsByKey = new Map<string, ReadonlySet<string>>()
 let chargeLog = new ChargeLog([], () => undefined)
 
+/** Lets the invariants judge a run outside the simulator, such as that of the cluster test. */
+export function observe(orderIds: typeof orderIdsByKey, log: ChargeLog): void {
+  orderIdsByKey = orderIds
+  chargeLog = log
+}
+
 export const scenario: SimulateOptions = {
   instances: { orders: [1, 2] },
 

@@ -28,11 +28,12 @@ export function installServers(servers: readonly Server[]): void {
   }
 }
 
-function installWithApt(server: Server): boolean {
+/** Installs a Debian package. Returns false if that fails. */
+export function installWithApt(name: string): boolean {
   const sudo = process.getuid?.() === 0 ? [] : ['sudo', '--non-interactive']
   const apt = [...sudo, 'env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq']
   return (
-    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', server])
+    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', name])
   )
 }
 
