@@ -260,6 +260,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the database is read-only',
     fix: 'Wait for the failover to finish, or connect to the primary.',
   },
+  HF_DB_NO_QUORUM: {
+    effect: 'none',
+    status: 503,
+    title: 'the database has no quorum',
+    fix: 'Start the synchronous standbys, and check that synchronous_standby_names lists them. `holdfast doctor` shows their state.',
+  },
   HF_DB_FULL: {
     effect: 'none',
     status: 503,
@@ -295,6 +301,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 503,
     title: 'the embedded database is in use by another process',
     fix: 'Stop the other process, or set HOLDFAST_DIR to a different directory.',
+  },
+  HF_DB_SHARED: {
+    effect: 'none',
+    status: 500,
+    title: "two services would share Holdfast's tables",
+    fix: 'Give each service its own database, or its own schema and role.',
   },
   HF_MIGRATION_CHANGED: {
     effect: 'none',
