@@ -32,7 +32,7 @@ async function runDriver(options: Options): Promise<number> {
   const driver = [process.execPath, '--conditions=holdfast-src', script, JSON.stringify(options)]
   // The first process must reap orphans, which Node does not. PostgreSQL would take the zombie of a
   // killed server for a running one.
-  const init = ['bash', '-c', '"$@"; exit $?', 'init']
+  const init = ['bash', '--norc', '-c', '"$@"; exit $?', 'init']
   // The driver exits when its input closes, which also happens if this process is killed.
   const child = spawn('unshare', [...NAMESPACES, ...init, ...driver], {
     stdio: ['pipe', 'inherit', 'inherit'],

@@ -8,7 +8,7 @@ import { relative } from 'node:path'
 import { failureModeFiles } from './failure-modes.ts'
 import { installServers } from './install-servers.ts'
 import { type Result, runJobs } from './pool.ts'
-import { allTestFiles, jobsFor, type SuiteJob } from './suites.ts'
+import { allTestFiles, CLUSTER_TEST, jobsFor, type SuiteJob } from './suites.ts'
 
 const SLOWEST_COUNT = 10
 
@@ -22,7 +22,10 @@ function selectJobs([command, ...args]: readonly string[]): readonly SuiteJob[] 
   if (command !== 'unit' && command !== 'integration') {
     throw new Error('Usage: run.ts unit|integration [FILE...], or run.ts failures [ID...]')
   }
-  if (args.length === 0) return allTestFiles().flatMap((file) => jobsFor(file, command))
+  if (args.length === 0) {
+    const files = allTestFiles().filter((file) => file !== CLUSTER_TEST)
+    return files.flatMap((file) => jobsFor(file, command))
+  }
   return args.flatMap((file) => {
     const selected = jobsFor(relative('.', file), command)
     if (selected.length > 0) return selected

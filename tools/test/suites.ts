@@ -19,6 +19,9 @@ const TEST_GLOBS = [
   'tools/**/*.test.ts',
 ]
 
+/** Runs a whole cluster. It needs the machine to itself, so it runs only when it is named. */
+export const CLUSTER_TEST = 'test/failures/simulation-gap.test.ts'
+
 /** `unit` is `npm test`, and `integration` is `npm run test:integration`. */
 export type Suite = 'unit' | 'integration'
 
@@ -51,7 +54,7 @@ export function allTestFiles(): readonly string[] {
 /** The runs of a file in a suite: none, one, or one for each PostgreSQL version. */
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
-  const isChaos = file.startsWith('test/chaos/')
+  const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
     ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'nginx'] as const
   ).filter((each) => needs.has(each))
