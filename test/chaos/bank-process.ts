@@ -3,4 +3,4 @@ import { serve } from 'holdfast/node'
 import { banking } from '../../examples/bank/system.ts'
 
 const running = await serve(banking)
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => running.drain())
+for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void running.drain())

@@ -72,8 +72,8 @@ class Load implements AsyncDisposable {
   }
 
   async waitForMore(): Promise<void> {
-    const count = this.statuses.length + LAG_REQUESTS
-    await waitFor('more requests have completed', () => this.statuses.length >= count)
+    const length = this.statuses.length + LAG_REQUESTS
+    await waitFor('more requests have completed', () => this.statuses.length >= length)
   }
 
   async #run(origin: string, account: string): Promise<void> {

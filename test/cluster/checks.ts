@@ -52,11 +52,10 @@ export class Judge {
 
   /** Evaluates the checks that hold once clients have stopped and all work has finished. */
   async checkSettled(): Promise<readonly Violation[]> {
-    const eventually = market.scenario.eventually ?? {}
     return this.#evaluate({
       ...bank.scenario.finally,
       ...market.scenario.finally,
-      ...eventually,
+      ...market.scenario.eventually,
       ...settledChecks(this.#history),
     })
   }
@@ -114,11 +113,12 @@ async function failureOf(check: Check, context: CheckContext): Promise<string | 
   }
 }
 
+async function readAppended({ sql }: CheckContext): Promise<string[]> {
+  const tables = RECORDERS.map((name) => sql(name, 'select id from appended'))
+  return (await Promise.all(tables)).flat().map((row) => String(row['id']))
+}
+
 function recorderChecks(attempts: readonly Attempt[]): Checks {
-  const readAppended = async ({ sql }: CheckContext): Promise<string[]> => {
-    const tables = RECORDERS.map((name) => sql(name, 'select id from appended'))
-    return (await Promise.all(tables)).flat().map((row) => String(row['id']))
-  }
   return {
     'no acknowledged write is lost': async (context) => {
       const stored = new Set(await readAppended(context))

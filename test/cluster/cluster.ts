@@ -53,13 +53,13 @@ export class Cluster {
   readonly monitor: PrimaryMonitor
   /** The exits of running applications that the test did not cause. */
   readonly crashes: string[] = []
-  readonly #replication: Options['replication']
+  readonly replication: Options['replication']
 
   constructor(replication: Options['replication'], logDirectory: string) {
     createNetwork()
     const create = (prefix: string, length: number): readonly Host[] =>
       Array.from({ length }, (_, index) => new Host(`${prefix}${index + 1}`, logDirectory))
-    this.#replication = replication
+    this.replication = replication
     this.etcd = create('etcd', 3)
     this.nodes = create('db', 3)
     this.front = create('front', 2)
@@ -84,7 +84,7 @@ export class Cluster {
   /** Starts everything, and waits until it is healthy. */
   async start(): Promise<void> {
     startEtcd(this.etcd)
-    startPatroni(this.nodes, this.etcd, this.#replication)
+    startPatroni(this.nodes, this.etcd, this.replication)
     this.provider.start([process.execPath, pathOf('../../examples/market/provider/main.ts')], {
       HOST: this.provider.address,
       PORT: String(PORT),
@@ -154,7 +154,7 @@ export class Cluster {
     const members = await listMembers(this.monitor.primary)
     return (
       members.some(({ name, role }) => role === 'leader' && name === this.monitor.primary.name) &&
-      (this.#replication === 'async' ||
+      (this.replication === 'async' ||
         members.some(({ name, role }) => role === 'sync_standby' && streaming.get(name) === 'sync'))
     )
   }
@@ -187,7 +187,7 @@ export class Cluster {
       if (status !== START_FAILED) this.crashes.push(`${host.name} exited with ${status}`)
     }
     const node = [process.execPath, '--conditions=holdfast-src', pathOf('application-process.ts')]
-    host.start([...node, host.name, system, this.#replication, DATA_DIRECTORY], environment)
+    host.start([...node, host.name, system, this.replication, DATA_DIRECTORY], environment)
   }
 }
 

@@ -36,15 +36,15 @@ const FAILOVER_FAULTS = {
     const { primary } = cluster.monitor
     const cut = partition([primary], cluster.standbys)
     const cutMs = nowMs()
-    const isAcknowledged = () => history.since('append', cutMs).some((each) => each.outcome === 'ok')
-    // Without a quorum nothing is acknowledged, so also count the appends that have timed out.
-    await waitUntil(
-      'clients have written to the primary',
-      () => history.since('append', cutMs).length >= (isAcknowledged() ? 8 : 24),
-    )
+    await waitUntil('clients have written to the primary', () => {
+      const appends = history.since('append', cutMs)
+      // With a quorum, nothing can be acknowledged now.
+      const counted = appends.filter((each) => each.outcome === 'ok' || cluster.replication === 'quorum')
+      return counted.length >= 16
+    })
     const killed = await kill(primary)
-    cut.remove()
-    return killed
+    // The cut stays, because the kernel would still deliver what the killed server had sent.
+    return { ...killed, remove: () => [cut, killed].forEach((each) => each.remove()) }
   },
   'kill the primary': ({ cluster }) => kill(cluster.monitor.primary),
   'pause the primary': ({ cluster }) => pause(cluster.monitor.primary),

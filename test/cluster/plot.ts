@@ -24,7 +24,8 @@ type Scale = (ms: number) => number
 /** Returns the SVG document. */
 export function renderPlot(result: Result, attempts: readonly Attempt[]): string {
   const { options, failovers, violations, durationMs } = result
-  const x: Scale = (ms) => Math.round(LEFT + (ms / durationMs) * (RIGHT - LEFT))
+  const firstMs = attempts.reduce((min, { startedMs }) => Math.min(min, startedMs), durationMs - 1)
+  const x: Scale = (ms) => Math.round(LEFT + ((ms - firstMs) / (durationMs - firstMs)) * (RIGHT - LEFT))
   const verdict = violations.length === 0 ? 'all checks passed' : `FAILED: ${violations[0]?.check}`
   const facts = `seed ${options.seed}, requests: ${attempts.length}, failovers: ${failovers.length}`
   return [
@@ -33,7 +34,7 @@ export function renderPlot(result: Result, attempts: readonly Attempt[]): string
     `<text x="${LEFT}" y="26" font-size="16" font-weight="bold">Cluster test with ${options.replication} replication: ${verdict}</text>`,
     text(LEFT, 46, facts, 'start'),
     ...drawFaults(result, x),
-    ...drawAxes(durationMs, x),
+    ...drawAxes(durationMs - firstMs, (ms) => x(firstMs + ms)),
     ...drawAttempts(attempts, x),
     ...drawFailovers(result, x),
     '</svg>\n',

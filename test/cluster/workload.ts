@@ -143,7 +143,7 @@ async function post({ address }: Host, request: Request): Promise<Response> {
     })
     const body: Response['body'] = Object(JSON.parse((await response.text()) || '{}'))
     if (response.ok) return { outcome: 'ok', code: undefined, body }
-    const code = String(body['code'] ?? response.status)
+    const code = typeof body['code'] === 'string' ? body['code'] : String(response.status)
     if (response.status === 422 && !code.startsWith('HF_')) return { outcome: 'refused', code, body }
     return { outcome: body['effect'] === 'none' ? 'failed' : 'unknown', code, body }
   } catch {

@@ -12,7 +12,7 @@ import { type Database, migrate, openDatabase } from '../../packages/holdfast/sr
 import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { freshPostgresUrl, postgres } from '../support/databases.ts'
+import { access, freshPostgresUrl, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
@@ -193,18 +193,20 @@ onPostgres(
 const isUnknown = (code: Code) => (error: unknown) =>
   isHoldfastError(error, code) && error.effect === 'unknown'
 
-onPostgres('a connection that reports a read-only error is discarded', async (database) => {
-  const queryBackendPid = async (): Promise<unknown> =>
-    (await database.query('select pg_backend_pid() as pid')).rows[0]
-  const before = await queryBackendPid()
-  const rejected = database.transaction(bounds, async (tx) => {
-    await tx.query('set transaction read only')
-    await tx.query('insert into t values (1)')
-  })
+// A pooler keeps its own server connection when a client disconnects.
+if (access !== 'pgbouncer')
+  onPostgres('a connection that reports a read-only error is discarded', async (database) => {
+    const queryBackendPid = async (): Promise<unknown> =>
+      (await database.query('select pg_backend_pid() as pid')).rows[0]
+    const before = await queryBackendPid()
+    const rejected = database.transaction(bounds, async (tx) => {
+      await tx.query('set transaction read only')
+      await tx.query('insert into t values (1)')
+    })
 
-  await assert.rejects(rejected, failsWith('HF_DB_READ_ONLY'))
-  assert.notDeepEqual(await queryBackendPid(), before)
-})
+    await assert.rejects(rejected, failsWith('HF_DB_READ_ONLY'))
+    assert.notDeepEqual(await queryBackendPid(), before)
+  })
 
 test('postgres: callers queue for a connection when the pool is exhausted, up to their timeout', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })

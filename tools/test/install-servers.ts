@@ -79,6 +79,7 @@ if (import.meta.main) {
     ...postgresServers(),
     'nats-server',
     'redis-server',
+    'pgbouncer',
     'etcd-server',
     'chromium',
     'nginx',

@@ -38,6 +38,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['databases.ts', /\b(postgres|freshPostgresUrl)\b/, 'postgres'],
   ['broker-rig.ts', /\b(Rig|failureOfStart)\b/, 'postgres'],
   ['postgres-server.ts', /./, 'postgres'],
+  ['pgbouncer.ts', /./, 'pgbouncer'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
@@ -56,7 +57,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
-    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'nginx'] as const
+    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer', 'nginx'] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
@@ -67,7 +68,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []
   }
   // Tests of a broker or the browser are slow and are not about the database, so one PostgreSQL version is enough for them.
-  return postgresServers()
+  const direct = postgresServers()
     .slice(0, others.length > 0 ? 1 : undefined)
     .map((server) => ({
       file,
@@ -76,6 +77,23 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       isIsolated: isChaos,
       servers: [server, ...others],
     }))
+  return [
+    ...direct,
+    ...(DATABASE_CONFORMANCE.test(file) ? direct.slice(0, 1).flatMap(variantsOf) : []),
+  ]
+}
+
+/** The files that also run through PgBouncer, and with a restricted role in a shared database. */
+const DATABASE_CONFORMANCE =
+  /^test\/conformance\/(database(-values|-concurrency)?|inbox|lease-store)\.test\.ts$/
+
+function variantsOf(job: SuiteJob): readonly SuiteJob[] {
+  return (['pgbouncer', 'restricted'] as const).map((access) => ({
+    ...job,
+    label: `${job.file} (${access})`,
+    env: { ...job.env, TEST_DATABASE_ACCESS: access },
+    servers: access === 'pgbouncer' ? [...job.servers, access] : job.servers,
+  }))
 }
 
 /** Follows the file's imports through the helper modules under `test/`. */
