@@ -51,6 +51,7 @@ export class PrimaryMonitor {
   /** The first entry is the initial primary, and each other one is a failover. */
   readonly promotions: Promotion[] = []
   #primary: Host | undefined
+  #timeline = 0
 
   constructor(nodes: readonly Host[]) {
     writeFileSync(HOSTS_FILE, '127.0.0.1 localhost\n')
@@ -83,10 +84,13 @@ export class PrimaryMonitor {
   async #probe(node: Host, client: Client): Promise<void> {
     const { rows } = await client.query<{ timeline: number }>(TIMELINE)
     const timeline = rows[0]?.timeline ?? 0
-    const isNewest = (): boolean => timeline > (this.promotions.at(-1)?.timeline ?? 0)
+    const isNewest = (): boolean => timeline > this.#timeline
     if (!isNewest()) return
     await client.query(WRITE)
     if (!isNewest()) return
+    this.#timeline = timeline
+    // Patroni can demote a node and promote it again, which is not a failover.
+    if (node === this.#primary) return
     this.#primary = node
     this.promotions.push({ atMs: nowMs(), host: node.name, timeline })
     // All addresses have the same length, so overwriting in place leaves no moment without an entry.

@@ -24,6 +24,7 @@ const SHORT: readonly Step[] = [
     faults: [
       'skew the clock of an application',
       'pause the leader with a database lease',
+      'pause the leader with an etcd lease',
       'separate orders from payments',
       'kill an application',
     ],
