@@ -3,4 +3,5 @@ import { serve } from 'holdfast/node'
 import { banking } from '../../examples/bank/system.ts'
 
 const running = await serve(banking)
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void running.drain())
+for (const signal of ['SIGTERM', 'SIGINT'] as const)
+  process.once(signal, () => void running.drain())

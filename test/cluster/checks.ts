@@ -19,7 +19,6 @@ export interface Violation {
   readonly detail: string
 }
 
-
 /** The services of `recorder.ts`. */
 export const RECORDERS = ['marketRecorder', 'bankRecorder'] as const
 
@@ -154,7 +153,10 @@ async function assertFenced({ sql }: CheckContext, resource: string): Promise<vo
     'fencing violations',
   )
   const index = lines.findIndex((line, place) => line['n'] !== place + 1)
-  assert.ok(index < 0, `${resource}: line ${index + 1} has the number ${String(lines[index]?.['n'])}`)
+  assert.ok(
+    index < 0,
+    `${resource}: line ${index + 1} has the number ${String(lines[index]?.['n'])}`,
+  )
 }
 
 function settledChecks({ attempts, transfers, orderIdsByKey }: History): Checks {
@@ -173,7 +175,8 @@ function settledChecks({ attempts, transfers, orderIdsByKey }: History): Checks 
         { ...read, completion: { at, output } },
       ])
       if (result.verdict === 'unknown') assert.fail(result.reason)
-      if (result.verdict === 'not linearizable') assert.fail(describeCounterexample(result.part).join("\n"))
+      if (result.verdict === 'not linearizable')
+        assert.fail(describeCounterexample(result.part).join('\n'))
     },
     'only acknowledged orders are stored': async ({ sql }) => {
       const acknowledged = new Set([...orderIdsByKey.values()].flatMap((ids) => [...ids]))
@@ -192,7 +195,9 @@ function idsOf(
   operation: Attempt['operation'],
   outcome: Attempt['outcome'],
 ): Set<string> {
-  const matching = attempts.filter((each) => each.operation === operation && each.outcome === outcome)
+  const matching = attempts.filter(
+    (each) => each.operation === operation && each.outcome === outcome,
+  )
   return new Set(matching.map(({ id }) => id))
 }
 

@@ -159,7 +159,11 @@ export class Cluster {
     )
   }
 
-  #startApplication(host: Host, group: Group, certificates: Readonly<Record<string, string>>): void {
+  #startApplication(
+    host: Host,
+    group: Group,
+    certificates: Readonly<Record<string, string>>,
+  ): void {
     const system = group === 'bank' ? 'bank' : 'market'
     const environment: Record<string, string> = {
       ...certificates,

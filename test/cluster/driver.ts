@@ -141,7 +141,9 @@ class Run {
   }
 
   async #settle(): Promise<void> {
-    let violations: readonly Violation[] = [{ check: 'the primary can be read', detail: 'it cannot' }]
+    let violations: readonly Violation[] = [
+      { check: 'the primary can be read', detail: 'it cannot' },
+    ]
     const isSettled = async () => (violations = await this.judge.checkSettled()).length === 0
     await becomesTrue(isSettled, SETTLE_MS_MAX, 1_000)
     this.violations.push(...violations)

@@ -39,7 +39,9 @@ const FAILOVER_FAULTS = {
     await waitUntil('clients have written to the primary', () => {
       const appends = history.since('append', cutMs)
       // With a quorum, nothing can be acknowledged now.
-      const counted = appends.filter((each) => each.outcome === 'ok' || cluster.replication === 'quorum')
+      const counted = appends.filter(
+        (each) => each.outcome === 'ok' || cluster.replication === 'quorum',
+      )
       return counted.length >= 16
     })
     const killed = await kill(primary)
@@ -61,9 +63,9 @@ const FAILOVER_FAULTS = {
 } satisfies Record<string, Fault>
 
 const APPLICATION_FAULTS = {
-  'kill an application': ({ cluster, choices }) => kill(choices.pick(cluster.applications)),
+  'kill an application': (context) => kill(pickRunningApplication(context)),
   'kill the provider': ({ cluster }) => kill(cluster.provider),
-  'pause an application': ({ cluster, choices }) => pause(choices.pick(cluster.applications)),
+  'pause an application': (context) => pause(pickRunningApplication(context)),
   'separate orders from payments': ({ cluster }) => partition(cluster.front, cluster.back),
   'drop the responses of payments': ({ cluster }) => oneWayPartition(cluster.back, cluster.front),
   'drop the responses of the provider': ({ cluster }) =>
@@ -72,8 +74,8 @@ const APPLICATION_FAULTS = {
     oneWayPartition(cluster.nodes, [choices.pick(cluster.applications)]),
   'separate an application from etcd': ({ cluster, choices }) =>
     partition([choices.pick(cluster.bank)], cluster.etcd),
-  'skew the clock of an application': ({ cluster, choices }) => {
-    const host = choices.pick(cluster.applications.filter(({ isPaused }) => !isPaused))
+  'skew the clock of an application': (context) => {
+    const [host, { choices }] = [pickRunningApplication(context), context]
     const readClock = () => Number(readFileSync(join(host.directory, 'time'), 'utf8'))
     return skew(host, choices.pick([-1, 1]) * choices.between(10, 240), readClock)
   },
@@ -95,7 +97,8 @@ const INFRASTRUCTURE_FAULTS = {
   // The offset exceeds the TTL of the leaders, so their leases expire early or late.
   'skew the clock of the primary': ({ cluster: { monitor }, choices }) => {
     const { primary } = monitor
-    const readClock = async () => Number((await query(primary, 'postgres', 'select now()'))[0]?.['now'])
+    const readClock = async () =>
+      Number((await query(primary, 'postgres', 'select now()'))[0]?.['now'])
     return skew(primary, choices.pick([-1, 1]) * choices.between(6, 20), readClock)
   },
 } satisfies Record<string, Fault>
@@ -114,6 +117,11 @@ export const FAULT_NAMES = {
   failover: namesOf(FAILOVER_FAULTS),
   application: namesOf(APPLICATION_FAULTS),
   infrastructure: namesOf(INFRASTRUCTURE_FAULTS),
+}
+
+/** Leaves out a paused leader, which must resume later to attempt its stale write. */
+function pickRunningApplication({ cluster, choices }: FaultContext): Host {
+  return choices.pick(cluster.applications.filter(({ isPaused }) => !isPaused))
 }
 
 function peersOfPrimary({ standbys, etcd, applications }: Cluster): readonly Host[] {

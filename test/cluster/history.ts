@@ -45,6 +45,8 @@ export class History {
 
   /** The attempts of an operation that started after a time. */
   since(operation: Attempt['operation'], startedMs: number): readonly Attempt[] {
-    return this.attempts.filter((each) => each.startedMs > startedMs && each.operation === operation)
+    return this.attempts.filter(
+      (each) => each.startedMs > startedMs && each.operation === operation,
+    )
   }
 }

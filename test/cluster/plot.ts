@@ -25,7 +25,8 @@ type Scale = (ms: number) => number
 export function renderPlot(result: Result, attempts: readonly Attempt[]): string {
   const { options, failovers, violations, durationMs } = result
   const firstMs = attempts.reduce((min, { startedMs }) => Math.min(min, startedMs), durationMs - 1)
-  const x: Scale = (ms) => Math.round(LEFT + ((ms - firstMs) / (durationMs - firstMs)) * (RIGHT - LEFT))
+  const x: Scale = (ms) =>
+    Math.round(LEFT + ((ms - firstMs) / (durationMs - firstMs)) * (RIGHT - LEFT))
   const verdict = violations.length === 0 ? 'all checks passed' : `FAILED: ${violations[0]?.check}`
   const facts = `seed ${options.seed}, requests: ${attempts.length}, failovers: ${failovers.length}`
   return [

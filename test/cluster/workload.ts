@@ -80,7 +80,12 @@ export class Workload {
     const target = choices.pick(accounts.filter((each) => each !== source))
     const input = { id: `t${(this.#count += 1)}`, source, target, cents: choices.between(1, 500) }
     const invokedAt = nowMs()
-    const request = { operation: 'transfer', id: input.id, path: '/transfers', body: input } as const
+    const request = {
+      operation: 'transfer',
+      id: input.id,
+      path: '/transfers',
+      body: input,
+    } as const
     const [response] = await this.#resolve(hosts, request, choices.between(1, 5) === 1 ? 2 : 1)
     const output = response?.outcome === 'ok' ? 'ok' : 'refused'
     this.#history.transfers.push({ process, invokedAt, input, completion: { at: nowMs(), output } })
@@ -92,14 +97,21 @@ export class Workload {
     const headers = () => keyed(id, marketIssuer.token({ sub: `customer-${n % 3}` }))
     const request = { operation: 'order', id, path: '/orders', body: basket(n), headers } as const
     const responses = await this.#resolve(hosts, request, n % 5 === 0 ? 2 : 1)
-    this.#history.orderIdsByKey.set(id, new Set(responses.map(({ body }) => String(body['orderId']))))
+    this.#history.orderIdsByKey.set(
+      id,
+      new Set(responses.map(({ body }) => String(body['orderId']))),
+    )
   }
 
   /** The key is always the same, and the market's invariants expect exactly seven more plums. */
   async #restock(hosts: readonly Host[]): Promise<void> {
     const [id, path] = ['delivery-1', '/stock/plum/restock']
     const headers = () => keyed(id, staffToken())
-    await this.#resolve(hosts, { operation: 'restock', id, path, body: { quantity: 7 }, headers }, 2)
+    await this.#resolve(
+      hosts,
+      { operation: 'restock', id, path, body: { quantity: 7 }, headers },
+      2,
+    )
   }
 
   /** Sends copies of a request concurrently, and retries each until it is accepted or refused. */
@@ -144,7 +156,8 @@ async function post({ address }: Host, request: Request): Promise<Response> {
     const body: Response['body'] = Object(JSON.parse((await response.text()) || '{}'))
     if (response.ok) return { outcome: 'ok', code: undefined, body }
     const code = typeof body['code'] === 'string' ? body['code'] : String(response.status)
-    if (response.status === 422 && !code.startsWith('HF_')) return { outcome: 'refused', code, body }
+    if (response.status === 422 && !code.startsWith('HF_'))
+      return { outcome: 'refused', code, body }
     return { outcome: body['effect'] === 'none' ? 'failed' : 'unknown', code, body }
   } catch {
     return { outcome: 'unknown', code: 'no response', body: {} }
