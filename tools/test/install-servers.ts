@@ -13,6 +13,8 @@ export function installServers(servers: readonly Server[]): void {
     // NATS is not on conda-forge, but its Debian package works without being installed.
     const isInCondaForge = server !== 'nats-server' && server !== 'chromium'
     const isInstalled =
+      // Installing the package would start a web server on port 80.
+      (server === 'nginx' && unpackDebianPackage(server)) ||
       installWithApt(server) ||
       (server === 'nats-server' && unpackDebianPackage(server)) ||
       (isInCondaForge && installFromCondaForge(server))
@@ -26,11 +28,12 @@ export function installServers(servers: readonly Server[]): void {
   }
 }
 
-function installWithApt(server: Server): boolean {
+/** Installs a Debian package. Returns false if that fails. */
+export function installWithApt(name: string): boolean {
   const sudo = process.getuid?.() === 0 ? [] : ['sudo', '--non-interactive']
   const apt = [...sudo, 'env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq']
   return (
-    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', server])
+    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', name])
   )
 }
 
@@ -79,6 +82,7 @@ if (import.meta.main) {
     'pgbouncer',
     'etcd-server',
     'chromium',
+    'nginx',
   ] as const
   installServers(servers)
   for (const server of servers) console.log(`${server.padEnd(14)} ${findServer(server)}`)

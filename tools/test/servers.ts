@@ -18,6 +18,7 @@ export type Server =
   | 'pgbouncer'
   | 'etcd-server'
   | 'chromium'
+  | 'nginx'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
 

@@ -19,6 +19,9 @@ const TEST_GLOBS = [
   'tools/**/*.test.ts',
 ]
 
+/** Runs a whole cluster. It needs the machine to itself, so it runs only when it is named. */
+export const CLUSTER_TEST = 'test/failures/simulation-gap.test.ts'
+
 /** `unit` is `npm test`, and `integration` is `npm run test:integration`. */
 export type Suite = 'unit' | 'integration'
 
@@ -27,14 +30,7 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need =
-  | 'engines'
-  | 'postgres'
-  | 'nats-server'
-  | 'redis-server'
-  | 'etcd-server'
-  | 'chromium'
-  | 'pgbouncer'
+type Need = 'engines' | 'postgres' | Server
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -47,6 +43,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
+  ['nginx-server.ts', /./, 'nginx'],
 ]
 
 /** Every test file, relative to the repository's root. */
@@ -58,9 +55,9 @@ export function allTestFiles(): readonly string[] {
 /** The runs of a file in a suite: none, one, or one for each PostgreSQL version. */
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
-  const isChaos = file.startsWith('test/chaos/')
+  const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
-    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer'] as const
+    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer', 'nginx'] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
