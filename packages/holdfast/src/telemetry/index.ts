@@ -24,3 +24,5 @@ export {
   parseTraceparent,
   type Trace,
 } from './trace-context.ts'
+export type { LogLevel, LogListener, LogRecord } from './log.ts'
+export type { FinishedSpan, SpanAttributes, SpanKind, SpanLink, SpanListener } from './span.ts'
