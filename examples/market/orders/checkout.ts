@@ -34,13 +34,15 @@ export const checkout = saga(orders, database, {
       // The reservation may have expired by now. Make it permanent before taking the money.
       .call('confirm', stock.confirm, { input: ({ state }) => state, compensate: stock.unconfirm })
       .pivot('capture', card.capture, { input: ({ state }) => state })
-      .local('book', async ({ tx, id, state, emit }) => {
+      .local('book', async ({ tx, id, state, emit, log }) => {
         await tx.updateTable('orders').set({ status: 'paid' }).where('order_id', '=', id).execute()
         emit.paid(state)
+        log.info('order paid', { orderId: id, cents: state.cents })
       }),
-  onCompensated: async ({ tx, id, failure }) => {
+  onCompensated: async ({ tx, id, failure, log }) => {
     // A timeout or an operator's cancellation has no business error code.
     const reason = Reason.catch('canceled').parse(failure.code)
+    log.info('order rejected', { orderId: id, reason })
     await tx
       .updateTable('orders')
       .set({ status: 'rejected', reason })

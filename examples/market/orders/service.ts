@@ -16,7 +16,7 @@ export const ordersService = service(orders, database, {
   authorize: { place: 'authenticated', get: 'authenticated' },
 
   handlers: {
-    place: async ({ tx, input, principal, sagas, refuse }) => {
+    place: async ({ tx, input, principal, sagas, refuse, log }) => {
       const price = await tx
         .selectFrom('prices')
         .select('cents')
@@ -31,6 +31,7 @@ export const ordersService = service(orders, database, {
         .values({ order_id: orderId, customer_id: requirePrincipal(principal).id, ...item })
         .execute()
       await sagas.start(checkout, { orderId, ...item })
+      log.info('order placed', { orderId, ...item })
       return { orderId, status: 'pending' }
     },
 

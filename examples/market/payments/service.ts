@@ -38,8 +38,11 @@ export const paymentsService = service(payments, database, {
     authorize: withPrepare(
       async ({ input, call }) => known(await call.outcome(providerEdge.authorize, input)),
       // The principal is the customer whose request started the saga.
-      async ({ tx, input, principal, prepared, refuse }) => {
-        if (prepared.kind === 'refused') return refuse.declined(prepared.refusal.data)
+      async ({ tx, input, principal, prepared, refuse, log }) => {
+        if (prepared.kind === 'refused') {
+          log.warn('card declined', { orderId: input.orderId })
+          return refuse.declined(prepared.refusal.data)
+        }
         await tx
           .insertInto('payments')
           .values({

@@ -109,6 +109,8 @@ export {
   type HttpRoute,
   type Outcome,
   type Override,
+  type Logger,
+  type LogMethod,
   type PrepareContext,
   type Query,
   type QueryContext,

@@ -11,6 +11,7 @@ export {
   type CampaignOptions,
   connectPglite,
   connectPostgres,
+  createClient,
   ensureDatabase,
   fetchHandler,
   fromPg,
@@ -18,6 +19,7 @@ export {
   fromPrisma,
   guardClient,
   httpNetwork,
+  type InstrumentListeners,
   type MutualTlsNetwork,
   mutualTlsNetwork,
   type MutualTlsOptions,
@@ -34,8 +36,8 @@ export {
 } from './adapters/index.ts'
 export {
   classifyHttpError,
-  createClient,
   type AttemptContext,
+  type ClientOptions,
   type ErrorClassification,
   type ErrorClass,
   type Wrapped,
@@ -52,7 +54,7 @@ export { createServiceHost } from './adapters/index.ts'
 export type { AccessMode, PublicOptions } from './context/index.ts'
 export { type EtcdOptions, fence } from './coordination/index.ts'
 export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
-export type { TelemetryEvent, TelemetryListener } from './telemetry/index.ts'
+export type { FinishedSpan, LogLevel, LogListener, LogRecord, SpanAttributes, SpanKind, SpanLink, SpanListener, TelemetryEvent, TelemetryListener } from './telemetry/index.ts'
 export type { ConnectionPool, Migration } from './db/index.ts'
 export type { BrokerFactory } from './messaging/index.ts'
 export type { IncomingRequest, Network, World } from './world/index.ts'

@@ -21,6 +21,7 @@ import type { SimulatedBroker } from './network/broker.ts'
 import { SimulatedDiscovery } from './network/discovery.ts'
 import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
+import { createInstruments, type InstrumentOptions } from './process/instruments.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
 import { withWorkloadClient } from './network/identity.ts'
@@ -53,8 +54,7 @@ export interface PreparedDatabase extends DatabasePlan {
 }
 
 /** The inputs from which a cluster is built. */
-export interface ClusterOptions {
-  readonly seed: number
+export interface ClusterOptions extends InstrumentOptions {
   readonly system: System
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
@@ -128,7 +128,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
       scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
       options.onTelemetry?.(event)
     }
-  const shared = { replicas, discovery, createTelemetryListener, ready, started }
+  const shared = { replicas, discovery, createTelemetryListener, ready, started, observers: options }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
     const hasProgram = databaseUsers.some((each) => 'program' in each)
@@ -256,6 +256,7 @@ interface ServiceEnvironment {
   readonly replicas: readonly Replica[]
   readonly discovery: SimulatedDiscovery
   readonly createTelemetryListener: Cluster['createTelemetryListener']
+  readonly observers: InstrumentOptions
   readonly ready: WeakSet<Incarnation>
   readonly started: WeakMap<Incarnation, Stoppable>
 }
@@ -312,7 +313,7 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      onTelemetry: createTelemetryListener(name),
+      ...createInstruments(options.observers, incarnation, service.name, createTelemetryListener(name)),
       access: options.access,
       broker: options.broker?.connect(incarnation),
       environment: {

@@ -2,7 +2,7 @@
  * The options and result types of a simulation.
  */
 import type { Environment, Override } from 'holdfast'
-import type { Duration, System, TelemetryListener } from 'holdfast/internal'
+import type { Duration, LogListener, SpanListener, System, TelemetryListener } from 'holdfast/internal'
 import type { BrokerMode } from './network/broker.ts'
 import type { Checks } from './invariants/invariants.ts'
 import type { FaultTargets, FaultCoverage } from './faults/coverage.ts'
@@ -220,6 +220,10 @@ export interface SimulateOptions {
    * Receives every telemetry event from the services and the workload, in order of simulated time.
    */
   readonly onTelemetry?: TelemetryListener
+  /** Receives every span of the services. It does not change the run. @defaultValue none */
+  readonly onSpan?: SpanListener
+  /** Receives every log line of the services. It does not change the run. @defaultValue none */
+  readonly onLog?: LogListener
   /** Keeps the trace of each failing seed and of the last seed. @defaultValue false */
   readonly keepTrace?: boolean
 }
@@ -237,6 +241,8 @@ export type Scenario = Omit<
   | 'untilMs'
   | 'plan'
   | 'onTelemetry'
+  | 'onSpan'
+  | 'onLog'
   | 'keepTrace'
 >
 

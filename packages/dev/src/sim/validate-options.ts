@@ -42,6 +42,8 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   operationsMax: true,
   untilMs: true,
   onTelemetry: true,
+  onSpan: true,
+  onLog: true,
   keepTrace: true,
   postgres: true,
 }

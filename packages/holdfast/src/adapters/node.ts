@@ -15,6 +15,7 @@ import {
   createNodeTimerWheel,
   type World,
 } from '../world/index.ts'
+import { applicationTracer } from './telemetry/joining-tracer.ts'
 import { connectPglite } from './pglite/pglite.ts'
 import { connectPostgres, ensureDatabase, databaseExists, withDatabase } from './postgres/pool.ts'
 
@@ -77,5 +78,6 @@ export function missingDatabaseError({ name }: Service, where: string): Holdfast
  * await events.placed(fromPg(client), order)
  */
 export function outbox<C extends Contract>(contract: C, system: System): Outbox<C> {
-  return outboxOf(contract, { system, world: { clock: nodeClock, random: nodeRandom } })
+  const tracer = applicationTracer(contract['~contract'].name)
+  return outboxOf(contract, { system, tracer, world: { clock: nodeClock, random: nodeRandom } })
 }

@@ -21,9 +21,11 @@ import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { connectService, nodeWorld } from './node.ts'
 import { openServiceNetworks } from './service-networks.ts'
+import { withoutActiveSpan } from './telemetry/application-sdk.ts'
+import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
 
 /** Options for `serve`. */
-export interface ServeOptions {
+export interface ServeOptions extends InstrumentListeners {
   /**
    * The environment variables, as listed in `docs/reference/configuration.md`. The services'
    * `dependencies` read them too.
@@ -36,7 +38,7 @@ export interface ServeOptions {
   /**
    * Receives every telemetry event as it occurs.
    *
-   * @defaultValue telemetry events are discarded
+   * @defaultValue none
    */
   readonly onTelemetry?: TelemetryListener
   /**
@@ -88,15 +90,23 @@ export interface ServeOptions {
  * process.once('SIGTERM', () => shop.drain())
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
-  const { environment = process.env, onTelemetry = () => undefined } = options
+  return withoutActiveSpan(async () => start(system, options))
+}
+
+async function start(system: System, options: ServeOptions): Promise<RunningSystem> {
+  const { environment = process.env } = options
   const access = options.access ?? environment['HOLDFAST_ACCESS']
   const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
   const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
+  const instruments = new Instruments({ ...options, environment, system: system.name, services: config.services })
+  const { onTelemetry } = instruments
+  await instruments.open()
   const network = httpNetwork()
   const networks = new AsyncDisposableStack()
+  networks.defer(async () => instruments.close())
   networks.defer(async () => network.close())
   const world = nodeWorld(network)
   const resolvers = createResolvers(config, world)
@@ -111,6 +121,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       overrides: options.overrides,
       connect: async (service) => connectService(config, service),
       onTelemetry,
+      instruments,
       onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),
       ...resolvers,

@@ -13,6 +13,8 @@ import {
 } from '../host/index.ts'
 import { problemReply } from '../rpc/index.ts'
 import type { WireHandler } from '../world/index.ts'
+import { withoutActiveSpan } from './telemetry/application-sdk.ts'
+import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
 
 const REPORT_INTERVAL_MS = 60_000
 
@@ -28,10 +30,32 @@ const UNVERIFIED = {
  * not verified, unless `HOLDFAST_ALLOW_PLAINTEXT` is `true`, `NODE_ENV` is `development` or `test`,
  * or the caller is on loopback and `NODE_ENV` is not `production`. Both variables are read from
  * `environment`, and otherwise from `process.env`. Health checks are always answered.
+ *
+ * The host traces and logs as `serve` does (docs/observability.md).
+ *
+ * @throws HF_CONFIG_INVALID (effect none) if an `OTEL_*` or `HOLDFAST_LOG_*` variable is invalid.
  */
-export function createServiceHost(options: HostOptions): ServiceHost {
-  const { service, world, environment, onTelemetry } = options
-  const host = createHost(options)
+export function createServiceHost(
+  options: Omit<HostOptions, 'tracer' | 'logs'> & InstrumentListeners,
+): ServiceHost {
+  const { service, system, world, environment } = options
+  const instruments = new Instruments({
+    ...options,
+    environment: { ...process.env, ...environment },
+    system: system.name,
+    services: [service.name],
+  })
+  const { onTelemetry, logs } = instruments
+  const tracer = instruments.tracerFor(service.name)
+  const inner = createHost({ ...options, onTelemetry, logs, tracer })
+  const host: ServiceHost = {
+    ...inner,
+    async start() {
+      await instruments.open()
+      await withoutActiveSpan(async () => inner.start())
+    },
+    drain: async () => inner.drain().finally(async () => instruments.close()),
+  }
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host
   const nodeEnv = read('NODE_ENV')

@@ -5,7 +5,7 @@
  * messaging code accesses the process only through it.
  */
 import type { Environment, Service, System, Use } from '../model/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { EtcdOptions } from '../coordination/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
@@ -45,6 +45,10 @@ export interface ServiceContext {
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: EtcdOptions | undefined
   readonly onTelemetry: TelemetryListener
+  /** @defaultValue none, so that trace context is only propagated */
+  readonly tracer?: Tracer | undefined
+  /** Receives the lines of handlers. @defaultValue they are discarded */
+  readonly logs?: LogSink | undefined
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The
    * call is cheap. A lost notification delays delivery by at most one poll interval.

@@ -17,6 +17,7 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import type { Timers } from '../world/index.ts'
 import type { Connection, Statement } from './connection.ts'
+import { traceStatements } from './statement-span.ts'
 
 /**
  * Maximum number of queued statements. Exceeding it usually means that a loop is missing an
@@ -69,11 +70,12 @@ export class PooledConnection {
    * first error.
    */
   async runAll<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    return this.run((connection) =>
+    const results = this.run((connection) =>
       connection.runPipelined === undefined
         ? runSequentially<Row>(connection, statements)
         : connection.runPipelined<Row>(statements),
     )
+    return traceStatements(statements, results)
   }
 
   /** Resolves when all submitted statements have finished. */

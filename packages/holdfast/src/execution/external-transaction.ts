@@ -29,6 +29,7 @@ import {
   unchecked,
 } from '../model/index.ts'
 import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
+import type { Tracer } from '../telemetry/index.ts'
 import type { World } from '../world/index.ts'
 import { capture } from '../serialization/index.ts'
 import { BacklogGauge, createEmitter, prepareOutboxWrite, writeEvents } from '../outbox/index.ts'
@@ -65,7 +66,7 @@ export interface Emitted {
  */
 export function outboxOf<C extends Contract>(
   contract: C,
-  { system, world }: { readonly system: System; readonly world: Pick<World, 'clock' | 'random'> },
+  { system, world, tracer }: { readonly system: System; readonly world: Pick<World, 'clock' | 'random'>; readonly tracer?: Tracer },
 ): Outbox<C> {
   const { name, operations } = contract['~contract']
   const service = system.services.find((each) => each.name === name)
@@ -78,7 +79,7 @@ export function outboxOf<C extends Contract>(
   const database = {}
   // Holdfast cannot know whether the caller commits, so it reports no telemetry and does not wake
   // the relay.
-  const serviceContext = { service, system, world, database, onTelemetry: () => {}, wake: () => {} }
+  const serviceContext = { service, system, world, database, tracer, onTelemetry: () => {}, wake: () => {} }
   const edges = system.eventEdges.filter(({ source }) => source === name)
   const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
   const emit =

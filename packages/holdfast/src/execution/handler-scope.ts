@@ -2,10 +2,10 @@
  * Builds the part of a handler's context that every read-write transaction has.
  */
 import { confineToTenant } from '../auth/index.ts'
-import { type BindToContext, captureContext, currentPrincipal } from '../telemetry/index.ts'
+import { type BindToContext, captureContext, createLogger, currentPrincipal } from '../telemetry/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
-import type { Principal, SagaWriter, Use } from '../model/index.ts'
+import type { Logger, Principal, SagaWriter, Use } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createEmitter, type Emitter, type OutboxChange } from '../outbox/index.ts'
 
@@ -18,6 +18,7 @@ export interface HandlerScope {
     readonly principal: Principal | undefined
     readonly sagas: SagaWriter
     readonly use: Use
+    readonly log: Logger
   }
   /** Closes the scope after the handler has returned, and returns the events that it emitted. */
   collect(): Promise<readonly OutboxChange[]>
@@ -49,6 +50,7 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
       principal,
       sagas,
       use: useOf(serviceContext),
+      log: createLogger(serviceContext),
     },
     collect: async () => {
       await pending.settle()

@@ -13,7 +13,7 @@
  */
 import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
-import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
+import { type BrokerFactory, httpPush, createRelay, withSendSpans } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
@@ -54,6 +54,10 @@ export interface HostOptions extends DependencySources {
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: ServiceContext['etcd']
   readonly onTelemetry: TelemetryListener
+  /** Starts the service's spans. @defaultValue none */
+  readonly tracer?: ServiceContext['tracer']
+  /** Receives the log lines of handlers. @defaultValue they are discarded */
+  readonly logs?: ServiceContext['logs']
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
 }
@@ -121,12 +125,14 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     etcd: options.etcd,
     onTelemetry,
+    tracer: options.tracer,
+    logs: options.logs,
     wake: (edges) => eventRelay.wake(edges),
   }
   const rpcServer = createServiceServer(serviceContext)
   const workers = createWorkers(serviceContext, rpcServer.calls)
   const broker = (options.broker ?? httpPush)(serviceContext)
-  const eventRelay = createRelay(serviceContext, broker)
+  const eventRelay = createRelay(serviceContext, withSendSpans(broker, options.tracer))
   const relayHealth = (): ReturnType<typeof eventRelay.health> => eventRelay.health()
   const serviceHealth = createHealth(database, world, () => phase, relayHealth)
   const drain = async (): Promise<void> => {

@@ -17,7 +17,7 @@ import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Service, System } from '../model/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
@@ -38,6 +38,8 @@ export interface SystemOptions extends DependencySources {
   readonly isDevelopment?: boolean
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
+  /** Provides the tracers and the log. @defaultValue none */
+  readonly instruments?: { readonly logs: LogSink; tracerFor(service: string): Tracer }
   readonly onUnknownRoute?: UnknownRouteListener | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
@@ -200,6 +202,7 @@ async function startAll(
     config,
     connect,
     onTelemetry,
+    instruments,
     broker,
     environment,
     overrides,
@@ -224,6 +227,8 @@ async function startAll(
       access: config.access,
       etcd: config.etcd,
       onTelemetry,
+      tracer: instruments?.tracerFor(service.name),
+      logs: instruments?.logs,
       broker,
       environment,
       overrides,

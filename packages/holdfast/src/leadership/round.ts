@@ -20,7 +20,7 @@ import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../execution/index.ts'
 import { type Leader, leaderOperation } from '../model/index.ts'
 import { type CallFactory, createPrepareContext } from '../rpc/index.ts'
-import { newTrace, runInContext } from '../telemetry/index.ts'
+import { errorTypeOf, newTrace, runInContext } from '../telemetry/index.ts'
 import { Deadline } from '../time/index.ts'
 import { withDeadline } from '../world/index.ts'
 import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
@@ -39,15 +39,23 @@ export async function runRound(
   term: Term,
 ): Promise<'committed' | 'failed' | 'fenced'> {
   const { serviceContext, leader } = dependencies
-  const { service, world, database, onTelemetry } = serviceContext
+  const { service, world, database, onTelemetry, tracer } = serviceContext
   const operation = leaderOperation(service.name, leader.name)
-  const trace = newTrace(world.random)
+  const ids = newTrace(world.random)
+  const span = tracer?.start(undefined, {
+    name: `leader ${leader.name}`,
+    kind: 'internal',
+    attributes: { 'holdfast.operation': operation },
+    ids,
+    isDetached: true,
+  })
+  const trace = span ?? ids
+  const context = { trace, deadline: undefined, operation, lease: term.lease }
   const report = (error: unknown): void => {
     const code = isHoldfastError(error) ? error.code : undefined
     const { traceId } = trace
-    onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId })
+    runInContext(context, () => onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId }))
   }
-  const context = { trace, deadline: undefined, operation, lease: term.lease }
   try {
     await runInContext(context, async () => {
       const progress = await readProgress(database, leader)
@@ -55,9 +63,11 @@ export async function runRound(
       if (!term.isHeld()) term.signal.throwIfAborted()
       await commit(dependencies, term, { progress, prepared })
     })
+    span?.end()
     return 'committed'
   } catch (thrown) {
     const error = findDatabaseError(thrown) ?? thrown
+    span?.end(errorTypeOf(error))
     if (!isCausedByAbort(error, term.signal)) report(error)
     return isHoldfastError(error, 'HF_LEASE_LOST') ? 'fenced' : 'failed'
   }

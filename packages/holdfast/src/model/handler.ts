@@ -22,6 +22,7 @@ import type {
 import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { HttpResponse } from './http-response.ts'
+import type { Logger } from './logger.ts'
 import type { Outcome } from './outcome.ts'
 import type { AnyPrincipal, PrincipalContext } from './principal.ts'
 import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
@@ -136,6 +137,8 @@ export interface BasePrepareContext<Tx = unknown> {
   readonly sagas: SagaWaiter
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
+  /** Writes log lines that carry the trace, service, operation and caller. */
+  readonly log: Logger
   /**
    * Runs `work` in a read-only transaction on the service's database, within the handler's
    * deadline. The data can change before the transaction phase begins, so check there whatever must
@@ -168,6 +171,8 @@ export interface TransactionContext<C extends Contract, Tx> extends PrincipalCon
   readonly sagas: SagaWriter
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
+  /** Writes log lines that carry the trace, service, operation and caller. */
+  readonly log: Logger
 }
 
 /** The context of a command's transaction phase. */
@@ -212,6 +217,8 @@ export interface QueryContext<Op, Tx> {
   readonly sagas: SagaReader
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
+  /** Writes log lines that carry the trace, service, operation and caller. */
+  readonly log: Logger
   readonly input: HandlerInput<Op>
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
 }

@@ -241,3 +241,4 @@ export {
   type LeaderRound,
 } from './leader.ts'
 export { keyScopeOf } from './key-scope.ts'
+export type { Logger, LogMethod } from './logger.ts'

@@ -46,7 +46,7 @@ export function buildSizeHeader(json: string): Pick<OutboxHeaders, 'bytes'> {
 /** The parts of the service context that the writer needs. */
 export interface WriterContext extends Pick<
   ServiceContext,
-  'service' | 'system' | 'onTelemetry' | 'wake'
+  'service' | 'system' | 'onTelemetry' | 'wake' | 'tracer'
 > {
   readonly world: Pick<ServiceContext['world'], 'clock' | 'random'>
   /**
@@ -137,6 +137,31 @@ interface WriteState {
   readonly acceptedByEdge: Map<string, number>
 }
 
+/**
+ * Records the creation of an event, and returns the trace context that the event carries. The span
+ * ends before the commit, because the event is also delivered if the commit is never confirmed.
+ */
+function traceCreation(
+  { tracer, service }: WriterContext,
+  pendingEvent: PendingEvent,
+  id: string,
+  fallback: Trace,
+): Trace {
+  const parent = pendingEvent.trace ?? fallback
+  if (tracer?.isEnabled !== true) return parent
+  const event = `${service.name}.${pendingEvent.event}`
+  const attributes = {
+    'messaging.system': 'holdfast',
+    'messaging.operation.type': 'create',
+    'messaging.operation.name': 'emit',
+    'messaging.destination.name': event,
+    'messaging.message.id': id,
+  }
+  const span = tracer.start(parent, { name: `emit ${event}`, kind: 'producer', attributes })
+  span?.end()
+  return span ?? parent
+}
+
 /** Builds the message for an event and selects its edges from those that this process knows. */
 function routeMessage(
   serviceContext: WriterContext,
@@ -155,7 +180,7 @@ function routeMessage(
   const payloadJson = serializePayload(serviceContext, pendingEvent)
   const hlc = getHybridClock(serviceContext.world.clock).tick()
   const id = createHlcUuid(hlc, serviceContext.world.random)
-  const trace = pendingEvent.trace ?? writeState.trace
+  const trace = traceCreation(serviceContext, pendingEvent, id, writeState.trace)
   return { id, hlc: formatHlc(hlc), pendingEvent, payloadJson, trace, edges, declared, full }
 }
 

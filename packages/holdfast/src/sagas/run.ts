@@ -28,7 +28,7 @@ import {
 } from '../model/index.ts'
 import { withInternalOptions } from '../rpc/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
-import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
+import { childTrace, endWith, parseTraceparent, runInContext, type TelemetryEvent, type Trace } from '../telemetry/index.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
 import {
@@ -52,6 +52,7 @@ import {
   type Requests,
   saveOrAbort,
 } from './store.ts'
+import { endStepWithOutcome, failStep, startStepSpan } from './step-span.ts'
 import { loadState, type State } from './values.ts'
 
 /** What a run needs from its worker. */
@@ -122,6 +123,8 @@ class SagaRun {
   readonly #claimed: ClaimedSaga
   readonly #options: RunOptions
   readonly #trace: Trace
+  /** The span in which the saga was started. It is the parent of every step, in any process. */
+  readonly #parent: Trace | undefined
   #requests: Requests
   /** The progress and the state as they were last saved. */
   #progress: Progress
@@ -140,8 +143,8 @@ class SagaRun {
     this.#token = claimed.token
     this.#progress = claimed.progress
     this.#stuckReason = claimed.stuckReason ?? undefined
-    const parent = parseTraceparent(claimed.context.traceparent)
-    this.#trace = childTrace(options.serviceContext.world.random, parent)
+    this.#parent = parseTraceparent(claimed.context.traceparent)
+    this.#trace = childTrace(options.serviceContext.world.random, this.#parent)
   }
 
   async run(): Promise<RunResult> {
@@ -329,16 +332,18 @@ class SagaRun {
     })
   }
 
-  #inStep<T>({ step, path, isCompensation }: Action, work: () => T): T {
-    const { random } = this.#options.serviceContext.world
+  #inStep<T>({ step, path, isCompensation }: Action, work: () => Promise<T>): Promise<T> {
+    const { world, tracer } = this.#options.serviceContext
     // A compensation that follows `onRefused` is part of its step, and the saga is still running.
     const isUndoing = isCompensation && this.#progress.failure !== undefined
     this.#report({ change: isUndoing ? 'compensation-started' : 'step-started', step: path })
-    const trace = childTrace(random, this.#trace)
+    const ids = childTrace(world.random, this.#trace)
     const { principal } = this.#claimed.context
     const operation = this.#operation(step.name)
     const sagaAttempt = { saga: this.#claimed.name, id: this.#claimed.id, path, isCompensation }
-    return runInContext({ trace, deadline: undefined, principal, operation, sagaAttempt }, work)
+    const span = startStepSpan(tracer, this.#parent, { ids, operation, step: step.name, ...sagaAttempt })
+    const context = { trace: span ?? ids, deadline: undefined, principal, operation, sagaAttempt }
+    return endWith(span, runInContext(context, work))
   }
 
   async #send({ step, path, isCompensation }: Action<CallStep>): Promise<CallOutcome> {
@@ -357,7 +362,7 @@ class SagaRun {
     const key = takesKey(reference) ? { idempotencyKey: `${name}/${step.name}/${hash}` } : {}
     // The callee compares the JSON with that of the first attempt, which may predate this schema.
     const options = withInternalOptions(key, { isKeyGenerated: true, stored })
-    return this.#options.call.outcome(reference, input, options)
+    return endStepWithOutcome(this.#options.call.outcome(reference, input, options))
   }
 
   async #runLocal(action: Action<LocalStep>): Promise<readonly Action[]> {
@@ -383,6 +388,7 @@ class SagaRun {
         },
       )
     } catch (error) {
+      if (!(error instanceof Aborted)) failStep(findDatabaseError(error) ?? error)
       return this.#handleRollback(action, findDatabaseError(error) ?? error)
     }
     return this.#acceptSaved(prepared)
@@ -413,15 +419,15 @@ class SagaRun {
   }
 
   #report({ change, step, detail }: Notice): void {
-    const { service, onTelemetry } = this.#options.serviceContext
+    const { service } = this.#options.serviceContext
     const { name: saga, id } = this.#claimed
     const { traceId } = this.#trace
-    onTelemetry({ type: 'saga', service: service.name, saga, id, change, step, detail, traceId })
+    this.#emit({ type: 'saga', service: service.name, saga, id, change, step, detail, traceId })
   }
 
   #reportBug(step: string, error: unknown): void {
-    const { service, onTelemetry } = this.#options.serviceContext
-    onTelemetry({
+    const { service } = this.#options.serviceContext
+    this.#emit({
       type: 'error',
       service: service.name,
       operation: this.#operation(step),
@@ -429,6 +435,14 @@ class SagaRun {
       error,
       traceId: this.#trace.traceId,
     })
+  }
+
+  /** Reports in the saga's context, from which the log takes the span and the operation. */
+  #emit(event: TelemetryEvent): void {
+    const { service, onTelemetry } = this.#options.serviceContext
+    const operation = `${service.name}:${this.#claimed.name}`
+    const trace = this.#parent ?? this.#trace
+    runInContext({ trace, deadline: undefined, operation }, () => onTelemetry(event))
   }
 }
 

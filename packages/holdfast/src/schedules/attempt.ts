@@ -10,7 +10,7 @@ import { type Code, HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../execution/index.ts'
 import { scheduleOperation } from '../model/index.ts'
 import { type CallFactory, createPrepareContext } from '../rpc/index.ts'
-import { newTrace, runInContext } from '../telemetry/index.ts'
+import { newTrace, runInContext, type TelemetryEvent } from '../telemetry/index.ts'
 import { Deadline } from '../time/index.ts'
 import { formatTimestamp, type TimedSignal, toDate, withDeadline } from '../world/index.ts'
 import { readNowMs, saveIfClaimed } from './store.ts'
@@ -34,13 +34,24 @@ export interface Attempt {
 /** Runs the attempt and records its outcome. It rejects only if a failure cannot be recorded. */
 export async function runAttempt(attempt: Attempt): Promise<void> {
   const { serviceContext, declared, state, shutdown } = attempt
-  const { service, world, onTelemetry } = serviceContext
+  const { service, world, tracer } = serviceContext
   const operation = scheduleOperation(service.name, declared.name)
-  const trace = newTrace(world.random)
+  const ids = newTrace(world.random)
+  const attributes = {
+    'holdfast.operation': operation,
+    'holdfast.schedule.slot': formatTimestamp(state.slotMs),
+    'holdfast.attempt': state.attempts,
+  }
+  const name = `schedule ${declared.name}`
+  const span = tracer?.start(undefined, { name, kind: 'internal', attributes, ids, isDetached: true })
+  const trace = span ?? ids
   const { traceId } = trace
   const startedMs = world.clock.monotonicMs()
   const deadline = Deadline.in(world.clock, declared.timeoutMs)
   const timed = withDeadline(world.timers, declared.timeoutMs, () => timeout(declared), shutdown)
+  const context = { trace, deadline, operation }
+  const onTelemetry = (event: TelemetryEvent): void =>
+    runInContext(context, () => serviceContext.onTelemetry(event))
   const report = (code: Code | undefined): void =>
     onTelemetry({
       type: 'schedule.completed',
@@ -53,15 +64,16 @@ export async function runAttempt(attempt: Attempt): Promise<void> {
       traceId,
     })
   try {
-    const context = { trace, deadline, operation }
     if (await runInContext(context, () => runPhases(attempt, timed, deadline))) report(undefined)
   } catch (error) {
-    if (shutdown.aborted) return await releaseClaim(attempt)
     const { code, summary } = describeFailure(error)
+    span?.end(code)
+    if (shutdown.aborted) return await releaseClaim(attempt)
     onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId })
     report(code)
     await recordFailure(attempt, `${summary}; see the service log, under trace ${traceId}`)
   } finally {
+    span?.end()
     timed.release()
   }
 }

@@ -51,6 +51,8 @@ export interface OperationContext {
   readonly principal?: Principal | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
+  /** The calling or emitting service, or `public`. @defaultValue the service itself */
+  readonly caller?: string | undefined
   /** Set while a saga performs a step. Outgoing requests carry it. */
   readonly sagaAttempt?: SagaAttempt
 }
@@ -64,7 +66,8 @@ export function currentContext(): OperationContext | undefined {
 
 /** Runs `work` with `context` as the current context, including in any task that it starts. */
 export function runInContext<T>(context: OperationContext, work: () => T): T {
-  return storage.run(context, work)
+  if (context.trace.activate === undefined) return storage.run(context, work)
+  return context.trace.activate(() => storage.run(context, work))
 }
 
 /** Returns a function that runs `work` in a context that was captured earlier. */

@@ -1,5 +1,5 @@
 /**
- * Telemetry events, W3C trace context, and the context of the request that is being handled.
+ * Telemetry events, spans, logs, W3C trace context, and the context of the request that is being handled.
  */
 export {
   type BindToContext,
@@ -20,9 +20,15 @@ export {
   formatTraceparent,
   type TraceBaggage,
   readTraceBaggage,
+  isSampled,
+  isUndecided,
   newTrace,
   parseTraceparent,
   type Trace,
 } from './trace-context.ts'
 export type { LogLevel, LogListener, LogRecord } from './log.ts'
 export type { FinishedSpan, SpanAttributes, SpanKind, SpanLink, SpanListener } from './span.ts'
+export { withEventLog } from './event-log.ts'
+export { LocalSpan, LocalTracer, type Sampling, type SpanOrigin, type SpanOutput } from './local-tracer.ts'
+export { createLogger, LOG_LEVELS, type LogSink } from './logger.ts'
+export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'

@@ -14,10 +14,12 @@ export interface LogRecord {
   readonly service: string
   /** Such as `orders.place` or `inventory<orders.placed`. Unset outside of an operation. */
   readonly operation?: string | undefined
-  /** The calling or emitting service, or `public`. Unset for work that the service started. */
+  /** The calling or emitting service, `public`, or this service for work that it started. */
   readonly caller?: string | undefined
   readonly traceId?: string | undefined
   readonly spanId?: string | undefined
+  /** The type of the telemetry event that the line reports. Unset if a handler wrote it. */
+  readonly eventType?: string
   /** The other fields of the line, as JSON values of bounded size. */
   readonly fields: Readonly<Record<string, unknown>>
 }

@@ -9,6 +9,8 @@ import {
   parseTraceparent,
 } from './trace-context.ts'
 
+const VALID = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
+
 test('a trace round-trips through the traceparent header', () => {
   const trace = newTrace(nodeRandom)
   assert.deepEqual(parseTraceparent(formatTraceparent(trace)), trace)
@@ -28,6 +30,13 @@ test('a malformed or empty traceparent is ignored', () => {
     '',
     'hello',
     zeros,
+    `${VALID}, ${VALID}`,
+    `${VALID},${VALID}`,
+    `${VALID}-more`,
+    `${VALID}0`,
+    `ff${VALID.slice(2)}`,
+    `cc${VALID.slice(2)}.more`,
+    `cc${VALID.slice(2)}-more, ${VALID}`,
     `00-${'A'.repeat(32)}-${'1'.repeat(16)}-01`,
   ]) {
     assert.equal(parseTraceparent(header), undefined)
@@ -47,7 +56,29 @@ test('the sampled flag is propagated, and flags that version 00 does not define 
 })
 
 test('an oversized baggage header is dropped, and tracestate is kept', () => {
-  const traceBaggage = readTraceBaggage({ tracestate: 'v=1', baggage: 'a='.padEnd(8_193, 'x') })
+  const traceBaggage = readTraceBaggage({ traceparent: VALID, tracestate: 'v=1', baggage: 'a='.padEnd(8_193, 'x') })
   assert.deepEqual(traceBaggage, { tracestate: 'v=1', baggage: undefined })
   assert.equal(readTraceBaggage({}), undefined)
+})
+
+test('a later version of traceparent may have more fields', () => {
+  assert.deepEqual(parseTraceparent(`cc${VALID.slice(2)}-more`), parseTraceparent(VALID))
+})
+
+const stateOf = (tracestate: string, traceparent = VALID): string | undefined =>
+  readTraceBaggage({ traceparent, tracestate })?.tracestate
+
+const members = (count: number, value: string): string =>
+  Array.from({ length: count }, (_, index) => `k${index}=${value}`).join(',')
+
+test('an invalid tracestate is dropped, and so is one without a valid traceparent', () => {
+  for (const invalid of ['A=1', 'a', 'a=', 'a=b=c', '@a=1', 'a =1', 'a=1,a=2', 'a=é', ',', members(33, '1')])
+    assert.equal(stateOf(invalid), undefined, invalid)
+  assert.equal(stateOf('a=1', 'nonsense'), undefined)
+  assert.equal(stateOf('a=1 ,\t, t@v= 2'), 'a=1,t@v= 2')
+})
+
+test('a long tracestate loses whole members, starting with the long ones', () => {
+  assert.equal(stateOf(`big=${'x'.repeat(256)},${members(30, 'x'.repeat(10))}`), members(30, 'x'.repeat(10)))
+  assert.equal(stateOf(members(10, 'x'.repeat(100))), members(4, 'x'.repeat(100)))
 })

@@ -5,6 +5,7 @@
  * @see https://www.w3.org/TR/trace-context/ version 00, and https://www.w3.org/TR/baggage/
  */
 import { type Random, randomHex } from '../world/index.ts'
+import { parseTracestate } from './tracestate.ts'
 
 /** Identifies a span within a trace. Both IDs are lowercase hexadecimal. */
 export interface Trace {
@@ -17,6 +18,8 @@ export interface Trace {
   readonly flags: string
   /** The `tracestate` and `baggage` headers that arrived with the trace. */
   readonly traceBaggage: TraceBaggage | undefined
+  /** Runs `work` with this span as the active one of the application's OpenTelemetry SDK. */
+  activate?<T>(work: () => T): T
 }
 
 /** Holds the headers that are propagated with a trace. Holdfast does not interpret them. */
@@ -31,10 +34,10 @@ export interface TraceBaggage {
 }
 
 /**
- * Longer headers are dropped, because every downstream service would pay for them. The limits, in
- * characters, are the minimums that the standards require.
+ * Longer baggage is dropped, because every downstream service would pay for it. The limit is the
+ * minimum that the standard requires.
  */
-const HEADER_CHARS_MAX = { tracestate: 512, baggage: 8_192 } as const
+const BAGGAGE_CHARS_MAX = 8_192
 
 /**
  * The length of the version, trace ID, span ID and flags, separated by dashes. Later versions may
@@ -42,9 +45,10 @@ const HEADER_CHARS_MAX = { tracestate: 512, baggage: 8_192 } as const
  */
 const TRACEPARENT_CHARS = 55
 
-/** Parses a `traceparent` header. Returns `undefined` if it is absent or malformed. */
+/** Parses a `traceparent` header. Returns `undefined` if it is absent, malformed or repeated. */
 export function parseTraceparent(header: string | undefined): Trace | undefined {
   if (header === undefined || header.length < TRACEPARENT_CHARS) return undefined
+  if (header.startsWith('ff') || !hasValidEnd(header)) return undefined
   // The fields have fixed offsets. This runs for every request, and a regular expression is five
   // times slower.
   const hasDashes = header[2] === '-' && header[35] === '-' && header[52] === '-'
@@ -56,7 +60,7 @@ export function parseTraceparent(header: string | undefined): Trace | undefined 
     ((scanCharClasses(header, 0, 2) | scanCharClasses(header, 53, 55)) & OTHER) !== 0
   )
     return undefined
-  const flags = FLAGS[Number.parseInt(header[54] ?? '', 16) % FLAGS.length] ?? SAMPLED
+  const flags = FLAGS[Number.parseInt(header[54] ?? '', 16) % FLAGS.length] ?? NOT_SAMPLED
   return {
     traceId: header.slice(3, 35),
     spanId: header.slice(36, 52),
@@ -65,23 +69,26 @@ export function parseTraceparent(header: string | undefined): Trace | undefined 
   }
 }
 
+/** Only a later version may have more fields. A comma joins the values of a repeated header. */
+function hasValidEnd(header: string): boolean {
+  if (header.length === TRACEPARENT_CHARS) return true
+  return !header.startsWith('00') && header[TRACEPARENT_CHARS] === '-' && !header.includes(',')
+}
+
 /**
  * Reads the `tracestate` and `baggage` headers of a request. Returns `undefined` if both are
- * absent.
+ * absent. `tracestate` is dropped if it is invalid or has no valid `traceparent`.
  */
 export function readTraceBaggage(
   headers: Readonly<Record<string, string | undefined>>,
 ): TraceBaggage | undefined {
   const { tracestate, baggage } = headers
   if (tracestate === undefined && baggage === undefined) return undefined
+  const hasState = tracestate !== undefined && parseTraceparent(headers['traceparent']) !== undefined
   return {
-    tracestate: dropIfTooLong('tracestate', tracestate),
-    baggage: dropIfTooLong('baggage', baggage),
+    tracestate: hasState ? parseTracestate(tracestate) : undefined,
+    baggage: baggage !== undefined && baggage.length > BAGGAGE_CHARS_MAX ? undefined : baggage,
   }
-}
-
-function dropIfTooLong(kind: keyof TraceBaggage, text: string | undefined): string | undefined {
-  return text === undefined || text.length > HEADER_CHARS_MAX[kind] ? undefined : text
 }
 
 /**
@@ -89,7 +96,27 @@ function dropIfTooLong(kind: keyof TraceBaggage, text: string | undefined): stri
  * flags are not propagated.
  */
 const FLAGS = ['00', '01', '02', '03'] as const
-const SAMPLED = '01'
+const NOT_SAMPLED = '00'
+
+/** Returns true if the span is recorded. */
+export function isSampled({ flags }: Trace): boolean {
+  return flags === '01' || flags === '03'
+}
+
+/**
+ * Digits 8 to 11 of the trace IDs that Holdfast creates. Load shedding reads the first digits and
+ * sampling reads the last ones.
+ */
+const OWN_TRACE_MARK = '0000'
+
+/**
+ * Returns true if the trace was started by a Holdfast process that has no tracer. The standard has
+ * no flag for that. Calling the trace sampled would give spans a parent that is never exported, and
+ * calling it unsampled would turn off tracing in every service that the process calls.
+ */
+export function isUndecided({ flags, traceId }: Trace): boolean {
+  return flags === NOT_SAMPLED && traceId.startsWith(OWN_TRACE_MARK, 8)
+}
 
 /**
  * Character classes, one bit each: 1 for zero, 2 for the other lowercase hexadecimal digits, and 4
@@ -125,12 +152,13 @@ export function childTraceparent(random: Random, { traceId, flags }: Trace): str
   return `00-${traceId}-${randomHex(random, 8)}-${flags}`
 }
 
-/** Starts a new trace. */
+/** Starts a new trace, which is undecided until it reaches a tracer. */
 export function newTrace(random: Random, traceBaggage?: TraceBaggage): Trace {
+  const digits = randomHex(random, 16)
   return {
-    traceId: randomHex(random, 16),
+    traceId: `${digits.slice(0, 8)}${OWN_TRACE_MARK}${digits.slice(12)}`,
     spanId: randomHex(random, 8),
-    flags: SAMPLED,
+    flags: NOT_SAMPLED,
     traceBaggage,
   }
 }

@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import {
   serve,
   readConfig,
+  type LogRecord,
   type RunningSystem,
   plural,
   type System,
@@ -27,7 +28,7 @@ import {
 import type { UndeclaredEdge } from '../../map/index.ts'
 import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
 import { loadEnvFile } from './env-file.ts'
-import { formatEvent, formatUnknownRoute } from './format-event.ts'
+import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 import { openLogFiles } from './log-files.ts'
@@ -62,6 +63,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     const issuer = devIssuerVariables(system, config.directory)
     const environment = {
       NODE_ENV: 'development',
+      HOLDFAST_LOG_OUTPUT: 'none',
       ...process.env,
       ...certificates.variables,
       ...stubs.variables,
@@ -70,6 +72,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     const running = await serve(system, {
       environment,
       onTelemetry,
+      onLog: (record) => printLog(record, options.json === true),
       onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
       guardPgPools: true,
     })
@@ -96,6 +99,13 @@ function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): Teleme
     const line = formatEvent(event, nodeClock.wallMs())
     if (line !== undefined) print(line)
   }
+}
+
+/** Prints what a handler logged. The framework's own lines are printed as telemetry events. */
+function printLog(record: LogRecord, asJson: boolean): void {
+  if (record.eventType !== undefined) return
+  if (asJson) printJson({ log: record })
+  else print(formatLog(record))
 }
 
 function reportUnknownRoute(method: string, path: string, asJson: boolean): void {

@@ -2,11 +2,12 @@
  * Formats a telemetry event as one log line with the time, service, symbol, operation and outcome.
  *
  * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed,
- * `@` schedule and `✗` failure. Color is never the only indication of an outcome.
+ * `@` schedule, `·` log line and `✗` failure. Color is never the only indication of an outcome.
  */
 import {
   escapeText,
   unreachable,
+  type LogRecord,
   type TelemetryEvent,
   formatTimestamp,
   paint,
@@ -26,6 +27,20 @@ export function formatEvent(event: TelemetryEvent, wallMs: number): string | und
 export function formatUnknownRoute(method: string, path: string, wallMs: number): string {
   const request = escapeText(`${method} ${path}`).padEnd(30)
   return formatLine('public', `← ${request} ${paint('yellow', '404')}  no such route`, wallMs)
+}
+
+/** Returns the line for what a handler logged, with the start of its trace ID. */
+export function formatLog(record: LogRecord): string {
+  const { service, operation = '', level, message, fields, traceId = '', timeMs } = record
+  const color = ({ debug: 'dim', info: 'green', warn: 'yellow', error: 'red' } as const)[level]
+  const pairs = Object.entries(fields).map(([name, value]) => {
+    const json = JSON.stringify(value, (key, each: unknown) => (key === 'stack' ? undefined : each))
+    return `  ${name}=${json}`
+  })
+  const text = escapeText(`${message}${pairs.join('')}`)
+  const trace = paint('dim', `trace ${traceId.slice(0, 8)}`)
+  const description = `· ${operation.padEnd(30)} ${paint(color, level)}  ${text}  ${trace}`
+  return formatLine(service, description, timeMs)
 }
 
 function formatLine(source: string, description: string, wallMs: number): string {

@@ -169,7 +169,8 @@ function parseSpan(raw: unknown): Span | undefined {
     traceId,
     parent: isId(parentSpanId) ? `${traceId}:${parentSpanId}` : undefined,
     links: listIn(raw, 'links').flatMap(parseLink),
-    service: String(service),
+    // Services that share a process and its SDK have the same resource.
+    service: String(attributes.get('holdfast.service') ?? service),
     name: typeof name === 'string' ? sanitizeName(name) : 'unnamed',
     kind: parseKind(raw['kind']),
     startMs,

@@ -79,9 +79,15 @@ function toEdgeSample(
   byId: ReadonlyMap<string, Span>,
   callee: Callee,
 ): EdgeSample | undefined {
+  if (isOwnDatabase(span)) return undefined
   if (span.kind === 'client') return fromClientSpan(span, callee)
   if (span.kind === 'server') return fromServerSpan(span, byId)
   return span.kind === 'consumer' ? fromConsumerSpan(span, byId) : undefined
+}
+
+/** The database of a Holdfast service is part of that service, so a statement is not an edge. */
+export function isOwnDatabase({ attributes }: Span): boolean {
+  return attributes.has('holdfast.service') && attributes.has('db.system.name')
 }
 
 function fromClientSpan(span: Span, { serverSpan, targetService }: Callee): EdgeSample {
@@ -112,7 +118,9 @@ function fromServerSpan(span: Span, byId: ReadonlyMap<string, Span>): EdgeSample
 
 /** A consumer span refers to its producer through a span link or as its child. */
 function fromConsumerSpan(span: Span, byId: ReadonlyMap<string, Span>): EdgeSample {
-  const causes = [...span.links, ...(span.parent === undefined ? [] : [span.parent])]
+  // Holdfast's links lead to the other events of a batch.
+  const links = span.attributes.has('holdfast.service') ? [] : span.links
+  const causes = [...links, ...(span.parent === undefined ? [] : [span.parent])]
   const producer = causes.map((id) => byId.get(id)).find((each) => each !== undefined)
   return {
     ...commonFields(span),
@@ -141,6 +149,7 @@ function commonFields(
 
 /** The attributes that can name a call's target, with the newest semantic conventions first. */
 const PEER_ATTRIBUTES = [
+  'service.peer.name',
   'peer.service',
   'server.address',
   'net.peer.name',

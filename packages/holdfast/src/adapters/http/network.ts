@@ -10,6 +10,7 @@ import { HttpClient, HTTP_CLIENT_CONSTANTS } from './client.ts'
 import { listen, SOCKET_CONSTANTS } from './server.ts'
 import { MUX_CONSTANTS } from '../mux/channel.ts'
 import { MuxClient } from '../mux/client.ts'
+import { withoutInstrumentation } from '../telemetry/application-sdk.ts'
 
 /** The limits and timeouts of outgoing and incoming connections, as shown by `holdfast explain`. */
 export const NETWORK_CONSTANTS: Readonly<
@@ -32,12 +33,11 @@ export interface Sender extends Required<Pick<Network, 'send' | 'prepare'>> {
 /** Creates the clients of both transports. With `connect`, they open all connections through it. */
 export function createSender(connect?: Connector): Sender {
   const http = new HttpClient(connect)
-  const mux = new MuxClient((origin, request) => http.send(origin, request), connect)
+  const sendHttp: Sender['send'] = (origin, request) =>
+    withoutInstrumentation(() => http.send(origin, request))
+  const mux = new MuxClient(sendHttp, connect)
   return {
-    send: (origin, request) => {
-      const client = request.transport === 'mux' ? mux : http
-      return client.send(origin, request)
-    },
+    send: (origin, request) => request.transport === 'mux' ? mux.send(origin, request) : sendHttp(origin, request),
     prepare: async () => http.prepare(),
     async close() {
       mux.close()

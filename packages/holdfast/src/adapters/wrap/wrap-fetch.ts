@@ -39,6 +39,7 @@ import {
   type BreakerOption,
 } from '../../model/index.ts'
 import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
+import { applicationTracer } from '../telemetry/joining-tracer.ts'
 import type { Duration } from '../../time/index.ts'
 
 /** Any function with the signature of `fetch`. */
@@ -155,7 +156,8 @@ export function wrapFetch(
   }
   const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
   const functions = { read: run, idempotentWrite: run, write: run }
-  const client = wrapFunctions(fetchEdge, functions, { world, classifyError, ...rest })
+  const tracer = applicationTracer(rest.name ?? 'anonymous')
+  const client = wrapFunctions(fetchEdge, functions, { world, classifyError, ...rest }, tracer)
   return async (input, init) => {
     const state: RequestState = {
       input,

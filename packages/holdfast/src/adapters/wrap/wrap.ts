@@ -5,6 +5,7 @@
 import { type FunctionsOf, type Wrapped, wrapFunctions, type WrapOptions } from '../../rpc/index.ts'
 import type { Callable, Contract, Edge } from '../../model/index.ts'
 import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
+import { applicationTracer } from '../telemetry/joining-tracer.ts'
 
 /**
  * Wraps your own functions with the policies of an edge: deadline, retries with a budget, circuit
@@ -25,5 +26,5 @@ export function wrap<
   Only extends keyof Callable<C> = keyof Callable<C>,
 >(edge: Edge<C, Only>, functions: F, options: Partial<WrapOptions> = {}): Wrapped<C, keyof F> {
   const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
-  return wrapFunctions(edge, functions, { world, ...options })
+  return wrapFunctions(edge, functions, { world, ...options }, applicationTracer(options.name ?? 'anonymous'))
 }

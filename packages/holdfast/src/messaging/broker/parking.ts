@@ -16,6 +16,7 @@
 import { HoldfastError } from '../../errors/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { Envelope } from '../envelope/envelope.ts'
+import { inEventContext } from '../envelope/event-context.ts'
 import { type OutboxHeaders, buildSizeHeader, type Partition } from '../../outbox/index.ts'
 import { decideRetry } from '../relay/retry-policy.ts'
 
@@ -89,7 +90,7 @@ export class Parking {
       decision?.error ?? null,
       decision?.kind === 'retry' ? decision.delayMs : null,
     ])
-    if (decision !== undefined) this.#reportFailure(envelope, decision)
+    if (decision !== undefined) inEventContext(traceparent, edge, () => this.#reportFailure(envelope, decision))
     this.#serviceContext.wake()
   }
 

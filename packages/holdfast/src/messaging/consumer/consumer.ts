@@ -62,6 +62,7 @@ import {
 import { checkEventAge } from '../envelope/retention.ts'
 import { isBinaryMode } from '../envelope/binary-mode.ts'
 import { runInKeyOrder } from './key-order.ts'
+import { startProcessSpans, type TracedEvent } from './process-span.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
@@ -76,11 +77,12 @@ interface DeliveryContext {
   readonly deadline: Deadline
   readonly signal: AbortSignal
   readonly dependencies: CallFactory
+  /** The context of the first event that failed, in which the failure is reported. */
+  failed?: OperationContext
 }
 
 /** A validated event of a delivery, ready for its handler. */
-interface ReceivedEvent {
-  readonly envelope: Envelope
+interface ReceivedEvent extends TracedEvent {
   readonly subscription: Subscription
   /** The payload as parsed by the subscriber's schema. */
   readonly event: unknown
@@ -95,11 +97,14 @@ export async function receive(
   accessControl: AccessControl = new AccessControl(serviceContext),
 ): Promise<WireResponse> {
   const { clock, random } = serviceContext.world
-  const trace = childTrace(random, parseTraceparent(request.headers[header.traceparent]))
+  const parent = parseTraceparent(request.headers[header.traceparent])
+  const trace = childTrace(random, parent)
   let operation = EVENTS_PATH
+  let accepted: DeliveryContext | undefined
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
     const delivery = { serviceContext, deadline, signal: request.signal, dependencies }
+    accepted = delivery
     const sent = await readRequest(delivery, request)
     accessControl.assertMayDeliver(request, sent)
     const envelopes = deduplicate(sent)
@@ -107,7 +112,7 @@ export async function receive(
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
     const receivedEvents = await Promise.all(
-      envelopes.map((each) => parseReceivedEvent(delivery, each, traceOf(each))),
+      envelopes.map((each) => parseReceivedEvent(delivery, each, traceOf(each), envelopes.length === 1 ? parent : undefined)),
     )
     let duplicates = 0
     await runInKeyOrder(receivedEvents, async (group) => {
@@ -116,7 +121,8 @@ export async function receive(
     })
     return buildAckResponse(duplicates === receivedEvents.length)
   } catch (error) {
-    return buildErrorResponse(serviceContext, error, { operation, trace })
+    const context = accepted?.failed ?? { operation, trace, deadline: undefined }
+    return runInContext(context, () => buildErrorResponse(serviceContext, error, context))
   }
 }
 
@@ -124,6 +130,7 @@ async function parseReceivedEvent(
   { serviceContext, deadline }: DeliveryContext,
   envelope: Envelope,
   trace: Trace,
+  parent: Trace | undefined,
 ): Promise<ReceivedEvent> {
   const subscription = findSubscription(serviceContext, envelope)
   checkEventAge(serviceContext, envelope)
@@ -138,7 +145,8 @@ async function parseReceivedEvent(
     envelope,
     subscription,
     event,
-    context: { trace, deadline, client, principal, operation },
+    parent,
+    context: { trace, deadline, client, principal, operation, caller: subscription.event.contract },
   }
 }
 
@@ -169,12 +177,29 @@ async function validatePrincipal(
  */
 async function consumeAndReport(
   delivery: DeliveryContext,
-  receivedEvents: readonly ReceivedEvent[],
+  group: readonly ReceivedEvent[],
 ): Promise<number> {
   const { serviceContext } = delivery
   const startedMs = serviceContext.world.clock.monotonicMs()
-  const newEvents = await consume(delivery, receivedEvents)
-  for (const { envelope, context } of receivedEvents) {
+  const spans = startProcessSpans(serviceContext.tracer, group)
+  const receivedEvents = group.map((each, index) => {
+    const trace = spans[index]
+    return trace === undefined ? each : { ...each, context: { ...each.context, trace } }
+  })
+  const [first] = receivedEvents
+  assert(first !== undefined, 'a handler must receive at least one event')
+  // Only the prepare phase and the handler act for a user.
+  const shared = { ...first.context, principal: undefined }
+  let newEvents: ReadonlySet<string>
+  try {
+    newEvents = await runInContext(shared, () => consume(delivery, receivedEvents))
+  } catch (error) {
+    delivery.failed ??= shared
+    for (const span of spans) span?.end(toFailure(error).code)
+    throw error
+  }
+  for (const [index, { envelope, context }] of receivedEvents.entries()) {
+    spans[index]?.end(undefined, { 'holdfast.duplicate': !newEvents.has(envelope.id) })
     serviceContext.onTelemetry({
       type: 'event.consumed',
       service: serviceContext.service.name,
@@ -435,6 +460,10 @@ function createHandlerError(cause: unknown): HoldfastError {
   })
 }
 
+function toFailure(error: unknown): HoldfastError {
+  return isHoldfastError(error) ? error : (findDatabaseError(error) ?? createHandlerError(error))
+}
+
 function buildAckResponse(isDuplicate: boolean): WireResponse {
   const headers = isDuplicate ? { [DUPLICATE]: 'true' } : {}
   return { status: 204, headers, body: new Uint8Array() }
@@ -446,9 +475,7 @@ function buildErrorResponse(
   error: unknown,
   { operation, trace }: { readonly operation: string; readonly trace: Trace },
 ): WireResponse {
-  const failure = isHoldfastError(error)
-    ? error
-    : (findDatabaseError(error) ?? createHandlerError(error))
+  const failure = toFailure(error)
   if (catalog[failure.code].status >= 500) {
     serviceContext.onTelemetry({
       type: 'error',

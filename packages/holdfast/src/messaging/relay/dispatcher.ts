@@ -36,6 +36,7 @@ import {
 import { sendBatch, type SendResult, type Undelivered, type Senders } from './send-batch.ts'
 import type { Broker } from '../broker/broker.ts'
 import { EventTypeBreaker } from './event-type-breaker.ts'
+import { inEventContext } from '../envelope/event-context.ts'
 import type { Message } from '../envelope/message.ts'
 import { ConsumerBackoff } from './consumer-backoff.ts'
 import { BatchSizer } from './batch-sizer.ts'
@@ -353,13 +354,13 @@ export class Dispatcher {
     )
     await recordFailures(this.#serviceContext.database, this.#edge.name, failures)
     for (const { message, decision } of decisions) {
-      this.#serviceContext.onTelemetry({
+      inEventContext(message.headers.traceparent, this.#edge.name, () => this.#serviceContext.onTelemetry({
         type: 'event.delivery_failed',
         ...this.#telemetryFields(message),
         attempts: decision.kind === 'unreachable' ? message.attempts : decision.attempts,
         retryInMs: this.#retryInMs(decision),
         error: decision.error,
-      })
+      }))
     }
     return failures.length
   }

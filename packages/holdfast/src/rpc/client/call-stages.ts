@@ -16,6 +16,7 @@ import {
   type Interceptor,
 } from './types.ts'
 import { lowerCriticality, computeUserPriority } from '../protocol/criticality.ts'
+import { endCallSpan, startCallSpan } from './call-spans.ts'
 import { internalOptionsOf } from './internal-options.ts'
 import { validateKey, deriveKey } from '../protocol/idempotency-key.ts'
 import { publicIssues } from '../../serialization/index.ts'
@@ -36,11 +37,12 @@ export const DEADLINE_RESERVE_MS_MIN = 2
  * inherited one.
  */
 export function startCall(
-  { caller, reference }: EdgeRuntime,
+  runtime: EdgeRuntime,
   input: unknown,
   options: CallOptions,
   abort: Abort | undefined,
 ): CallContext {
+  const { caller, reference } = runtime
   const { clock, random } = caller.world
   const { deadlineMs, edge } = reference.policy
   const parent = currentContext()
@@ -52,11 +54,14 @@ export function startCall(
   const inherited = caller.inheritsPrincipal === true ? parent?.principal : undefined
   const availableMs =
     parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
+  const ids = childTrace(random, parent?.trace)
+  const span = startCallSpan(runtime, parent?.trace, ids)
   return new CallContext({
     input,
     options,
     abort,
-    trace: childTrace(random, parent?.trace),
+    trace: span === undefined ? ids : { traceId: span.traceId, spanId: ids.spanId, flags: span.flags, traceBaggage: span.traceBaggage },
+    span,
     beganMs,
     untilMs: beganMs + Math.min(deadlineMs, availableMs),
     criticality: lowerCriticality(edge.criticality, parent?.criticality),
@@ -87,14 +92,15 @@ function inheritedTimeoutMs({ atMs }: Deadline, nowMs: number): number {
   return remainingMs - Math.max(DEADLINE_RESERVE_MS_MIN, remainingMs * DEADLINE_RESERVE_RATIO)
 }
 
-/** Emits a `call.completed` event for each call, if there is a telemetry listener. */
+/** Ends the span of each call and emits its `call.completed` event. */
 export function telemetryStage({ caller, name }: EdgeRuntime): Interceptor | undefined {
-  const { onTelemetry } = caller
-  if (onTelemetry === undefined) return undefined
+  const { onTelemetry, tracer } = caller
+  if (onTelemetry === undefined && tracer === undefined) return undefined
   return {
     onResponse: (call, result, nowMs) => {
+      if (call.span?.isRecording === true) endCallSpan(call.span, result)
       if (result === undefined) return undefined
-      onTelemetry({
+      onTelemetry?.({
         type: 'call.completed',
         service: caller.name,
         edge: name,

@@ -43,6 +43,7 @@ test('the stages are in the expected order, and each explains its position', () 
       'cache',
       'key',
       'attempts',
+      'attempt span',
       'retry-after',
       'breaker',
       'bulkhead',
@@ -77,7 +78,7 @@ test('a call sends one POST with its deadline, key, caller and trace, and return
     'traceparent',
     'idempotency-key',
   ])
-  assert.match(sent?.headers['traceparent'] ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/)
+  assert.match(sent?.headers['traceparent'] ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-00$/)
   assert.deepEqual(
     telemetry.map(
       (each) => each.type === 'call.completed' && [each.edge, each.outcome, each.attempts],

@@ -29,6 +29,7 @@ import { responseValidationStage } from './parse-response.ts'
 import type { EdgeRuntime, Stage, Pipeline } from './types.ts'
 import { attemptDeadlineStage, attemptsStage } from './attempts.ts'
 import { attribution, CLIENT_QUIET_MS, CLIENTS_MAX } from './attribution.ts'
+import { attemptSpanStage } from './call-spans.ts'
 import { cacheStage, STALE_REMAINING_RATIO } from './cache-stage.ts'
 import { breakerStage, bulkheadStage, endpointStage, SLOW_CALL_RATIO } from './attempt-stages.ts'
 import { BREAKER_KEYS_MAX } from './breaker-registry.ts'
@@ -95,6 +96,11 @@ export const clientStages: readonly Stage[] = [
     why: 'Schedules retries and hedges together so that they do not multiply. The stages below run once per attempt, and each attempt has its own timeout, span and connection.',
     fixed: ATTEMPT_CONSTANTS,
     create: attemptsStage,
+  },
+  {
+    name: 'attempt span',
+    why: 'Runs first in each attempt so that a trace also shows the attempts that the breaker or the bulkhead rejected.',
+    create: attemptSpanStage,
   },
   {
     name: 'retry-after',

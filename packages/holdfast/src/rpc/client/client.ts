@@ -13,7 +13,7 @@ import {
   type Outcome,
   Refused,
 } from '../../model/index.ts'
-import type { TelemetryListener } from '../../telemetry/index.ts'
+import type { TelemetryListener, Tracer } from '../../telemetry/index.ts'
 import { Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { type Abort, TimedSignal, type World } from '../../world/index.ts'
@@ -35,16 +35,28 @@ export function createServiceClient(serviceContext: ServiceContext): Call {
   return createServiceCallFactory(serviceContext).bind(undefined)
 }
 
-/**
- * Creates a client for a program that is not a Holdfast service. Services accept its calls only if
- * the system declares it under `name`, with `client`. A call has a principal only if it passes one,
- * even if it is made inside a handler.
- *
- * @example
- * const call = createClient({ world, name: 'support', resolve: () => 'http://payments:8080' })
- * const receipt = await call(pay.authorize, { orderId: 'o1', cents: 500 })
- */
-export function createClient(options: {
+/** Creates a client for a program that is not a Holdfast service. */
+export function createClient(options: ClientOptions, tracer?: Tracer): Call {
+  const { world, resolve, onTelemetry, name = ANONYMOUS, external = [] } = options
+  const isExternal = (target: string): boolean => external.includes(target)
+  const hooks = options.unreachable === undefined ? {} : { unreachable: options.unreachable }
+  // Warm up the network in the background so that the first call does not spend its deadline on it.
+  // If this fails, that call reports the error.
+  if (external.length > 0) world.network.prepare?.().catch(() => {})
+  return createCallFactory({
+    name,
+    world,
+    resolve,
+    ...hooks,
+    onTelemetry,
+    tracer,
+    declares: () => true,
+    isExternal,
+  }).bind(undefined)
+}
+
+/** The options of `createClient`. */
+export interface ClientOptions {
   /**
    * The result of `nodeWorld(httpNetwork())` from `holdfast/node`, or a world that a test controls.
    */
@@ -64,22 +76,6 @@ export function createClient(options: {
    * @defaultValue none
    */
   readonly external?: readonly string[]
-}): Call {
-  const { world, resolve, onTelemetry, name = ANONYMOUS, external = [] } = options
-  const isExternal = (target: string): boolean => external.includes(target)
-  const hooks = options.unreachable === undefined ? {} : { unreachable: options.unreachable }
-  // Warm up the network in the background so that the first call does not spend its deadline on it.
-  // If this fails, that call reports the error.
-  if (external.length > 0) world.network.prepare?.().catch(() => {})
-  return createCallFactory({
-    name,
-    world,
-    resolve,
-    ...hooks,
-    onTelemetry,
-    declares: () => true,
-    isExternal,
-  }).bind(undefined)
 }
 
 /** Observes the calls that one handler run makes. */
@@ -126,6 +122,7 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
     resolve,
     ...hooks,
     onTelemetry,
+    tracer: serviceContext.tracer,
     declares,
     isExternal,
     credentials,

@@ -128,7 +128,7 @@ async function invoke(
   )
   const { signal } = timed
   const context = {
-    trace,
+    trace: call.attemptSpan ?? call.span ?? trace,
     deadline: Deadline.at(clock, call.attemptUntilMs),
     criticality,
     userPriority,

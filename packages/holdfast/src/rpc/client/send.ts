@@ -123,12 +123,14 @@ function externalHeaders(
 }
 
 /**
- * Adds the trace headers. The first attempt uses the call's span. Later attempts have their own
- * span and send the call ID.
+ * Adds the trace headers. Each attempt has its own span ID, and later attempts also send the call
+ * ID.
  */
 function addTraceHeaders(fields: Record<string, string>, call: CallContext, random: Random): void {
-  const { attempt, trace } = call
-  fields['traceparent'] = attempt === 1 ? formatTraceparent(trace) : childTraceparent(random, trace)
+  const { attempt, trace, attemptSpan } = call
+  // An ID is drawn even if the attempt has a span, so that tracing does not change a simulation.
+  const drawn = attempt === 1 ? formatTraceparent(trace) : childTraceparent(random, trace)
+  fields['traceparent'] = attemptSpan === undefined ? drawn : formatTraceparent(attemptSpan)
   if (attempt === 1) return
   fields['holdfast-attempt'] = String(attempt)
   fields['holdfast-call-id'] = trace.spanId

@@ -4,7 +4,7 @@
  */
 import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../errors/index.ts'
 import type { CallOptions, Criticality, EdgeOperation, Principal } from '../../model/index.ts'
-import type { TelemetryListener, PublicClient, Trace } from '../../telemetry/index.ts'
+import type { TelemetryListener, PublicClient, Span, Trace, Tracer } from '../../telemetry/index.ts'
 import type {
   BreakerPermit,
   RandomSource,
@@ -48,6 +48,8 @@ export interface Caller {
   readonly unreachable?: (target: string) => void
   /** Receives telemetry events. Without a listener, no events are created. */
   readonly onTelemetry?: TelemetryListener | undefined
+  /** @defaultValue none, so that trace context is only propagated */
+  readonly tracer?: Tracer | undefined
   /** Returns true if the caller may use this operation of this edge. */
   readonly declares: (reference: EdgeOperation) => boolean
   /**
@@ -96,10 +98,10 @@ export interface CallInit {
    * Aborts when the result is no longer needed, because the caller canceled or another attempt won.
    */
   readonly abort: Abort | undefined
-  /**
-   * The call's span. Its ID is the call ID, and it is the parent of the spans of later attempts.
-   */
+  /** The trace context of the first attempt. Its span ID is the call ID. */
   readonly trace: Trace
+  /** The span of the whole call, if the caller has a tracer. */
+  readonly span?: Span | undefined
   readonly beganMs: number
   /** The deadline of the call, on the monotonic clock. */
   readonly untilMs: number
@@ -147,6 +149,7 @@ export class CallContext implements CallInit {
   readonly options: CallOptions
   readonly abort: Abort | undefined
   readonly trace: Trace
+  readonly span: Span | undefined
   readonly beganMs: number
   readonly untilMs: number
   readonly criticality: Criticality
@@ -175,6 +178,8 @@ export class CallContext implements CallInit {
   /** The deadline of this attempt. The time remaining until then is sent to the callee. */
   attemptUntilMs: number
   attemptMs = 0
+  /** The span of this attempt, if the call is sampled. */
+  attemptSpan: Span | undefined
   /** The circuit breaker's permit, which must be returned. */
   permit: BreakerPermit | undefined
   /** The endpoint of this attempt, if the load balancer selected one. */
@@ -199,6 +204,7 @@ export class CallContext implements CallInit {
     this.options = init.options
     this.abort = init.abort
     this.trace = init.trace
+    this.span = init.span
     this.beganMs = init.beganMs
     this.untilMs = init.untilMs
     this.criticality = init.criticality
@@ -223,9 +229,9 @@ export class CallContext implements CallInit {
   #toInit(): CallInit {
     const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
       this
-    const { principal, sagaAttempt } = this
+    const { principal, sagaAttempt, span } = this
     const inherited = { criticality, userPriority, client, principal, sagaAttempt }
-    return { input, options, abort, trace, beganMs, untilMs, ...inherited }
+    return { input, options, abort, trace, span, beganMs, untilMs, ...inherited }
   }
 
   /**

@@ -28,7 +28,7 @@ import type {
   ResultOf,
   Schema,
 } from '../../model/index.ts'
-import type { TelemetryListener } from '../../telemetry/index.ts'
+import type { TelemetryListener, Tracer } from '../../telemetry/index.ts'
 import type { Network, World } from '../../world/index.ts'
 import type { Caller, Stage } from './types.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
@@ -151,9 +151,11 @@ export function wrapFunctions<
   edge: Edge<C, Only>,
   functions: F,
   { world, onTelemetry, name = ANONYMOUS, classifyError }: WrapOptions,
+  tracer?: Tracer,
 ): Wrapped<C, keyof F> {
   const byName: Readonly<Record<string, unknown>> = functions
-  const calls = createCallFactory(createInProcessCaller(name, world, onTelemetry), (runtime) => {
+  const caller = { ...createInProcessCaller(name, world, onTelemetry), tracer }
+  const calls = createCallFactory(caller, (runtime) => {
     const { name: operation } = runtime.reference.operation
     // The signature guarantees that the function accepts the output of this operation's input
     // schema.

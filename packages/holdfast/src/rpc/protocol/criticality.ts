@@ -81,5 +81,10 @@ export function admissionLevel(
   userPriority: number | undefined,
   traceId: string,
 ): number {
-  return priorityLevel(criticality, userPriority ?? Number.parseInt(traceId.slice(0, 2), 16))
+  return priorityLevel(criticality, userPriority ?? priorityOfTrace(traceId))
+}
+
+/** Returns the priority within a class of a request that has no user. */
+export function priorityOfTrace(traceId: string): number {
+  return Number.parseInt(traceId.slice(0, 2), 16) % USER_PRIORITIES
 }

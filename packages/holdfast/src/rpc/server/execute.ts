@@ -26,7 +26,7 @@ import { UnstorableEventError } from '../../outbox/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { confineToTenant } from '../../auth/index.ts'
-import { captureContext, runWithPrincipal } from '../../telemetry/index.ts'
+import { captureContext, createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
@@ -270,6 +270,7 @@ async function runQueryHandler(
     principal: incoming.principal,
     sagas: bindSagaReader(serviceContext.sagas?.inTransaction(tx)),
     use: useOf(serviceContext),
+    log: createLogger(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
     response: encoder.response,

@@ -3,7 +3,7 @@
  */
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
-import { type BindToContext, captureContext, currentPrincipal } from '../../telemetry/index.ts'
+import { type BindToContext, captureContext, createLogger, currentPrincipal } from '../../telemetry/index.ts'
 import type { Deadline } from '../../time/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
@@ -35,6 +35,7 @@ export function createPrepareContext<Subject extends object>(
       wait: bind((saga, id, options) => sagas.wait(saga, id, options)),
     },
     use: useOf(serviceContext),
+    log: createLogger(serviceContext),
     read: bind((work) => runRead(serviceContext, deadline, work)),
     get signal() {
       return timed.signal

@@ -219,7 +219,7 @@ test('the response has a traceparent only if the request had no valid one', asyn
     (await shop.send({ ...authorize, headers })).headers['traceparent']
 
   assert.equal(await responseTraceparent({ traceparent }), undefined)
-  assert.match((await responseTraceparent({})) ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/)
+  assert.match((await responseTraceparent({})) ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-00$/)
   assert.match((await responseTraceparent({ traceparent: 'nonsense' })) ?? '', /^00-[0-9a-f]{32}-/)
 })
 

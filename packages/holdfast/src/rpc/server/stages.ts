@@ -5,7 +5,7 @@
 import { Deadline } from '../../time/index.ts'
 import { escapeText, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { describeIssues } from '../../model/index.ts'
-import { formatTraceparent, runInContext } from '../../telemetry/index.ts'
+import { formatTraceparent, runInContext, type TelemetryEvent } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
 import { TimedSignal, timerAt } from '../../world/index.ts'
 import { identifyCaller } from './access-control.ts'
@@ -13,6 +13,8 @@ import { readInput } from './body.ts'
 import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
 import {
   accountOf,
+  callerOf,
+  operationContextOf,
   operationOf,
   type ServerContext,
   type RequestContext,
@@ -26,6 +28,7 @@ import { deriveKey, readEventId, readKey } from '../protocol/idempotency-key.ts'
 import { UPLOADS_MAX } from './load-shedding.ts'
 import { isOperatorOnly, problemReply, refusalOf, type Reply } from '../protocol/problem-details.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
+import { endRequestSpan } from './request-span.ts'
 import type { PublicPolicy } from './public-request.ts'
 import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
 import { header, readDeadlineMs } from '../protocol/headers.ts'
@@ -58,11 +61,16 @@ export function identity(): Interceptor {
 export function telemetry({ serviceContext }: ServerContext): Interceptor {
   return {
     onResponse: (incoming, reply, nowMs) => {
+      const { trace, span, caller, startedMs } = incoming
+      if (span?.isRecording === true) {
+        // A request that was rejected before the `timeout` stage may have no deadline yet.
+        const remainingMs = incoming.timed && Math.round(incoming.deadline.atMs - startedMs)
+        endRequestSpan(span, reply, { caller: callerOf(incoming), remainingMs })
+      }
       if (reply === undefined) return
-      const { trace, caller, startedMs } = incoming
       if (incoming.route.kind !== 'events') {
         const refusal = refusalOf(reply)
-        serviceContext.onTelemetry({
+        const event: TelemetryEvent = {
           type: 'request.completed',
           service: serviceContext.service.name,
           operation: operationNameOf(incoming),
@@ -73,13 +81,24 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
           replayed: reply.isReplayed,
           durationMs: nowMs - startedMs,
           traceId: trace.traceId,
-        })
+        }
+        if (reply.code === undefined) serviceContext.onTelemetry(event)
+        else reportFailure(serviceContext, incoming, event)
       }
       const sent = incoming.request.headers[header.traceparent]
       if (sent?.includes(trace.traceId) !== true)
         reply.headers[header.traceparent] ??= formatTraceparent(trace)
     },
   }
+}
+
+/** Reports in the request's context, from which the log takes the span and the caller. */
+function reportFailure(
+  { onTelemetry }: ServerContext['serviceContext'],
+  incoming: RequestContext,
+  event: TelemetryEvent,
+): void {
+  runInContext(operationContextOf(incoming), () => onTelemetry(event))
 }
 
 /**
@@ -110,7 +129,7 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
       ) {
         const { name: service } = serviceContext.service
         const { code } = failure
-        serviceContext.onTelemetry({
+        reportFailure(serviceContext, incoming, {
           type: 'error',
           service,
           operation: operationNameOf(incoming),
@@ -250,15 +269,7 @@ export function timeout({ serviceContext, drainState }: ServerContext): Intercep
     // A handler that ignores its signal cannot be stopped, but the caller does not wait beyond the
     // deadline. The handler's transaction has the same deadline.
     around: (incoming, continuation) => {
-      const {
-        trace,
-        deadline: until,
-        criticality,
-        userPriority,
-        client,
-        startedMs,
-        request,
-      } = incoming
+      const { deadline: until, startedMs, request } = incoming
       drainState.recordDeadline(until)
       const respondTimedOut = (): HoldfastError => {
         const reason = deadlineExpiredError(until.atMs - startedMs)
@@ -271,9 +282,7 @@ export function timeout({ serviceContext, drainState }: ServerContext): Intercep
       const onTime = (): void => (timed.aborted ? void respondTimedOut() : timed.onTime())
       incoming.timed = timed.attachTimer(timerAt(serviceContext.world, until.atMs, { onTime }))
       incoming.continuation = continuation
-      const operation = operationNameOf(incoming)
-      const context = { trace, deadline: until, criticality, userPriority, client, operation }
-      runInContext(context, () => continuation.proceed())
+      runInContext(operationContextOf(incoming), () => continuation.proceed())
     },
     onResponse: ({ timed }) => timed?.release(),
   }

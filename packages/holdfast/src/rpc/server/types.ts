@@ -8,6 +8,8 @@ import {
   readTraceBaggage,
   parseTraceparent,
   type PublicClient,
+  type Span,
+  type OperationContext,
   type Trace,
 } from '../../telemetry/index.ts'
 import { type Criticality, DEADLINE_MS_MAX, type Principal } from '../../model/index.ts'
@@ -15,13 +17,14 @@ import { criticalities } from '../../policy/index.ts'
 import type { IncomingRequest, TimedSignal, WireResponse } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { CallFactory } from '../client/client.ts'
-import { readCriticality, readUserPriority } from '../protocol/criticality.ts'
+import { priorityOfTrace, readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import type { AccessControl } from './access-control.ts'
 import type { Authentication, PresentedCredentials } from './authentication.ts'
 import type { DrainState } from './drain.ts'
 import type { PendingRequest, LoadMonitor, AdmittedRequest } from './load-monitor.ts'
 import type { PublicPolicy } from './public-request.ts'
+import { startRequestSpan } from './request-span.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 import type { CallableOperation, Route, Router } from './router.ts'
 import { ANONYMOUS, header } from '../protocol/headers.ts'
@@ -52,6 +55,8 @@ export type EventReceiver = (
 export interface RequestContext {
   readonly request: IncomingRequest
   readonly trace: Trace
+  /** The same object as `trace`, if the service has a tracer. */
+  readonly span: Span | undefined
   readonly route: Route
   /**
    * The client's address, as returned by `clientKey`, if the request is public. It is `undefined`
@@ -177,14 +182,18 @@ export function createRequestContext(
   const { headers, method, path } = request
   const startedMs = clock.monotonicMs()
   const criticalityHeader = headers[header.criticality]
+  const route = router(method, path)
+  const parent = parseTraceparent(headers[header.traceparent])
+  const ids = childTrace(random, parent, readTraceBaggage(headers))
+  const span = startRequestSpan(serviceContext, route, parent, ids)
+  // The application's HTTP instrumentation may have adopted a trace ID that a public client chose,
+  // which must not determine the priority.
+  const hasForeignId = publicAddress !== undefined && (span ?? ids).traceId !== ids.traceId
   return {
     request,
-    trace: childTrace(
-      random,
-      parseTraceparent(headers[header.traceparent]),
-      readTraceBaggage(headers),
-    ),
-    route: router(method, path),
+    trace: span ?? ids,
+    span,
+    route,
     publicAddress,
     client: undefined,
     caller: ANONYMOUS,
@@ -193,7 +202,7 @@ export function createRequestContext(
     account: undefined,
     principal: undefined,
     criticality: readCriticality(criticalityHeader),
-    userPriority: readUserPriority(criticalityHeader),
+    userPriority: hasForeignId ? priorityOfTrace(ids.traceId) : readUserPriority(criticalityHeader),
     startedMs,
     deadline: Deadline.at(clock, startedMs + DEADLINE_MS_MAX),
     timed: undefined,
@@ -217,6 +226,18 @@ export function createRequestContext(
 export function accountOf({ account, caller, publicAddress, request }: RequestContext): string {
   if (account !== undefined) return account
   return publicAddress === undefined ? caller : `public:${request.caller ?? publicAddress}`
+}
+
+/** Returns the context in which the request is handled and reported. */
+export function operationContextOf(incoming: RequestContext): OperationContext {
+  const { trace, deadline, criticality, userPriority, client } = incoming
+  const [operation, caller] = [operationNameOf(incoming), callerOf(incoming)]
+  return { trace, deadline, criticality, userPriority, client, operation, caller }
+}
+
+/** Returns the caller's name for spans and logs. */
+export function callerOf({ publicAddress, caller }: RequestContext): string {
+  return publicAddress !== undefined && caller === ANONYMOUS ? 'public' : caller
 }
 
 /** Returns the load monitor's view of a request. Call it only after the `route` stage. */

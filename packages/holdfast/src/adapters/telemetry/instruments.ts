@@ -1,0 +1,141 @@
+/**
+ * Sets up the traces and logs of a process from its environment.
+ */
+import { HoldfastError } from '../../errors/index.ts'
+import type { Environment } from '../../model/index.ts'
+import {
+  guardListener,
+  LocalTracer,
+  type LogListener,
+  type LogSink,
+  type SpanListener,
+  type TelemetryListener,
+  type Tracer,
+  withEventLog,
+} from '../../telemetry/index.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../world/index.ts'
+import { findRegistrations } from './application-sdk.ts'
+import { JoiningTracer } from './joining-tracer.ts'
+import { readTelemetrySettings, type TelemetrySettings } from './settings.ts'
+import type { SpanExport } from './span-export.ts'
+import { StdoutLog } from './stdout-log.ts'
+
+/** The listeners that receive spans and log lines as plain JSON. */
+export interface InstrumentListeners {
+  /**
+   * Receives each sampled span when it ends, with or without an OpenTelemetry SDK. Setting it turns
+   * tracing on. It must not block, and its errors are ignored.
+   *
+   * @defaultValue none
+   */
+  readonly onSpan?: SpanListener | undefined
+  /**
+   * Receives each log line at or above `HOLDFAST_LOG_LEVEL`, already redacted. It must not block,
+   * and its errors are ignored. Set `HOLDFAST_LOG_OUTPUT=none` if it replaces standard output.
+   *
+   * @defaultValue none
+   */
+  readonly onLog?: LogListener | undefined
+}
+
+/** Describes the process. */
+export interface InstrumentOptions extends InstrumentListeners {
+  readonly environment: Environment
+  readonly system: string
+  /** The names of the services that run in this process. */
+  readonly services: readonly string[]
+  readonly onTelemetry?: TelemetryListener | undefined
+}
+
+const FAILURE_INTERVAL_MS = 60_000
+
+/** The tracers and the log of the services in one process. */
+export class Instruments {
+  readonly logs: LogSink
+  /** Logs each event and passes it on. */
+  readonly onTelemetry: TelemetryListener
+  readonly #options: InstrumentOptions
+  readonly #settings: TelemetrySettings
+  readonly #stdout = new StdoutLog()
+  #export: SpanExport | undefined
+  #nextFailureReportMs = -Infinity
+
+  /** @throws HF_CONFIG_INVALID (effect none) */
+  constructor(options: InstrumentOptions) {
+    const { environment, onLog, onTelemetry = () => undefined } = options
+    const isProduction = (environment['NODE_ENV'] ?? process.env['NODE_ENV']) === 'production'
+    const hasSdk = findRegistrations()?.trace !== undefined
+    this.#options = options
+    this.#settings = readTelemetrySettings(environment, { isProduction, hasSdk })
+    const { logLevel: level, logOutput } = this.#settings
+    const write: LogListener = (record) => {
+      if (logOutput === 'all' || (logOutput === 'handlers' && record.eventType === undefined))
+        this.#stdout.write(record)
+      return onLog?.(record)
+    }
+    this.logs = { level, write }
+    const logsEvents = logOutput === 'all' || onLog !== undefined
+    this.onTelemetry = logsEvents ? withEventLog(onTelemetry, this.logs, nodeClock) : onTelemetry
+  }
+
+  /** Creates the tracer of a service. */
+  tracerFor(service: string): Tracer {
+    const { onSpan } = this.#options
+    const { sampling, export: exportSettings } = this.#settings
+    const output = { service, clock: nodeClock, onSpan }
+    if (onSpan === undefined && exportSettings === undefined)
+      return new JoiningTracer(output, undefined)
+    const exportAndReport: SpanListener = (span) => {
+      this.#export?.add(span)
+      return onSpan?.(span)
+    }
+    const local = { ...output, onSpan: exportAndReport, random: nodeRandom, sampling }
+    return new JoiningTracer(output, new LocalTracer(local))
+  }
+
+  /** Loads the libraries that the settings need. */
+  async open(): Promise<void> {
+    const { logOutput, export: settings } = this.#settings
+    if (logOutput === 'all') await this.#stdout.open()
+    if (settings === undefined) return
+    const { openSpanExport } = await import('./span-export.ts')
+    this.#export = await openSpanExport({
+      settings,
+      timers: createNodeTimerWheel(),
+      resourceOf: (service) => this.#resourceOf(service),
+      onFailure: (error) => this.#reportFailure(error),
+    })
+  }
+
+  /** Sends the remaining spans, for at most 3 seconds. It never rejects. */
+  async close(): Promise<void> {
+    await this.#export?.close()
+    await this.#stdout.flush()
+  }
+
+  /** One name for several services would merge them in every trace viewer. */
+  #resourceOf(service: string): Readonly<Record<string, string>> {
+    const { system, services } = this.#options
+    const { resourceAttributes, serviceName = resourceAttributes['service.name'] } = this.#settings
+    const isAlone = services.length === 1
+    return {
+      'service.namespace': (isAlone ? undefined : serviceName) ?? system,
+      ...resourceAttributes,
+      'service.name': (isAlone ? serviceName : undefined) ?? service,
+    }
+  }
+
+  #reportFailure(cause: unknown): void {
+    const nowMs = nodeClock.monotonicMs()
+    if (nowMs < this.#nextFailureReportMs) return
+    this.#nextFailureReportMs = nowMs + FAILURE_INTERVAL_MS
+    const error = new HoldfastError('HF_CALL_NOT_SENT', {
+      detail: 'the OpenTelemetry collector did not accept a batch of spans, which is dropped',
+      fix: 'Check OTEL_EXPORTER_OTLP_ENDPOINT and the collector. Requests are not affected.',
+      cause,
+    })
+    const [service = this.#options.system] = this.#options.services
+    const source = { service, operation: 'trace export', traceId: undefined }
+    guardListener(this.onTelemetry, service)({ type: 'error', ...source, code: error.code, error })
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Writes log lines to standard output as JSON, with pino.
+ *
+ * Writes are synchronous and use no transport, because the last lines before a crash matter most.
+ */
+import type { Logger } from 'pino'
+import type { LogRecord } from '../../telemetry/index.ts'
+import { formatTimestamp } from '../../world/index.ts'
+
+/** The number of lines that are kept while pino is loading. */
+const PENDING_LINES_MAX = 1_000
+
+/** A handler's field with one of these names gets the prefix `fields.`. */
+const RESERVED =
+  /^(level|time|msg|pid|hostname|service|operation|caller|trace_id|span_id|__proto__)$/
+
+/** Loads pino on the first line, or earlier if `open` is called. */
+export class StdoutLog {
+  #logger: Logger | undefined
+  #opening: Promise<void> | undefined
+  readonly #pending: LogRecord[] = []
+
+  async open(): Promise<void> {
+    return (this.#opening ??= this.#load())
+  }
+
+  write(record: LogRecord): void {
+    if (this.#logger !== undefined) this.#logger[record.level](toLine(record), record.message)
+    else if (this.#pending.length < PENDING_LINES_MAX) {
+      this.#pending.push(record)
+      this.open().catch(() => {})
+    }
+  }
+
+  /** Resolves when all lines have been written. */
+  async flush(): Promise<void> {
+    await this.#opening?.catch(() => {})
+  }
+
+  async #load(): Promise<void> {
+    const { default: pino } = await import('pino')
+    const options = {
+      level: 'debug',
+      timestamp: false,
+      formatters: { level: (level: string) => ({ level }) },
+      // Errors are already redacted records.
+      serializers: { err: (value: unknown) => value },
+    }
+    this.#logger = pino(options, pino.destination({ dest: 1, sync: true }))
+    for (const record of this.#pending.splice(0)) this.write(record)
+  }
+}
+
+/** `trace_id` and `span_id` are the names that OpenTelemetry defines for JSON logs. */
+function toLine(record: LogRecord): object {
+  const { timeMs, service, operation, caller, traceId, spanId, fields } = record
+  const line: Record<string, unknown> = {
+    time: formatTimestamp(timeMs),
+    service,
+    operation,
+    caller,
+    trace_id: traceId,
+    span_id: spanId,
+  }
+  for (const [name, value] of Object.entries(fields))
+    line[RESERVED.test(name) ? `fields.${name}` : name] = value
+  return line
+}

@@ -1,0 +1,41 @@
+/**
+ * Records each attempt of the relay to deliver a sampled event, so that a trace also shows the
+ * deliveries that never reached the consumer.
+ */
+import { endWith, isSampled, parseTraceparent, type Tracer } from '../../telemetry/index.ts'
+import type { Message } from '../envelope/message.ts'
+import type { Broker } from './broker.ts'
+
+/** Returns the sending side of `broker`, with a span for each message and attempt. */
+export function withSendSpans(broker: Broker, tracer: Tracer | undefined): Broker {
+  if (tracer === undefined) return broker
+  const trace = (messages: readonly Message[], delivery: Promise<void>): Promise<void> => {
+    for (const { traceparent, event, id, edge, attempt } of tracer.isEnabled ? messages : []) {
+      const parent = parseTraceparent(traceparent)
+      if (parent === undefined || !isSampled(parent)) continue
+      const attributes = {
+        'messaging.system': 'holdfast',
+        'messaging.operation.type': 'send',
+        'messaging.operation.name': 'send',
+        'messaging.destination.name': event,
+        'messaging.message.id': id,
+        'messaging.batch.message_count': messages.length,
+        'holdfast.edge': edge,
+        'holdfast.attempt': attempt,
+      }
+      const name = `send ${event}`
+      const span = tracer.start(parent, { name, kind: 'producer', attributes, isDetached: true })
+      void endWith(span, delivery)
+    }
+    return delivery
+  }
+  const deliverAll = broker.deliverAll?.bind(broker)
+  return {
+    guarantees: broker.guarantees,
+    deliver: (target, message, ms) => trace([message], broker.deliver(target, message, ms)),
+    ...(deliverAll && {
+      deliverAll: (target, messages, ms) => trace(messages, deliverAll(target, messages, ms)),
+    }),
+    ...(broker.receiver && { receiver: broker.receiver }),
+  }
+}

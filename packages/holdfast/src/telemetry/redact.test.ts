@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { redactFields, redactText } from './redact.ts'
+
+test('secrets and payloads are redacted at any depth, and similar names are kept', () => {
+  const nested = { headers: { Authorization: 'a', 'x-api-key': 'b', 'Set-Cookie': 'c' } }
+  const fields = { list: [nested], access_token: 'd', input: 1, event: {}, state: 'open', tokens: 3 }
+
+  assert.deepEqual(redactFields(fields), {
+    list: [{ headers: { Authorization: '[redacted]', 'x-api-key': '[redacted]', 'Set-Cookie': '[redacted]' } }],
+    access_token: '[redacted]',
+    input: '[redacted]',
+    event: '[redacted]',
+    state: 'open',
+    tokens: 3,
+  })
+})
+
+test('credentials in a text are redacted', () => {
+  const text = 'Bearer s3cr3t-s3cr3t postgres://u:s3cr3t@db/x eyJhbGci.s3cr3t.x ?token=s3cr3t&a=1'
+
+  assert.doesNotMatch(redactText(text), /s3cr3t/)
+  assert.equal(redactText('Basic authentication failed'), 'Basic authentication failed')
+})
+
+test('a database error and its wrapper lose their row values, and keep the SQLSTATE', () => {
+  const cause = Object.assign(new Error('invalid input: "x\n    at ada@example.com"'), {
+    severity: 'ERROR',
+    code: '22P02',
+    detail: 'Key (email)=(ada@example.com) already exists.',
+  })
+
+  const json = JSON.stringify(redactFields(new Error('params: ada@example.com', { cause })))
+
+  assert.doesNotMatch(json, /ada@/)
+  assert.match(json, /22P02.*redact\.test\.ts/)
+})
+
+test('any value becomes bounded JSON', () => {
+  const circular: Record<string, unknown> = { text: 'x'.repeat(1e6) }
+  for (let n = 0; n < 50; n += 1) circular[`self${n}`] = circular
+  const odd = {
+    big: 1n,
+    bytes: new Uint8Array(3),
+    date: new Date(0),
+    get broken() {
+      throw new Error('no')
+    },
+  }
+
+  assert.ok(JSON.stringify(redactFields({ circular, many: Array(1e6).fill(1) })).length < 50_000)
+  assert.deepEqual(redactFields(odd), {
+    big: '1',
+    bytes: '[3 bytes]',
+    date: '1970-01-01T00:00:00.000Z',
+    broken: '[unreadable]',
+  })
+})

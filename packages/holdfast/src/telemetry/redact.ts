@@ -1,0 +1,148 @@
+/**
+ * Converts the fields of a log line to bounded JSON without secrets or payloads.
+ *
+ * Invariants:
+ *   R1. A field is removed at any depth if its name indicates a secret or a payload.
+ *   R2. An error keeps only its type, code, message, stack frames and cause. Its message is
+ *       withheld if it comes from the database or wraps such an error, because PostgreSQL quotes
+ *       row values and query builders quote parameters.
+ *   R3. The result has at most `VALUES_MAX` values, whatever the input is.
+ */
+import { isHoldfastError } from '../errors/index.ts'
+
+const REDACTED = '[redacted]'
+const TRUNCATED = '[truncated]'
+
+const VALUES_MAX = 200
+const DEPTH_MAX = 6
+const TEXT_CHARS_MAX = 2_000
+const NAME_CHARS_MAX = 100
+const FRAMES_MAX = 20
+
+/** Matches a name in lowercase without separators. */
+const SECRET_NAME =
+  /passw(or)?d|passphrase|secret|authorization$|cookie|credential|(api|access|private|signing)key|cardnumber|creditcard|connectionstring|(token|jwt|signature|sessionid)$|^(pwd|pass|pin|otp|cvv|cvc|pan|ssn|iban|auth)$/
+
+const PAYLOAD_NAME =
+  /^(input|output|payload|body|rawbody|rawheaders|prepared|rows|params|parameters|principal)$/
+
+/** These hold a payload if they are objects, and are often harmless names if they are text. */
+const PAYLOAD_OBJECT_NAME = /^(event|events|state)$/
+
+const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
+  [/\b(Bearer|Basic) (?![a-z]+\b(?![\w+/=~-]))[\w.+/=~-]{8,}/g, `$1 ${REDACTED}`],
+  [/\beyJ[\w-]{4,}\.[\w.-]*/g, REDACTED],
+  [/(:\/\/[^\s:/@]*:)[^\s/]+@/g, `$1${REDACTED}@`],
+  [/(password|secret|token|api[_-]?key)=[^\s&]+/gi, `$1=${REDACTED}`],
+]
+
+/** Shortens a text, and removes tokens and the passwords in URLs. */
+export function redactText(text: string): string {
+  // The margin keeps a secret that crosses the limit recognizable.
+  let redacted = text.slice(0, 2 * TEXT_CHARS_MAX)
+  for (const [pattern, replacement] of SECRET_TEXT)
+    redacted = redacted.replace(pattern, replacement)
+  return redacted.length > TEXT_CHARS_MAX ? `${redacted.slice(0, TEXT_CHARS_MAX)}…` : redacted
+}
+
+/** Returns a redacted copy. An error or any other value that is not a record gets a field name. */
+export function redactFields(fields: unknown): Record<string, unknown> {
+  if (fields === undefined) return {}
+  const budget = { values: VALUES_MAX }
+  if (fields instanceof Error) return redactObject({ error: fields }, 0, budget)
+  const isRecord =
+    typeof fields === 'object' && fields !== null && !(Symbol.iterator in fields) && !hasJson(fields)
+  return redactObject(isRecord ? fields : { value: fields }, 0, budget)
+}
+
+interface Budget {
+  values: number
+}
+
+function redactObject(object: object, depth: number, budget: Budget): Record<string, unknown> {
+  const entries: [string, unknown][] = []
+  for (const name of Object.keys(object)) {
+    if (budget.values <= 0) {
+      entries.push(['…', TRUNCATED])
+      break
+    }
+    const value = redactProperty(object, name, depth, budget)
+    if (value !== undefined) entries.push([name.slice(0, NAME_CHARS_MAX), value])
+  }
+  return Object.fromEntries(entries)
+}
+
+function redactProperty(object: object, name: string, depth: number, budget: Budget): unknown {
+  budget.values -= 1
+  try {
+    const value: unknown = Reflect.get(object, name)
+    if (value === undefined) return undefined
+    return isSensitive(name, value) ? REDACTED : redactValue(value, depth + 1, budget)
+  } catch {
+    return '[unreadable]'
+  }
+}
+
+function isSensitive(name: string, value: unknown): boolean {
+  const plain = name.toLowerCase().replaceAll(/[^a-z0-9]/g, '')
+  if (PAYLOAD_OBJECT_NAME.test(plain)) return typeof value === 'object'
+  return SECRET_NAME.test(plain) || PAYLOAD_NAME.test(plain)
+}
+
+function redactValue(value: unknown, depth: number, budget: Budget): unknown {
+  if (typeof value === 'string') return redactText(value)
+  if (typeof value === 'number') return Number.isFinite(value) ? value : String(value)
+  if (typeof value === 'boolean' || value === null) return value
+  if (typeof value === 'bigint') return String(value)
+  if (typeof value !== 'object') return undefined
+  if (depth > DEPTH_MAX) return TRUNCATED
+  if (value instanceof Error) return redactObject(describeError(value), depth, budget)
+  if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`
+  if (value instanceof Map || value instanceof Set) return `[${value.size} entries]`
+  if (hasJson(value)) return redactValue(value.toJSON(), depth + 1, budget)
+  if (!Array.isArray(value)) return redactObject(value, depth, budget)
+  const items: unknown[] = []
+  while (items.length < value.length && budget.values > 0)
+    items.push(redactProperty(value, String(items.length), depth, budget) ?? null)
+  return items.length < value.length ? [...items, TRUNCATED] : items
+}
+
+function hasJson(value: object): value is { toJSON(): unknown } {
+  return 'toJSON' in value && typeof value.toJSON === 'function'
+}
+
+function describeError(error: Error): object {
+  const { name: type, message, stack = '', cause } = error
+  const code: unknown = Reflect.get(error, 'code')
+  // The stack begins with the message, whose lines could look like frames.
+  const frames = stack
+    .replace(message, '')
+    .split('\n')
+    .filter((line) => line.startsWith('    at '))
+  return {
+    type,
+    code: typeof code === 'string' ? code : undefined,
+    message: describeMessage(error),
+    stack: frames.slice(0, FRAMES_MAX).join('\n'),
+    cause,
+  }
+}
+
+function describeMessage(error: Error): string {
+  if (isHoldfastError(error)) return error.message
+  if (involvesDatabase(error)) return '[withheld, because it can contain row values]'
+  // `JSON.parse` quotes its input.
+  if (error instanceof SyntaxError && error.message.endsWith('is not valid JSON'))
+    return 'the text is not valid JSON'
+  return error.message
+}
+
+function involvesDatabase(error: Error): boolean {
+  let current: unknown = error
+  for (let depth = 0; depth <= DEPTH_MAX && current instanceof Error; depth += 1) {
+    const isFromServer = 'severity' in current || 'routine' in current
+    if (isFromServer || (isHoldfastError(current) && current.code.startsWith('HF_DB_'))) return true
+    current = current.cause
+  }
+  return false
+}

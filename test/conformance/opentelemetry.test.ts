@@ -1,0 +1,215 @@
+/**
+ * Tests tracing and logging on real ports: the OTLP export, sampling, an application's own SDK, and
+ * the lines that a production process prints.
+ */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { test } from 'node:test'
+import { promisify } from 'node:util'
+import { context, trace } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
+import { client, contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
+import { createClient, type FinishedSpan, httpNetwork, nodeWorld, serve, wrap } from 'holdfast/node'
+import { z } from 'zod'
+import { startCollector } from '../support/collector.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { assertComplete, pathsTo } from '../support/spans.ts'
+import { eventually } from '../support/test-pki.ts'
+
+const database = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
+const nothing = { input: z.object({}), output: z.int() }
+const back = contract('back', { get: query(nothing) })
+const front = contract('front', { get: query({ ...nothing, http: { route: 'GET /get' } }) })
+const toBack = edge(back, { only: 'all', deadline: '30s', transport: 'http' })
+const toFront = edge(front, { only: 'all', deadline: '60s' })
+
+async function inSpan<T>(name: string, work: () => Promise<T>): Promise<T> {
+  return trace.getTracer('app').startActiveSpan(name, async (span) => work().finally(() => span.end()))
+}
+
+const pair = system('pair', {
+  clients: [client('script', { uses: [toFront] })],
+  services: [
+    service(front, database, {
+      uses: [toBack],
+      handlers: {
+        get: withPrepare(
+          async ({ call }) => inSpan('own work', async () => call(toBack.get, {})),
+          ({ prepared }) => prepared,
+        ),
+      },
+    }),
+    service(back, database, {
+      handlers: { get: async ({ tx }) => (await tx.query('select 1')).rowCount },
+    }),
+  ],
+})
+
+async function start(variables: Readonly<Record<string, string>> = {}) {
+  const spans: FinishedSpan[] = []
+  const errors: string[] = []
+  const running = await serve(pair, {
+    environment: { PORT: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000', DATABASE_URL: await freshPostgresUrl(), ...variables },
+    onSpan: (span) => spans.push(span),
+    onLog: ({ level, operation = '' }) => level === 'error' && errors.push(operation),
+  })
+  const network = httpNetwork()
+  const resolve = (): string => running.services[0]?.origin ?? ''
+  const call = createClient({ world: nodeWorld(network), name: 'script', resolve })
+  return {
+    spans,
+    errors,
+    running,
+    call: async () => call(toFront.get, {}),
+    get: async (headers = {}) => {
+      const response = await fetch(`${running.origin}/get`, { headers })
+      await response.arrayBuffer()
+      return response
+    },
+    async [Symbol.asyncDispose]() {
+      await network.close()
+      await running.drain()
+    },
+  }
+}
+
+test('the endpoint variable is enough, and draining sends the last spans', async () => {
+  using collector = await startCollector()
+  await using pairs = await start({
+    OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
+    OTEL_EXPORTER_OTLP_HEADERS: 'x-key=a%20b',
+    OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment.name=staging',
+    OTEL_BSP_SCHEDULE_DELAY: '3600000',
+  })
+
+  // The client has no tracer, so the first service starts the root span.
+  await pairs.call()
+  await pairs.running.drain()
+
+  await eventually('the collector has the spans', () => collector.exports.length > 0)
+  const { headers, body } = collector.exports[0] ?? assert.fail()
+  assert.deepEqual([headers['content-type'], headers['x-key']], ['application/x-protobuf', 'a b'])
+  assertComplete(pairs.spans)
+  assert.equal(pathsTo(pairs.spans, 'SELECT').at(-1), 'front/get > call back.get > back/get > back/get > SELECT')
+  for (const { spanId } of pairs.spans) assert.ok(body.includes(Buffer.from(spanId, 'hex')))
+  assert.ok(body.includes('staging'))
+})
+
+test('a collector that never responds holds up neither requests nor draining', async () => {
+  using collector = await startCollector({ isHung: true })
+  await using pairs = await start({
+    OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
+    OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
+    OTEL_EXPORTER_OTLP_TRACES_TIMEOUT: '3600000',
+    OTEL_BSP_EXPORT_TIMEOUT: '3600000',
+    OTEL_BSP_MAX_QUEUE_SIZE: '8',
+    OTEL_BSP_MAX_EXPORT_BATCH_SIZE: '8',
+  })
+
+  for (let n = 0; n < 20; n += 1) await pairs.call()
+  await pairs.running.drain()
+
+  await eventually('the queue was flushed', () => collector.exports.length >= 2)
+  const exported = collector.exports.map(({ body }) => body.toString()).join('')
+  assert.ok(pairs.spans.length >= 100)
+  assert.equal(exported.match(/"spanId"/g)?.length, 16, 'one batch in flight and one full queue')
+})
+
+test('an unreachable collector is logged once', async () => {
+  await using pairs = await start({
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://127.0.0.1:1/v1/traces',
+    OTEL_EXPORTER_OTLP_TIMEOUT: '50',
+    OTEL_BSP_MAX_EXPORT_BATCH_SIZE: '1',
+  })
+
+  await pairs.call()
+  await eventually('the failure is logged', () => pairs.errors.includes('trace export'))
+  await pairs.running.drain()
+
+  assert.equal(pairs.errors.filter((each) => each === 'trace export').length, 1)
+})
+
+test('a public client cannot force sampling, and each sampled trace is complete', async () => {
+  await using pairs = await start({ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.5' })
+  const traceId = `${'a'.repeat(16)}${'0'.repeat(15)}1`
+
+  for (let n = 0; n < 60; n += 1) await pairs.get({ traceparent: `00-${traceId}-${'b'.repeat(16)}-01` })
+  await pairs.running.drain()
+
+  assertComplete(pairs.spans)
+  const roots = pairs.spans.filter(({ parentSpanId }) => parentSpanId === undefined)
+  assert.ok(roots.length > 0 && roots.length < 60, `${roots.length} of 60 were sampled`)
+  assert.ok(roots.every((span) => span.name === 'GET /get' && span.traceId !== traceId))
+})
+
+test('invalid variables are reported together, without their secrets', async () => {
+  const environment = {
+    HOLDFAST_LOG_LEVEL: 'loud',
+    OTEL_TRACES_EXPORTER: 'otlp',
+    OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc',
+    OTEL_EXPORTER_OTLP_HEADERS: 's3cr3t',
+  }
+
+  await assert.rejects(serve(pair, { environment }), {
+    code: 'HF_CONFIG_INVALID',
+    message: /^(?!.*s3cr3t).*LOG_LEVEL.*PROTOCOL.*HEADERS/,
+  })
+})
+
+test("an application's SDK is joined in both directions, even if it is registered late", async (t) => {
+  await using pairs = await start()
+  const exporter = new InMemorySpanExporter()
+  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }))
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  // This is where and how the instrumentation of undici records a request.
+  const instrument = (): void => trace.getTracer('undici').startSpan('duplicate').end()
+  subscribe('undici:request:create', instrument)
+  t.after(() => {
+    unsubscribe('undici:request:create', instrument)
+    trace.disable()
+    context.disable()
+  })
+  const wrapped = wrap(toBack, { get: async () => inSpan('driver', async () => 1) })
+
+  await inSpan('job', async () => Promise.all([pairs.call(), wrapped.get({})]))
+  await pairs.running.drain()
+
+  const spans = exporter.getFinishedSpans().map((span) => ({
+    ...(pairs.spans[0] ?? assert.fail('onSpan receives the spans too')),
+    ...span.spanContext(),
+    name: span.name,
+    parentSpanId: span.parentSpanContext?.spanId ?? '',
+  }))
+  assert.equal(
+    pathsTo(spans, 'SELECT').at(-1),
+    'job > call front.get > front/get > front/get > own work > call back.get > back/get > back/get > SELECT',
+  )
+  assert.deepEqual(pathsTo(spans, 'driver'), ['job > call back.get > back/get > driver'])
+  assert.deepEqual(pathsTo(spans, 'duplicate'), [])
+})
+
+test('in production, handlers and the framework write JSON lines without any setup', async () => {
+  const program = `
+    import { serve } from 'holdfast/node'
+    import { tracedShop } from './test/support/traced-shop.ts'
+    const running = await serve(tracedShop)
+    const headers = { 'content-type': 'application/json', 'idempotency-key': 'k' }
+    const post = (body) => fetch(running.origin + '/place', { method: 'POST', headers, body })
+    await post('{}')
+    for (let n = 0; n < 20 && !(await post('{"id":"o1"}')).ok; n += 1);
+    await running.drain()`
+  const env = { NODE_ENV: 'production', HOLDFAST_ALLOW_PLAINTEXT: 'true', PORT: '0', DATABASE_URL: await freshPostgresUrl() }
+  const flags = ['--conditions=holdfast-src', '--input-type=module', '--eval', program]
+
+  const { stdout } = await promisify(execFile)(process.execPath, flags, { env })
+
+  const lines = stdout.trim().split('\n').map((line): Record<string, string> => JSON.parse(line))
+  for (const message of ['command', 'request failed']) {
+    const line = lines.find(({ msg }) => msg === message) ?? assert.fail(stdout)
+    assert.deepEqual([line['service'], line['operation'], line['caller']], ['shop', 'shop.place', 'public'])
+    assert.match(`${line['trace_id']} ${line['span_id']}`, /^[0-9a-f]{32} [0-9a-f]{16}$/)
+  }
+  assert.ok(lines.some(({ msg, level }) => msg === 'service stopped' && level === 'info'))
+})

@@ -1,0 +1,98 @@
+/**
+ * A system with every kind of handler. Each one logs a line that names its kind.
+ */
+import {
+  command,
+  contract,
+  edge,
+  event,
+  leader,
+  query,
+  saga,
+  schedule,
+  service,
+  sql,
+  subscribe,
+  subscribeBatch,
+  system,
+  withPrepare,
+} from 'holdfast'
+import { z } from 'zod'
+
+const database = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
+const Item = z.object({ id: z.string() })
+const change = () => command({ input: Item, idempotencyKey: 'from-caller' })
+
+/** The contract of the service that the others depend on. */
+export const stock = contract('stock', {
+  take: change(),
+  giveBack: change(),
+  count: query({ input: Item, output: z.int() }),
+})
+
+/** The contract of the service that clients call. */
+export const shop = contract('shop', {
+  place: command({ input: Item, idempotencyKey: 'from-caller', http: { route: 'POST /place' } }),
+  placed: event({ payload: Item, orderingKey: ({ id }) => id }),
+  shipped: event({ payload: Item, orderingKey: ({ id }) => id }),
+})
+
+const toStock = edge(stock, { only: 'all', deadline: '2s' })
+
+/** Waits for three days, and is then compensated if the ID starts with `bad`. */
+const ship = saga(shop, database, {
+  name: 'ship',
+  state: Item,
+  id: ({ id }) => id,
+  timeout: '7d',
+  steps: (steps) =>
+    steps
+      .call('take', toStock.take, {
+        input: ({ state }) => state,
+        compensate: { operation: toStock.giveBack, input: ({ state }) => state },
+      })
+      .sleep('wait', '3d')
+      .local('finish', ({ state, emit, abort, log }) => {
+        log.info('saga step')
+        return state.id.startsWith('bad') ? abort('bad') : emit.shipped(state)
+      }),
+})
+
+const shopService = service(shop, database, {
+  uses: [toStock],
+  sagas: [ship],
+  handlers: {
+    place: withPrepare(
+      async ({ input, call, log }) => {
+        log.info('prepare')
+        await call(toStock.count, input)
+      },
+      async ({ tx, input, emit, sagas, log }) => {
+        await tx.query(`select $1::text, 'private literal'`, ['private parameter'])
+        log.info('command', { id: input.id })
+        emit.placed(input)
+        await sagas.start(ship, input)
+      },
+    ),
+  },
+})
+
+const stockService = service(stock, database, {
+  handlers: {
+    take: () => {},
+    giveBack: () => {},
+    count: ({ log }) => {
+      log.info('query')
+      return 1
+    },
+  },
+  subscriptions: [
+    subscribeBatch(shop.placed, ({ log }) => log.info('batch')),
+    subscribe(shop.shipped, ({ log }) => log.info('subscription')),
+  ],
+  schedules: [schedule('daily', { cron: '0 3 * * *' }, ({ log }) => log.info('schedule'))],
+  leaders: [leader('sweep', { every: '12h' }, ({ log }) => log.info('leader'))],
+})
+
+/** The system. */
+export const tracedShop = system('traced', { services: [shopService, stockService] })
