@@ -20,6 +20,14 @@ export const targets: readonly Target[] = [
     bound: { atMost: 1.25 },
   },
   {
+    description: 'CPU per call with 10% tracing, metrics and logs, relative to Fastify with the same',
+    benchmark: 'call',
+    metric: 'cpuUs',
+    subject: 'holdfast, telemetry',
+    reference: { subject: 'fastify + undici, telemetry' },
+    bound: { atMost: 1 },
+  },
+  {
     description: 'Multiplexed calls per second, relative to Moleculer with its policies',
     benchmark: 'call',
     metric: 'rate32',

@@ -3,7 +3,9 @@
  *
  * The primary metric is the CPU time of both processes, which depends less on other load than throughput does.
  */
+import { once } from 'node:events'
 import { mkdtempDisposableSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
@@ -55,6 +57,9 @@ export const call: Benchmark = {
     subject('moleculer (TCP)', 'peer'),
     subject('nestjs (TCP)', 'peer'),
     subject('grpc-js', 'peer'),
+    // These two export traces, record metrics and write logs.
+    subject('holdfast, telemetry', 'other'),
+    subject('fastify + undici, telemetry', 'other'),
     // These two use PostgreSQL, so they are comparable only with each other.
     subject('holdfast, transfer', 'other', { usesDatabase: true }),
     subject('fastify + pg, transfer', 'other', { usesDatabase: true }),
@@ -73,12 +78,21 @@ export async function startPair(
   name: string,
   { databaseUrl = '', flags }: { databaseUrl?: string; flags?: readonly string[] },
 ): Promise<Pair> {
-  const tlsArguments = name.endsWith('mutual TLS') ? [await createCertificates(resources)] : []
+  const extra = name.endsWith('mutual TLS') ? [await createCertificates(resources)] : []
+  if (name.endsWith('telemetry')) extra.push(await startCollector(resources))
   const start = (file: string, argument: string): Promise<Child> =>
-    startChild(resources, new URL(file, import.meta.url), [name, argument, ...tlsArguments], flags)
+    startChild(resources, new URL(file, import.meta.url), [name, argument, ...extra], flags)
   const server = await start('./server.ts', databaseUrl)
   const client = await start('./client.ts', String(valueOf(await server.run('port'), 'port')))
   return { server, client }
+}
+
+/** Starts an OTLP collector that discards everything, and returns its origin. */
+async function startCollector(resources: AsyncDisposableStack): Promise<string> {
+  const server = createServer((request, response) => request.resume().on('end', () => response.end()))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  resources.defer(() => server.close().closeAllConnections())
+  return `http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}`
 }
 
 /** Issues the certificates of `echo` and `bench`, and returns their folder. */

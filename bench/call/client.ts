@@ -1,6 +1,6 @@
 /**
  * The client process of the `call` and `growth` benchmarks. Arguments: the subject's name, the server's port,
- * and the folder of the certificates if the subject uses mutual TLS.
+ * and the folder of the certificates if the subject uses mutual TLS, or the collector if it uses telemetry.
  *
  * The load is a closed loop: each caller sends its next request when the previous one completes.
  */
@@ -70,6 +70,8 @@ async function createCall(): Promise<Call> {
   if (name === 'holdfast') return (await import('./echo.ts')).echoClient(port, 'http')
   if (name === 'holdfast, mutual TLS')
     return (await import('./echo.ts')).echoClient(port, 'http', certs)
+  if (name === 'holdfast, telemetry')
+    return (await import('./observed-echo.ts')).observedClient(port, certs ?? '')
   if (name === 'holdfast, mux') return (await import('./echo.ts')).echoClient(port, 'mux')
   if (name === 'holdfast, transfer') return (await import('./transfer.ts')).transferClient(port)
   type Factory = (port: number, input: unknown, certs?: string) => Promise<Call>

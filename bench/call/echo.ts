@@ -24,7 +24,8 @@ import type { Network } from '../../packages/holdfast/src/world/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 
-const echo = contract('echo', {
+/** The contract of the echo service. */
+export const echo = contract('echo', {
   call: query({
     input: z.object({ id: z.string(), n: z.int(), items: z.array(z.string()), note: z.string() }),
     output: z.object({ ok: z.boolean(), id: z.string(), n: z.int(), count: z.int() }),

@@ -1,6 +1,6 @@
 /**
  * The server process of the `call` and `growth` benchmarks. Arguments: the subject's name, a database URL, and the
- * folder of the certificates if the subject uses mutual TLS.
+ * folder of the certificates if the subject uses mutual TLS, or the collector if it uses telemetry.
  */
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
@@ -20,6 +20,8 @@ serve({
 /** Imports only the code under test. Returns the port. */
 async function startServer(): Promise<number> {
   if (name === 'holdfast, transfer') return (await import('./transfer.ts')).startTransferServer(url)
+  if (name === 'holdfast, telemetry')
+    return (await import('./observed-echo.ts')).startObservedServer(certs ?? '')
   if (name.startsWith('holdfast')) return (await import('./echo.ts')).startEchoServer(certs)
   type Factory = (port: number, database: unknown, certs?: string) => Promise<number>
   const start = await loadPeer<Factory>('call.js', 'servers', name)

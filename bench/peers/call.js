@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { rpcClients, rpcServers } from './rpc.js'
+import { instrument } from './telemetry.js'
 import { inTransaction } from './transaction.js'
 
 const KEEP_ALIVE_MS = 60_000
@@ -81,6 +82,19 @@ export const servers = {
     const app = fastify({ keepAliveTimeout: KEEP_ALIVE_MS })
     const schema = { body: requestSchema, response: { 200: responseSchema } }
     app.post('/call', { schema }, async (request) => echo(request.body))
+    await app.listen({ port: 0, host: '127.0.0.1' })
+    return app.server.address().port
+  },
+
+  async 'fastify + undici, telemetry'(_port, _database, collector) {
+    const { fastify } = instrument(collector)('fastify')
+    // Both subjects write one line per request, from the handler.
+    const app = fastify({ keepAliveTimeout: KEEP_ALIVE_MS, logger: true, disableRequestLogging: true })
+    const schema = { body: requestSchema, response: { 200: responseSchema } }
+    app.post('/call', { schema }, async (request) => {
+      request.log.info({ id: request.body.id }, 'echo')
+      return echo(request.body)
+    })
     await app.listen({ port: 0, host: '127.0.0.1' })
     return app.server.address().port
   },
@@ -162,6 +176,10 @@ export const clients = {
   'node:https + undici, mutual TLS': (port, input, certs) =>
     undiciClient(port, () => input, readTls(certs, 'bench')),
   'fastify + undici': (port, input) => undiciClient(port, () => input),
+  'fastify + undici, telemetry': (port, input, collector) => {
+    instrument(collector)
+    return undiciClient(port, () => input)
+  },
   'hono + undici': (port, input) => undiciClient(port, () => input),
   'fastify + pg, transfer': undiciClient,
 

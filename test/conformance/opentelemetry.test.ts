@@ -26,7 +26,9 @@ const toBack = edge(back, { only: 'all', deadline: '30s', transport: 'http' })
 const toFront = edge(front, { only: 'all', deadline: '60s' })
 
 async function inSpan<T>(name: string, work: () => Promise<T>): Promise<T> {
-  return trace.getTracer('app').startActiveSpan(name, async (span) => work().finally(() => span.end()))
+  return trace
+    .getTracer('app')
+    .startActiveSpan(name, async (span) => work().finally(() => span.end()))
 }
 
 const pair = system('pair', {
@@ -34,6 +36,7 @@ const pair = system('pair', {
   services: [
     service(front, database, {
       uses: [toBack],
+      authorize: { get: 'anyone' },
       handlers: {
         get: withPrepare(
           async ({ call }) => inSpan('own work', async () => call(toBack.get, {})),
@@ -51,7 +54,12 @@ async function start(variables: Readonly<Record<string, string>> = {}) {
   const spans: FinishedSpan[] = []
   const errors: string[] = []
   const running = await serve(pair, {
-    environment: { PORT: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000', DATABASE_URL: await freshPostgresUrl(), ...variables },
+    environment: {
+      PORT: '0',
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+      DATABASE_URL: await freshPostgresUrl(),
+      ...variables,
+    },
     onSpan: (span) => spans.push(span),
     onLog: ({ level, operation = '' }) => level === 'error' && errors.push(operation),
   })
@@ -92,7 +100,10 @@ test('the endpoint variable is enough, and draining sends the last spans', async
   const { headers, body } = collector.exports[0] ?? assert.fail()
   assert.deepEqual([headers['content-type'], headers['x-key']], ['application/x-protobuf', 'a b'])
   assertComplete(pairs.spans)
-  assert.equal(pathsTo(pairs.spans, 'SELECT').at(-1), 'front/get > call back.get > back/get > back/get > SELECT')
+  assert.equal(
+    pathsTo(pairs.spans, 'SELECT').at(-1),
+    'front/get > call back.get > back/get > back/get > SELECT',
+  )
   for (const { spanId } of pairs.spans) assert.ok(body.includes(Buffer.from(spanId, 'hex')))
   assert.ok(body.includes('staging'))
 })
@@ -132,10 +143,14 @@ test('an unreachable collector is logged once', async () => {
 })
 
 test('a public client cannot force sampling, and each sampled trace is complete', async () => {
-  await using pairs = await start({ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.5' })
+  await using pairs = await start({
+    OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
+    OTEL_TRACES_SAMPLER_ARG: '0.5',
+  })
   const traceId = `${'a'.repeat(16)}${'0'.repeat(15)}1`
 
-  for (let n = 0; n < 60; n += 1) await pairs.get({ traceparent: `00-${traceId}-${'b'.repeat(16)}-01` })
+  for (let n = 0; n < 60; n += 1)
+    await pairs.get({ traceparent: `00-${traceId}-${'b'.repeat(16)}-01` })
   await pairs.running.drain()
 
   assertComplete(pairs.spans)
@@ -161,7 +176,9 @@ test('invalid variables are reported together, without their secrets', async () 
 test("an application's SDK is joined in both directions, even if it is registered late", async (t) => {
   await using pairs = await start()
   const exporter = new InMemorySpanExporter()
-  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }))
+  trace.setGlobalTracerProvider(
+    new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }),
+  )
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   // This is where and how the instrumentation of undici records a request.
   const instrument = (): void => trace.getTracer('undici').startSpan('duplicate').end()
@@ -200,15 +217,26 @@ test('in production, handlers and the framework write JSON lines without any set
     await post('{}')
     for (let n = 0; n < 20 && !(await post('{"id":"o1"}')).ok; n += 1);
     await running.drain()`
-  const env = { NODE_ENV: 'production', HOLDFAST_ALLOW_PLAINTEXT: 'true', PORT: '0', DATABASE_URL: await freshPostgresUrl() }
+  const env = {
+    NODE_ENV: 'production',
+    HOLDFAST_ALLOW_PLAINTEXT: 'true',
+    PORT: '0',
+    DATABASE_URL: await freshPostgresUrl(),
+  }
   const flags = ['--conditions=holdfast-src', '--input-type=module', '--eval', program]
 
   const { stdout } = await promisify(execFile)(process.execPath, flags, { env })
 
-  const lines = stdout.trim().split('\n').map((line): Record<string, string> => JSON.parse(line))
+  const lines = stdout
+    .trim()
+    .split('\n')
+    .map((line): Record<string, string> => JSON.parse(line))
   for (const message of ['command', 'request failed']) {
     const line = lines.find(({ msg }) => msg === message) ?? assert.fail(stdout)
-    assert.deepEqual([line['service'], line['operation'], line['caller']], ['shop', 'shop.place', 'public'])
+    assert.deepEqual(
+      [line['service'], line['operation'], line['caller']],
+      ['shop', 'shop.place', 'public'],
+    )
     assert.match(`${line['trace_id']} ${line['span_id']}`, /^[0-9a-f]{32} [0-9a-f]{16}$/)
   }
   assert.ok(lines.some(({ msg, level }) => msg === 'service stopped' && level === 'info'))

@@ -14,7 +14,9 @@ import { z } from 'zod'
 const database = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
 const Order = z.object({ n: z.int(), item: z.string(), password: z.string() })
 const stock = contract('stock', { take: command({ input: Order, idempotencyKey: 'from-caller' }) })
-const orders = contract('orders', { place: command({ input: Order, idempotencyKey: 'from-caller' }) })
+const orders = contract('orders', {
+  place: command({ input: Order, idempotencyKey: 'from-caller' }),
+})
 const toStock = edge(stock, { only: 'all', deadline: '2s' })
 
 type Write = (log: Logger, message: string, fields: object) => void
@@ -46,7 +48,7 @@ async function placeOrders(write: Write): Promise<readonly LogRecord[]> {
   await simulate(system('shop', { services: [ordersService, stockService] }), {
     seeds: 1,
     faults: [],
-    allow: { handlerFailures: ['stock.take'] },
+    allow: { errors: [{ operation: 'stock.take', error: /./ }] },
     onLog: (record) => records.push(record),
     workload: async (w) =>
       w.concurrently(10, async (n) => {
@@ -60,7 +62,9 @@ async function placeOrders(write: Write): Promise<readonly LogRecord[]> {
 test('with a plain logger, nothing ties the failure to its order, and secrets leak', async () => {
   const lines: string[] = []
 
-  await placeOrders((_log, message, fields) => lines.push(`${message} ${inspect(fields, { depth: 5 })}`))
+  await placeOrders((_log, message, fields) =>
+    lines.push(`${message} ${inspect(fields, { depth: 5 })}`),
+  )
 
   const failure = lines.find((line) => line.startsWith('no such item')) ?? assert.fail()
   assert.doesNotMatch(failure, /[0-9a-f]{32}|n: 7/)
@@ -79,7 +83,10 @@ test('with log, the trace ID leads from the failure to its order, and nothing le
   )
   const reported = related.find(({ message }) => message === 'operation failed') ?? assert.fail()
   for (const { service: name, operation, caller, spanId } of [failure, reported])
-    assert.deepEqual([name, operation, caller, spanId], ['stock', 'stock.take', 'orders', failure.spanId])
+    assert.deepEqual(
+      [name, operation, caller, spanId],
+      ['stock', 'stock.take', 'orders', failure.spanId],
+    )
   assert.match(JSON.stringify(reported.fields), /22P02/)
   assert.doesNotMatch(JSON.stringify(records), /hunter2/)
   const fromStock = records.filter(({ service: name }) => name === 'stock')

@@ -44,7 +44,7 @@ async function traceOrder({ dropsContext }: { readonly dropsContext: boolean }) 
   resources.defer(async () => running.drain())
   for (const { name, origin } of running.services) origins.set(name, origin)
   await placeOrder(running.origin, staffToken())
-  await eventually('the ledger has booked the order', () => isBooked, 60_000)
+  await eventually('the ledger has booked the order', () => isBooked)
   await running.drain()
   const text = collector.exports.map(({ body }) => body.toString()).join('\n')
   const exported = readOtlp(text, 'export')
@@ -76,18 +76,31 @@ test('one trace follows an order through its saga, calls, events and SQL', async
     'ledger: process orders.paid',
     'ledger: INSERT entries',
   ]
-  assert.deepEqual(expected.filter((name) => !names.has(name)), [])
+  assert.deepEqual(
+    expected.filter((name) => !names.has(name)),
+    [],
+  )
   const ids = new Set(exported.spans.map(({ id }) => id))
   assert.equal(ids.size, exported.spans.length)
-  assert.deepEqual(exported.spans.filter(({ parent }) => parent !== undefined && !ids.has(parent)), [])
+  assert.deepEqual(
+    exported.spans.filter(({ parent }) => parent !== undefined && !ids.has(parent)),
+    [],
+  )
   assert.doesNotMatch(text, /apple|tester|eyJ/)
 
   const declared = new Set([
     ...market.eventEdges.map(({ source, target }) => `event ${source}>${target}`),
-    ...market.services.flatMap(({ name, uses }) => uses.map((each) => `call ${name}>${each['~edge'].target}`)),
+    ...market.services.flatMap(({ name, uses }) =>
+      uses.map((each) => `call ${name}>${each['~edge'].target}`),
+    ),
   ])
-  const observed = buildTraceMap(exported).edges.map((each) => `${each.kind} ${each.source}>${each.target}`)
-  assert.deepEqual(observed.filter((edge) => !declared.has(edge)), [])
+  const observed = buildTraceMap(exported).edges.map(
+    (each) => `${each.kind} ${each.source}>${each.target}`,
+  )
+  assert.deepEqual(
+    observed.filter((edge) => !declared.has(edge)),
+    [],
+  )
   for (const edge of ['call orders>payments', 'call payments>provider', 'event orders>ledger'])
     assert.ok(observed.includes(edge), edge)
 })

@@ -11,7 +11,7 @@ import { shop, tracedShop } from '../support/traced-shop.ts'
 const scenario: SimulateOptions = {
   seeds: [1],
   faults: [],
-  instances: 2,
+  instances: { shop: 2, stock: 2 },
   workload: async (w) => {
     await w.concurrently(6, async (n) => {
       const [input, key] = [{ id: n === 0 ? 'bad' : `o${n}` }, { idempotencyKey: `k${n}` }]
@@ -61,7 +61,9 @@ test('every kind of handler logs with the span, service, operation and caller', 
 
   const own = lines.filter(({ eventType }) => eventType === undefined)
   const described = own.map((line) => {
-    const span = spans.find(({ spanId, traceId }) => spanId === line.spanId && traceId === line.traceId)
+    const span = spans.find(
+      ({ spanId, traceId }) => spanId === line.spanId && traceId === line.traceId,
+    )
     assert.equal(span?.attributes['holdfast.operation'], line.operation)
     return `${line.message}: ${span?.name} in ${line.service} for ${line.caller}`
   })
@@ -77,17 +79,20 @@ test('every kind of handler logs with the span, service, operation and caller', 
   ])
 })
 
-for (const broker of ['http', 'nats'] as const) {
-  test(`no parent is missing across retries, duplicates and batches over ${broker}`, async () => {
+for (const [name, transport] of [['HTTP', {}], ['a broker', { broker: 'faulty' }]] as const) {
+  test(`no parent is missing across retries, duplicates and batches over ${name}`, async () => {
     const faults = ['request-loss', 'response-loss', 'duplicate'] as const
-    const { spans } = await observe({ seeds: [2, 3], faults, broker })
+    const { spans } = await observe({ seeds: [2, 3], faults, ...transport })
 
     assertComplete(spans)
     const retries = spans.filter(
       ({ kind, attributes }) => kind === 'client' && Number(attributes['holdfast.attempt']) > 1,
     )
     assert.ok(retries.length > 0, 'a call was retried')
-    assert.ok(spans.some(({ links }) => links.length > 0), 'a batch had several events')
+    assert.ok(
+      spans.some(({ links }) => links.length > 0),
+      'a batch had several events',
+    )
   })
 }
 

@@ -3,6 +3,7 @@
  */
 import {
   command,
+  compensation,
   contract,
   edge,
   event,
@@ -26,7 +27,7 @@ const change = () => command({ input: Item, idempotencyKey: 'from-caller' })
 /** The contract of the service that the others depend on. */
 export const stock = contract('stock', {
   take: change(),
-  giveBack: change(),
+  giveBack: compensation('take'),
   count: query({ input: Item, output: z.int() }),
 })
 
@@ -49,7 +50,7 @@ const ship = saga(shop, database, {
     steps
       .call('take', toStock.take, {
         input: ({ state }) => state,
-        compensate: { operation: toStock.giveBack, input: ({ state }) => state },
+        compensate: toStock.giveBack,
       })
       .sleep('wait', '3d')
       .local('finish', ({ state, emit, abort, log }) => {
@@ -61,6 +62,7 @@ const ship = saga(shop, database, {
 const shopService = service(shop, database, {
   uses: [toStock],
   sagas: [ship],
+  authorize: { place: 'anyone' },
   handlers: {
     place: withPrepare(
       async ({ input, call, log }) => {

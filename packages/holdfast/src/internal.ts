@@ -200,4 +200,11 @@ export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
 export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
 export { leaderOperation } from './model/index.ts'
 export { keyScopeOf } from './model/index.ts'
-export { type FinishedSpan, LocalTracer, type LogListener, type LogRecord, type SpanListener, withEventLog } from './telemetry/index.ts'
+export {
+  type FinishedSpan,
+  LocalTracer,
+  type LogListener,
+  type LogRecord,
+  type SpanListener,
+  withEventLog,
+} from './telemetry/index.ts'

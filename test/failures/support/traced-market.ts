@@ -23,7 +23,9 @@ export async function startHeaderDroppingProxy(
   target: () => string,
 ): Promise<string> {
   const isForwarded = (name: string): boolean => /^(holdfast-|content-type|idempotency)/.test(name)
-  return listen(resources, async (request) => fetch(await toRequest(target(), request, isForwarded)))
+  return listen(resources, async (request) =>
+    fetch(await toRequest(target(), request, isForwarded)),
+  )
 }
 
 /** Orders an apple. A loaded machine can reject the first attempts. */

@@ -128,7 +128,14 @@ export function buildCluster(options: ClusterOptions): Cluster {
       scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
       options.onTelemetry?.(event)
     }
-  const shared = { replicas, discovery, createTelemetryListener, ready, started, observers: options }
+  const shared = {
+    replicas,
+    discovery,
+    createTelemetryListener,
+    ready,
+    started,
+    observers: options,
+  }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
     const hasProgram = databaseUsers.some((each) => 'program' in each)
@@ -313,7 +320,12 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      ...createInstruments(options.observers, incarnation, service.name, createTelemetryListener(name)),
+      ...createInstruments(
+        options.observers,
+        incarnation,
+        service.name,
+        createTelemetryListener(name),
+      ),
       access: options.access,
       broker: options.broker?.connect(incarnation),
       environment: {

@@ -2,7 +2,13 @@
  * The options and result types of a simulation.
  */
 import type { Environment, Override } from 'holdfast'
-import type { Duration, LogListener, SpanListener, System, TelemetryListener } from 'holdfast/internal'
+import type {
+  Duration,
+  LogListener,
+  SpanListener,
+  System,
+  TelemetryListener,
+} from 'holdfast/internal'
 import type { BrokerMode } from './network/broker.ts'
 import type { Checks } from './invariants/invariants.ts'
 import type { FaultTargets, FaultCoverage } from './faults/coverage.ts'

@@ -101,7 +101,12 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
-  const instruments = new Instruments({ ...options, environment, system: system.name, services: config.services })
+  const instruments = new Instruments({
+    ...options,
+    environment,
+    system: system.name,
+    services: config.services,
+  })
   const { onTelemetry } = instruments
   await instruments.open()
   const network = httpNetwork()

@@ -4,7 +4,10 @@ import { sanitizeSql } from './statement-span.ts'
 
 test('literals and comments are removed, and identifiers and placeholders are kept', () => {
   for (const [text, expected] of [
-    [`select a1, "it's" from t2 where x = $12 and y = 'o''b'`, `select a1, "it's" from t2 where x = $12 and y = ?`],
+    [
+      `select a1, "it's" from t2 where x = $12 and y = 'o''b'`,
+      `select a1, "it's" from t2 where x = $12 and y = ?`,
+    ],
     [String.raw`select E'a\'secret', 'a\', 'secret'`, 'select ?, ?, ?'],
     [String.raw`select date'a\', 'secret'`, 'select date?, ?'],
     ["select $$it's$$, $a$ $$ secret $b$ $a$, a$b$c", 'select ?, ?, a$b$c'],

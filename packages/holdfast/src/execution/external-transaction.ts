@@ -66,7 +66,15 @@ export interface Emitted {
  */
 export function outboxOf<C extends Contract>(
   contract: C,
-  { system, world, tracer }: { readonly system: System; readonly world: Pick<World, 'clock' | 'random'>; readonly tracer?: Tracer },
+  {
+    system,
+    world,
+    tracer,
+  }: {
+    readonly system: System
+    readonly world: Pick<World, 'clock' | 'random'>
+    readonly tracer?: Tracer
+  },
 ): Outbox<C> {
   const { name, operations } = contract['~contract']
   const service = system.services.find((each) => each.name === name)
@@ -79,7 +87,15 @@ export function outboxOf<C extends Contract>(
   const database = {}
   // Holdfast cannot know whether the caller commits, so it reports no telemetry and does not wake
   // the relay.
-  const serviceContext = { service, system, world, database, tracer, onTelemetry: () => {}, wake: () => {} }
+  const serviceContext = {
+    service,
+    system,
+    world,
+    database,
+    tracer,
+    onTelemetry: () => {},
+    wake: () => {},
+  }
   const edges = system.eventEdges.filter(({ source }) => source === name)
   const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
   const emit =

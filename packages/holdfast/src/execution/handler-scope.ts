@@ -2,7 +2,12 @@
  * Builds the part of a handler's context that every read-write transaction has.
  */
 import { confineToTenant } from '../auth/index.ts'
-import { type BindToContext, captureContext, createLogger, currentPrincipal } from '../telemetry/index.ts'
+import {
+  type BindToContext,
+  captureContext,
+  createLogger,
+  currentPrincipal,
+} from '../telemetry/index.ts'
 import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
 import type { Logger, Principal, SagaWriter, Use } from '../model/index.ts'

@@ -54,7 +54,9 @@ export async function runRound(
   const report = (error: unknown): void => {
     const code = isHoldfastError(error) ? error.code : undefined
     const { traceId } = trace
-    runInContext(context, () => onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId }))
+    runInContext(context, () =>
+      onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId }),
+    )
   }
   try {
     await runInContext(context, async () => {

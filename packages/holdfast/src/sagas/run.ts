@@ -28,7 +28,14 @@ import {
 } from '../model/index.ts'
 import { withInternalOptions } from '../rpc/index.ts'
 import { toSchemaInput } from '../serialization/index.ts'
-import { childTrace, endWith, parseTraceparent, runInContext, type TelemetryEvent, type Trace } from '../telemetry/index.ts'
+import {
+  childTrace,
+  endWith,
+  parseTraceparent,
+  runInContext,
+  type TelemetryEvent,
+  type Trace,
+} from '../telemetry/index.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
 import {
@@ -341,7 +348,12 @@ class SagaRun {
     const { principal } = this.#claimed.context
     const operation = this.#operation(step.name)
     const sagaAttempt = { saga: this.#claimed.name, id: this.#claimed.id, path, isCompensation }
-    const span = startStepSpan(tracer, this.#parent, { ids, operation, step: step.name, ...sagaAttempt })
+    const span = startStepSpan(tracer, this.#parent, {
+      ids,
+      operation,
+      step: step.name,
+      ...sagaAttempt,
+    })
     const context = { trace: span ?? ids, deadline: undefined, principal, operation, sagaAttempt }
     return endWith(span, runInContext(context, work))
   }

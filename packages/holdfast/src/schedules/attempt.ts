@@ -43,7 +43,13 @@ export async function runAttempt(attempt: Attempt): Promise<void> {
     'holdfast.attempt': state.attempts,
   }
   const name = `schedule ${declared.name}`
-  const span = tracer?.start(undefined, { name, kind: 'internal', attributes, ids, isDetached: true })
+  const span = tracer?.start(undefined, {
+    name,
+    kind: 'internal',
+    attributes,
+    ids,
+    isDetached: true,
+  })
   const trace = span ?? ids
   const { traceId } = trace
   const startedMs = world.clock.monotonicMs()

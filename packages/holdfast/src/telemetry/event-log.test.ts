@@ -7,7 +7,11 @@ test('a flood of one message is limited and counted, and does not hide a dead le
   let [nowMs, passedOn] = [0, 0]
   const records: LogRecord[] = []
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs }
-  const listener = withEventLog(() => (passedOn += 1), { level: 'info', write: (each) => records.push(each) }, clock)
+  const listener = withEventLog(
+    () => (passedOn += 1),
+    { level: 'info', write: (each) => records.push(each) },
+    clock,
+  )
   const failure = {
     type: 'event.delivery_failed',
     service: 'a',

@@ -43,7 +43,9 @@ export function withEventLog(
       const message = messageOf(event)
       const suppressed = level === 'debug' ? 0 : admit(`${event.service} ${level} ${message}`)
       if (suppressed >= 0)
-        writeRecord(sink, () => toRecord(event, { timeMs: clock.wallMs(), level, message }, suppressed))
+        writeRecord(sink, () =>
+          toRecord(event, { timeMs: clock.wallMs(), level, message }, suppressed),
+        )
     }
     return next(event)
   }

@@ -29,6 +29,12 @@ export {
 export type { LogLevel, LogListener, LogRecord } from './log.ts'
 export type { FinishedSpan, SpanAttributes, SpanKind, SpanLink, SpanListener } from './span.ts'
 export { withEventLog } from './event-log.ts'
-export { LocalSpan, LocalTracer, type Sampling, type SpanOrigin, type SpanOutput } from './local-tracer.ts'
+export {
+  LocalSpan,
+  LocalTracer,
+  type Sampling,
+  type SpanOrigin,
+  type SpanOutput,
+} from './local-tracer.ts'
 export { createLogger, LOG_LEVELS, type LogSink } from './logger.ts'
 export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'

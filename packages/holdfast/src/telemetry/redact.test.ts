@@ -4,10 +4,25 @@ import { redactFields, redactText } from './redact.ts'
 
 test('secrets and payloads are redacted at any depth, and similar names are kept', () => {
   const nested = { headers: { Authorization: 'a', 'x-api-key': 'b', 'Set-Cookie': 'c' } }
-  const fields = { list: [nested], access_token: 'd', input: 1, event: {}, state: 'open', tokens: 3 }
+  const fields = {
+    list: [nested],
+    access_token: 'd',
+    input: 1,
+    event: {},
+    state: 'open',
+    tokens: 3,
+  }
 
   assert.deepEqual(redactFields(fields), {
-    list: [{ headers: { Authorization: '[redacted]', 'x-api-key': '[redacted]', 'Set-Cookie': '[redacted]' } }],
+    list: [
+      {
+        headers: {
+          Authorization: '[redacted]',
+          'x-api-key': '[redacted]',
+          'Set-Cookie': '[redacted]',
+        },
+      },
+    ],
     access_token: '[redacted]',
     input: '[redacted]',
     event: '[redacted]',

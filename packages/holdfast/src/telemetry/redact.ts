@@ -51,7 +51,10 @@ export function redactFields(fields: unknown): Record<string, unknown> {
   const budget = { values: VALUES_MAX }
   if (fields instanceof Error) return redactObject({ error: fields }, 0, budget)
   const isRecord =
-    typeof fields === 'object' && fields !== null && !(Symbol.iterator in fields) && !hasJson(fields)
+    typeof fields === 'object' &&
+    fields !== null &&
+    !(Symbol.iterator in fields) &&
+    !hasJson(fields)
   return redactObject(isRecord ? fields : { value: fields }, 0, budget)
 }
 

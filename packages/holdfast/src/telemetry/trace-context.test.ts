@@ -56,7 +56,11 @@ test('the sampled flag is propagated, and flags that version 00 does not define 
 })
 
 test('an oversized baggage header is dropped, and tracestate is kept', () => {
-  const traceBaggage = readTraceBaggage({ traceparent: VALID, tracestate: 'v=1', baggage: 'a='.padEnd(8_193, 'x') })
+  const traceBaggage = readTraceBaggage({
+    traceparent: VALID,
+    tracestate: 'v=1',
+    baggage: 'a='.padEnd(8_193, 'x'),
+  })
   assert.deepEqual(traceBaggage, { tracestate: 'v=1', baggage: undefined })
   assert.equal(readTraceBaggage({}), undefined)
 })
@@ -72,13 +76,27 @@ const members = (count: number, value: string): string =>
   Array.from({ length: count }, (_, index) => `k${index}=${value}`).join(',')
 
 test('an invalid tracestate is dropped, and so is one without a valid traceparent', () => {
-  for (const invalid of ['A=1', 'a', 'a=', 'a=b=c', '@a=1', 'a =1', 'a=1,a=2', 'a=é', ',', members(33, '1')])
+  for (const invalid of [
+    'A=1',
+    'a',
+    'a=',
+    'a=b=c',
+    '@a=1',
+    'a =1',
+    'a=1,a=2',
+    'a=é',
+    ',',
+    members(33, '1'),
+  ])
     assert.equal(stateOf(invalid), undefined, invalid)
   assert.equal(stateOf('a=1', 'nonsense'), undefined)
   assert.equal(stateOf('a=1 ,\t, t@v= 2'), 'a=1,t@v= 2')
 })
 
 test('a long tracestate loses whole members, starting with the long ones', () => {
-  assert.equal(stateOf(`big=${'x'.repeat(256)},${members(30, 'x'.repeat(10))}`), members(30, 'x'.repeat(10)))
+  assert.equal(
+    stateOf(`big=${'x'.repeat(256)},${members(30, 'x'.repeat(10))}`),
+    members(30, 'x'.repeat(10)),
+  )
   assert.equal(stateOf(members(10, 'x'.repeat(100))), members(4, 'x'.repeat(100)))
 })

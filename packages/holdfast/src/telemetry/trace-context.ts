@@ -84,7 +84,8 @@ export function readTraceBaggage(
 ): TraceBaggage | undefined {
   const { tracestate, baggage } = headers
   if (tracestate === undefined && baggage === undefined) return undefined
-  const hasState = tracestate !== undefined && parseTraceparent(headers['traceparent']) !== undefined
+  const hasState =
+    tracestate !== undefined && parseTraceparent(headers['traceparent']) !== undefined
   return {
     tracestate: hasState ? parseTracestate(tracestate) : undefined,
     baggage: baggage !== undefined && baggage.length > BAGGAGE_CHARS_MAX ? undefined : baggage,

@@ -37,7 +37,8 @@ export function createSender(connect?: Connector): Sender {
     withoutInstrumentation(() => http.send(origin, request))
   const mux = new MuxClient(sendHttp, connect)
   return {
-    send: (origin, request) => request.transport === 'mux' ? mux.send(origin, request) : sendHttp(origin, request),
+    send: (origin, request) =>
+      request.transport === 'mux' ? mux.send(origin, request) : sendHttp(origin, request),
     prepare: async () => http.prepare(),
     async close() {
       mux.close()

@@ -26,5 +26,10 @@ export function wrap<
   Only extends keyof Callable<C> = keyof Callable<C>,
 >(edge: Edge<C, Only>, functions: F, options: Partial<WrapOptions> = {}): Wrapped<C, keyof F> {
   const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
-  return wrapFunctions(edge, functions, { world, ...options }, applicationTracer(options.name ?? 'anonymous'))
+  return wrapFunctions(
+    edge,
+    functions,
+    { world, ...options },
+    applicationTracer(options.name ?? 'anonymous'),
+  )
 }

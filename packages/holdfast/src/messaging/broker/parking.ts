@@ -90,7 +90,8 @@ export class Parking {
       decision?.error ?? null,
       decision?.kind === 'retry' ? decision.delayMs : null,
     ])
-    if (decision !== undefined) inEventContext(traceparent, edge, () => this.#reportFailure(envelope, decision))
+    if (decision !== undefined)
+      inEventContext(traceparent, edge, () => this.#reportFailure(envelope, decision))
     this.#serviceContext.wake()
   }
 

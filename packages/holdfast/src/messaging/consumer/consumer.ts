@@ -112,7 +112,14 @@ export async function receive(
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
     const receivedEvents = await Promise.all(
-      envelopes.map((each) => parseReceivedEvent(delivery, each, traceOf(each), envelopes.length === 1 ? parent : undefined)),
+      envelopes.map((each) =>
+        parseReceivedEvent(
+          delivery,
+          each,
+          traceOf(each),
+          envelopes.length === 1 ? parent : undefined,
+        ),
+      ),
     )
     let duplicates = 0
     await runInKeyOrder(receivedEvents, async (group) => {

@@ -354,13 +354,15 @@ export class Dispatcher {
     )
     await recordFailures(this.#serviceContext.database, this.#edge.name, failures)
     for (const { message, decision } of decisions) {
-      inEventContext(message.headers.traceparent, this.#edge.name, () => this.#serviceContext.onTelemetry({
-        type: 'event.delivery_failed',
-        ...this.#telemetryFields(message),
-        attempts: decision.kind === 'unreachable' ? message.attempts : decision.attempts,
-        retryInMs: this.#retryInMs(decision),
-        error: decision.error,
-      }))
+      inEventContext(message.headers.traceparent, this.#edge.name, () =>
+        this.#serviceContext.onTelemetry({
+          type: 'event.delivery_failed',
+          ...this.#telemetryFields(message),
+          attempts: decision.kind === 'unreachable' ? message.attempts : decision.attempts,
+          retryInMs: this.#retryInMs(decision),
+          error: decision.error,
+        }),
+      )
     }
     return failures.length
   }

@@ -34,7 +34,11 @@ export function endCallSpan(span: Span, result: CallResult | undefined): void {
 }
 
 /** Records each attempt of a sampled call, including those that a policy rejects locally. */
-export function attemptSpanStage({ caller, reference, name }: EdgeRuntime): Interceptor | undefined {
+export function attemptSpanStage({
+  caller,
+  reference,
+  name,
+}: EdgeRuntime): Interceptor | undefined {
   if (caller.tracer === undefined) return undefined
   const method = `${reference.target}/${reference.operation.name}`
   return {

@@ -60,7 +60,15 @@ export function startCall(
     input,
     options,
     abort,
-    trace: span === undefined ? ids : { traceId: span.traceId, spanId: ids.spanId, flags: span.flags, traceBaggage: span.traceBaggage },
+    trace:
+      span === undefined
+        ? ids
+        : {
+            traceId: span.traceId,
+            spanId: ids.spanId,
+            flags: span.flags,
+            traceBaggage: span.traceBaggage,
+          },
     span,
     beganMs,
     untilMs: beganMs + Math.min(deadlineMs, availableMs),

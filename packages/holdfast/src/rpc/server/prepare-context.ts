@@ -3,7 +3,12 @@
  */
 import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
-import { type BindToContext, captureContext, createLogger, currentPrincipal } from '../../telemetry/index.ts'
+import {
+  type BindToContext,
+  captureContext,
+  createLogger,
+  currentPrincipal,
+} from '../../telemetry/index.ts'
 import type { Deadline } from '../../time/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'

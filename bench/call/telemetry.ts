@@ -1,0 +1,33 @@
+/**
+ * The telemetry of the subject `holdfast, telemetry`: 10% of traces exported with OTLP, metrics for
+ * every call, and one log line per request. The peer in `bench/peers/telemetry.js` does the same.
+ */
+import { Instruments } from '../../packages/holdfast/src/adapters/telemetry/instruments.ts'
+import { createRecorder, MemorySink } from '../../packages/holdfast/src/metrics/index.ts'
+import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
+import type { LogSink, TelemetryListener, Tracer } from '../../packages/holdfast/src/telemetry/index.ts'
+
+/** What a server or a client needs to report its work. */
+export interface Telemetry {
+  readonly tracer: Tracer
+  readonly logs: LogSink
+  readonly onTelemetry: TelemetryListener
+}
+
+/** Sets up one service as `serve` does in production. */
+export async function openTelemetry(system: System, service: Service, collector: string): Promise<Telemetry> {
+  const instruments = new Instruments({
+    environment: {
+      NODE_ENV: 'production',
+      OTEL_EXPORTER_OTLP_ENDPOINT: collector,
+      OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
+      OTEL_TRACES_SAMPLER_ARG: '0.1',
+    },
+    system: system.name,
+    services: [service.name],
+    onTelemetry: createRecorder(system, [service], new MemorySink()),
+  })
+  await instruments.open()
+  const { logs, onTelemetry } = instruments
+  return { tracer: instruments.tracerFor(service.name), logs, onTelemetry }
+}
