@@ -75,8 +75,19 @@ export interface ConnectionPool {
    * Omitted if the database has no further connections.
    */
   openDedicated?(): ConnectionPool
+  /** Returns how busy the pool is. Omitted if the pool does not track that. */
+  usage?(): PoolUsage
   /** Closes all connections. Later calls to `acquire` throw HF_DB_UNREACHABLE. */
   close(): Promise<void>
+}
+
+/** How busy a connection pool is. */
+export interface PoolUsage {
+  /** The connections that are acquired. */
+  readonly used: number
+  readonly max: number
+  /** The callers that wait for a connection. */
+  readonly waiting: number
 }
 
 /** Runs statements. Both connections and transactions implement it. */

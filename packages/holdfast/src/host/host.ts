@@ -16,6 +16,7 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
+import { Inspector, type ServiceSnapshot } from '../metrics/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
@@ -84,6 +85,8 @@ export interface ServiceHost {
   drain(): Promise<void>
   /** Returns the resources in use. After draining, any count other than zero indicates a leak. */
   stats(): HostStats
+  /** Returns the service's current state. It never rejects, and takes at most about 2 seconds. */
+  inspect(): Promise<ServiceSnapshot>
 }
 
 /**
@@ -98,8 +101,9 @@ export interface HostStats {
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
-  const onTelemetry = guardListener(options.onTelemetry, service.name)
   const database = openDatabase(connections, world)
+  const inspector = new Inspector(options, database)
+  const onTelemetry = guardListener(inspector.tap(options.onTelemetry), service.name)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -145,6 +149,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
+    inspect: async () => inspector.inspect(rpcServer),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)

@@ -16,6 +16,7 @@ import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { HoldfastError } from '../errors/index.ts'
+import type { ServiceSnapshot } from '../metrics/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
@@ -60,6 +61,8 @@ export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
+  /** Returns the current state of each service in this process. It never rejects. */
+  inspect(): Promise<readonly ServiceSnapshot[]>
   drain(): Promise<void>
 }
 
@@ -125,7 +128,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, drain }
+    return { origin, services, inspect: async () => inspectAll(hosts), drain }
   } catch (error) {
     await drain()
     throw error
@@ -233,6 +236,10 @@ async function startAll(
   })
   const failed = (await Promise.allSettled(starts)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
+}
+
+async function inspectAll(hosts: ReadonlyMap<string, ServiceHost>): Promise<ServiceSnapshot[]> {
+  return Promise.all([...hosts.values()].map(async (host) => host.inspect()))
 }
 
 /** The health port has no authentication, so it must not reach any operation. */

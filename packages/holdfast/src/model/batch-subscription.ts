@@ -57,7 +57,7 @@ export function subscribeBatch<E extends NamedOperation<Event>, C extends Contra
   options: BatchSubscriptionOptions = {},
 ): Subscription<C, Tx> {
   const where = `batch subscription to '${event.contract}.${event.name}'`
-  assertKnownOptions(where, options, ['maxSize', 'onDeadLetter', 'ack'])
+  assertKnownOptions(where, options, ['maxSize', 'onDeadLetter', 'ack', 'objectives'])
   const { maxSize = BATCH_SIZE_MAX } = options
   if (!Number.isInteger(maxSize) || maxSize < 1 || maxSize > BATCH_SIZE_MAX)
     throw invalidDeclaration(

@@ -128,6 +128,12 @@ export {
   describeUnknownOption,
   invalidDeclaration,
 } from './options.ts'
+export type {
+  Objective,
+  OperationObjectives,
+  SubscriptionObjectives,
+  TimeObjective,
+} from './objective.ts'
 export { type Outcome, Refused } from './outcome.ts'
 export type {
   BreakerOption,

@@ -16,12 +16,13 @@ import {
 } from './authorization.ts'
 import type { Contract } from './contract.ts'
 import { checkDependencies, type Dependency } from './dependency.ts'
-import type { Edge } from './edge.ts'
+import type { Callable, Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
 import { assertLeadersFit, type Leader } from './leader.ts'
 import { findRouteProblems } from './http-route.ts'
+import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import type { Saga } from './saga.ts'
@@ -67,6 +68,13 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
   readonly sagas?: readonly Saga[]
   /** The work that only one instance does at a time, declared with `leader`. */
   readonly leaders?: readonly Leader<C, Tx>[]
+  /**
+   * The service level objectives of commands and queries (`docs/slos.md`).
+   *
+   * @example
+   * objectives: { place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } } }
+   */
+  readonly objectives?: { readonly [K in keyof Callable<NoInfer<C>>]?: OperationObjectives }
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -104,6 +112,8 @@ export interface Service extends ServiceAuth {
   readonly subscriptions: readonly Subscription[]
   readonly sagas: readonly Saga[]
   readonly leaders: readonly Leader[]
+  /** The objectives of the service's operations and subscriptions. */
+  readonly objectives: readonly Objective[]
 }
 
 /**
@@ -137,6 +147,7 @@ export function service<C extends Contract, Tx>(
     'quota',
     'serverTiming',
     'team',
+    'objectives',
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
@@ -166,6 +177,7 @@ export function service<C extends Contract, Tx>(
     subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
     sagas,
     leaders: options.leaders ?? [],
+    objectives: resolveObjectives(contract, options.objectives ?? {}, options.subscriptions ?? []),
   })
 }
 

@@ -10,7 +10,8 @@ import {
   toHandler,
   type TransactionContext,
 } from './handler.ts'
-import { assertKnownOptions, assertOneOf } from './options.ts'
+import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
+import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import type { PrincipalContext } from './principal.ts'
 
 /** An event as its subscriber receives it. */
@@ -47,6 +48,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
    * The most events that one handler invocation receives. Present only for a batch subscription.
    */
   readonly maxBatchSize?: number
+  /** Present if the subscription declares a lag objective. */
+  readonly lag?: LagTarget
   /** True if the event is also passed to the sagas that wait for it, in the same transaction. */
   readonly isAwaitedBySaga?: boolean
   /**
@@ -73,7 +76,7 @@ export interface SubscriptionOptions {
    * If any subscription on an edge uses `'end-to-end'`, all events on that edge do. Without a
    * broker, acknowledgement is always end-to-end.
    *
-   * @defaultValue 'broker'
+   * @defaultValue 'broker', or 'end-to-end' if the subscription has `objectives`
    */
   readonly ack?: Acknowledgement
   /**
@@ -87,6 +90,14 @@ export interface SubscriptionOptions {
    * @defaultValue 'structured'
    */
   readonly contentMode?: ContentMode
+  /**
+   * The service level objective of the subscription (`docs/slos.md`). It requires end-to-end
+   * acknowledgement, because lag is measured in the producer's outbox.
+   *
+   * @example
+   * objectives: { lag: { within: '30s', target: 0.999 } }
+   */
+  readonly objectives?: SubscriptionObjectives
 }
 
 /**
@@ -104,7 +115,7 @@ export function subscribe<E extends NamedOperation<Event>, C extends Contract, T
   options: SubscriptionOptions = {},
 ): Subscription<C, Tx> {
   const where = `subscription to '${event.contract}.${event.name}'`
-  assertKnownOptions(where, options, ['onDeadLetter', 'ack', 'contentMode'])
+  assertKnownOptions(where, options, ['onDeadLetter', 'ack', 'contentMode', 'objectives'])
   // The payload is validated against this event's schema before the handler sees it.
   return { event, handler: toHandler(definition), ...resolveDelivery(where, options) }
 }
@@ -117,10 +128,17 @@ export function subscribe<E extends NamedOperation<Event>, C extends Contract, T
 export function resolveDelivery(
   where: string,
   options: SubscriptionOptions,
-): Required<SubscriptionOptions> {
-  const { onDeadLetter = 'block', ack = 'broker', contentMode = 'structured' } = options
+): Pick<Subscription, 'onDeadLetter' | 'ack' | 'contentMode' | 'lag'> {
+  const { onDeadLetter = 'block', contentMode = 'structured', objectives } = options
+  const { ack = objectives === undefined ? 'broker' : 'end-to-end' } = options
   assertOneOf(where, 'onDeadLetter', onDeadLetter, ['block', 'skip'])
   assertOneOf(where, 'ack', ack, ['broker', 'end-to-end'])
   assertOneOf(where, 'contentMode', contentMode, ['structured', 'binary'])
-  return { onDeadLetter, ack, contentMode }
+  if (objectives === undefined) return { onDeadLetter, ack, contentMode }
+  if (ack === 'end-to-end')
+    return { onDeadLetter, ack, contentMode, lag: resolveLag(where, objectives) }
+  throw invalidDeclaration(
+    where,
+    "a lag objective cannot observe events that wait in a broker. Remove `ack: 'broker'`",
+  )
 }

@@ -107,6 +107,7 @@ export function system(
     ...findDuplicateNames([...services, ...externalServices]),
     ...services.flatMap((each) => findProblems(each, reachable)),
     ...findClientProblems(clients, reachable),
+    ...findUnmeasurableObjectives(services, externalServices),
   ]
   if (problems.length > 0) {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
@@ -128,6 +129,16 @@ function findDuplicateNames(all: readonly { readonly name: string }[]): string[]
   return names
     .filter((each, index) => names.indexOf(each) !== index)
     .map((each) => `two services are named '${each}'`)
+}
+
+function findUnmeasurableObjectives(
+  services: readonly Service[],
+  externalServices: readonly ExternalService[],
+): string[] {
+  return services
+    .flatMap(({ objectives }) => objectives)
+    .filter((one) => one.kind === 'lag' && externalServices.some(({ name }) => name === one.producer))
+    .map(({ name }) => `the objective '${name}' cannot be measured, because its producer is external`)
 }
 
 function findClientProblems(

@@ -78,6 +78,9 @@ type State =
   | { readonly name: 'open'; readonly untilMs: number }
   | { readonly name: 'half-open'; readonly round: ProbeRound }
 
+/** Called when a circuit changes its state. */
+export type BreakerListener = (from: State['name'], to: State['name']) => void
+
 const CALLS = 0
 const FAILED = 1
 const FAILED_OR_SLOW = 2
@@ -107,11 +110,13 @@ export const BREAKER_CONSTANTS: Readonly<Record<string, number>> = {
 export class CircuitBreaker {
   readonly #options: Required<BreakerOptions>
   readonly #counts = new SlidingWindow({ ...WINDOW, columns: 3 })
+  readonly #onChange: BreakerListener | undefined
   #state: State = CLOSED
   #permit: BreakerPermit = { generation: 1 }
   #openings = 0
 
-  constructor(options: BreakerOptions = {}) {
+  constructor(options: BreakerOptions = {}, onChange?: BreakerListener) {
+    this.#onChange = onChange
     this.#options = {
       callsMin: 20,
       failureRate: 0.5,
@@ -233,7 +238,9 @@ export class CircuitBreaker {
   }
 
   #enter(state: State): void {
+    const from = this.#state.name
     this.#state = state
     this.#permit = { generation: this.#permit.generation + 1 }
+    if (from !== state.name) this.#onChange?.(from, state.name)
   }
 }

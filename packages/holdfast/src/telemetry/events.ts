@@ -54,6 +54,18 @@ export type TelemetryEvent =
       readonly traceId: string
     }
   | {
+      /**
+       * A circuit breaker changed its state. A breaker covers all endpoints of one operation, or of
+       * one key if the edge declares `breaker.keyBy`. The key is not reported, because it is input.
+       */
+      readonly type: 'breaker'
+      readonly service: string
+      /** As in `call.completed`, such as `orders>payments.charge`. */
+      readonly edge: string
+      readonly from: 'closed' | 'open' | 'half-open'
+      readonly to: 'closed' | 'open' | 'half-open'
+    }
+  | {
       /** The service responded to an incoming request. */
       readonly type: 'request.completed'
       readonly service: string
@@ -64,6 +76,8 @@ export type TelemetryEvent =
       /** The name of the business error, if the response is one. */
       readonly refusal?: string
       readonly replayed: boolean
+      /** Set if the request failed and a public client had asked for a short deadline. */
+      readonly hasShortDeadline?: true
       readonly durationMs: number
       readonly traceId: string
     }

@@ -66,6 +66,8 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `✗ ${event.operation.padEnd(30)} ${event.enforced ? paint('red', 'denied') : paint('yellow', 'would be denied')}  ${event.detail}`
     case 'compensation.unmatched':
       return `↩ ${event.operation.padEnd(30)} ${paint('yellow', 'nothing to undo')}  ${event.reason}`
+    case 'breaker':
+      return `! ${event.edge.padEnd(30)} ${paint(event.to === 'closed' ? 'green' : 'yellow', `circuit ${event.to}`)}`
     case 'saga':
       return describeSaga(event)
     case 'lifecycle':

@@ -149,6 +149,10 @@ class PglitePool implements ConnectionPool {
     )
   }
 
+  usage(): ReturnType<Semaphore['usage']> {
+    return this.#semaphore.usage()
+  }
+
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -121,6 +121,10 @@ class PostgresPool implements ConnectionPool {
     return new PostgresPool(this.#url, 1)
   }
 
+  usage(): ReturnType<Semaphore['usage']> {
+    return this.#semaphore.usage()
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     for (const unlisten of this.#listeners) unlisten()

@@ -5,6 +5,7 @@
  *   P1. At most `slotsMax` slots are held at any time, and at most `waitersMax` callers wait.
  *   P2. Slots are granted in the order of the requests. A caller that timed out never gets a slot.
  */
+import type { PoolUsage } from '../../db/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import type { Timers } from '../../world/index.ts'
 
@@ -36,6 +37,12 @@ export class Semaphore {
   /** True if a slot is free and no caller is waiting. */
   get hasFreeSlot(): boolean {
     return this.#free > 0 && this.#waiters.size === 0
+  }
+
+  /** Returns the slots in use and the callers that wait for one. */
+  usage(): PoolUsage {
+    const max = this.#options.slotsMax
+    return { used: max - this.#free, max, waiting: this.#waiters.size }
   }
 
   /**

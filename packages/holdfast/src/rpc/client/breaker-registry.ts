@@ -12,7 +12,7 @@
  *       starts closed if its key is used again.
  */
 import type { BreakerPolicy } from '../../model/index.ts'
-import { CircuitBreaker } from '../../policy/index.ts'
+import { type BreakerListener, CircuitBreaker } from '../../policy/index.ts'
 
 /**
  * The maximum number of breakers per operation. It bounds memory if `keyBy` returns, for example, a
@@ -20,16 +20,27 @@ import { CircuitBreaker } from '../../policy/index.ts'
  */
 export const BREAKER_KEYS_MAX = 256
 
+/** The number of one call's breakers in each state. Without `breaker.keyBy`, they add up to 1. */
+export interface BreakerCounts {
+  /** Such as `orders>payments.charge`. */
+  readonly edge: string
+  readonly closed: number
+  readonly open: number
+  readonly halfOpen: number
+}
+
 /** Finds the circuit breaker for a call. */
 export class BreakerRegistry {
   readonly #policy: BreakerPolicy
+  readonly #onChange: BreakerListener | undefined
   readonly #shared: CircuitBreaker
   /** Ordered from least to most recently used. */
   readonly #byKey = new Map<string, CircuitBreaker>()
 
-  constructor(policy: BreakerPolicy) {
+  constructor(policy: BreakerPolicy, onChange?: BreakerListener) {
     this.#policy = policy
-    this.#shared = new CircuitBreaker(policy)
+    this.#onChange = onChange
+    this.#shared = new CircuitBreaker(policy, onChange)
   }
 
   /** Returns the breaker for a call with this parsed input. */
@@ -39,8 +50,16 @@ export class BreakerRegistry {
     return keyBy === undefined ? this.#shared : this.#getByKey(keyBy(input as never))
   }
 
+  /** Counts the breakers by state. */
+  count(nowMs: number): Omit<BreakerCounts, 'edge'> {
+    const breakers = this.#byKey.size === 0 ? [this.#shared] : [...this.#byKey.values()]
+    const count = (state: string): number =>
+      breakers.filter((each) => each.state(nowMs) === state).length
+    return { closed: count('closed'), open: count('open'), halfOpen: count('half-open') }
+  }
+
   #getByKey(key: string): CircuitBreaker {
-    const breaker = this.#byKey.get(key) ?? new CircuitBreaker(this.#policy)
+    const breaker = this.#byKey.get(key) ?? new CircuitBreaker(this.#policy, this.#onChange)
     this.#byKey.delete(key)
     this.#byKey.set(key, breaker)
     const [oldest] = this.#byKey.keys()

@@ -14,12 +14,12 @@ import {
   Refused,
 } from '../../model/index.ts'
 import type { TelemetryListener } from '../../telemetry/index.ts'
-import { Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
+import { type BreakerListener, Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { type Abort, TimedSignal, type World } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { EdgeRuntime, Caller, CallResult, Resolve, ResultMapper, Pipeline } from './types.ts'
-import { BreakerRegistry } from './breaker-registry.ts'
+import { type BreakerCounts, BreakerRegistry } from './breaker-registry.ts'
 import { startCall } from './call-stages.ts'
 import { Upstream } from './upstream.ts'
 import { compileClientPipeline as compileOutgoing } from './client-pipeline.ts'
@@ -101,6 +101,8 @@ export interface CallFactory {
    * Returns the permits currently held for each edge. All counts are 0 once every call has ended.
    */
   permits(): readonly Permits[]
+  /** Returns the state of the circuit breakers of the declared operations that were called. */
+  breakers(): readonly BreakerCounts[]
 }
 
 /**
@@ -144,6 +146,7 @@ export function createCallFactory(
   // References are frozen members of edges, so their number is bounded by what the program
   // declares.
   const pipelines = new WeakMap<EdgeOperation, CompiledOperation>()
+  const declaredRuntimes: EdgeRuntime[] = []
   const upstreams = new Map<EdgePolicy, { readonly target: string; readonly upstream: Upstream }>()
   const getUpstream = ({ target, policy: { edge: policy } }: EdgeOperation): Upstream => {
     const { upstream } = upstreams.get(policy) ?? {
@@ -158,6 +161,8 @@ export function createCallFactory(
     const runtime = createEdgeRuntime(caller, reference, getUpstream(reference))
     const pipeline = { runtime, runPipeline: compile(runtime) }
     pipelines.set(reference, pipeline)
+    // Only a service's references are bounded. A standalone client can declare edges as it runs.
+    if (caller.inheritsPrincipal === true && caller.declares(reference)) declaredRuntimes.push(runtime)
     return pipeline
   }
   return {
@@ -170,6 +175,10 @@ export function createCallFactory(
         target,
         taken: upstream.permits(),
       })),
+    breakers: () =>
+      declaredRuntimes.flatMap(({ name, breakers }) =>
+        breakers ? [{ edge: name, ...breakers.count(caller.world.clock.monotonicMs()) }] : [],
+      ),
   }
 }
 
@@ -188,14 +197,17 @@ export function createEdgeRuntime(
   const { target, operation, policy } = reference
   const { breaker, hedge } = policy
   const { random } = caller.world
+  const name = `${caller.name}>${target}.${operation.name}`
+  const onBreakerChange: BreakerListener = (from, to) =>
+    caller.onTelemetry?.({ type: 'breaker', service: caller.name, edge: name, from, to })
   return {
     caller,
     reference,
-    name: `${caller.name}>${target}.${operation.name}`,
+    name,
     isIdempotent: operation.kind === 'query' || operation.keyed,
     random: () => random.float(),
     upstream,
-    breakers: breaker === undefined ? undefined : new BreakerRegistry(breaker),
+    breakers: breaker === undefined ? undefined : new BreakerRegistry(breaker, onBreakerChange),
     hedge: hedge === undefined ? undefined : new Hedge(hedgeOptions(hedge)),
     latency: new LatencyEwma(),
   }

@@ -62,6 +62,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
       const { trace, caller, startedMs } = incoming
       if (incoming.route.kind !== 'events') {
         const refusal = refusalOf(reply)
+        const isHurried = reply.status >= 500 && incoming.client?.hasShortDeadline === true
         serviceContext.onTelemetry({
           type: 'request.completed',
           service: serviceContext.service.name,
@@ -71,6 +72,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
           code: reply.code,
           ...(refusal === undefined ? undefined : { refusal }),
           replayed: reply.isReplayed,
+          ...(isHurried ? { hasShortDeadline: true } : undefined),
           durationMs: nowMs - startedMs,
           traceId: trace.traceId,
         })
