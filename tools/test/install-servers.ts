@@ -11,8 +11,10 @@ export function installServers(servers: readonly Server[]): void {
     if (findServer(server) !== undefined) continue
     console.log(`Installing ${server}`)
     // NATS is not on conda-forge, but its Debian package works without being installed.
-    const isInCondaForge = server !== 'nats-server' && server !== 'chromium'
+    const isInCondaForge = !['nats-server', 'chromium', 'prometheus'].includes(server)
     const isInstalled =
+      // Installing the package would start a system service.
+      (server === 'prometheus' && unpackDebianPackage(server)) ||
       installWithApt(server) ||
       (server === 'nats-server' && unpackDebianPackage(server)) ||
       (isInCondaForge && installFromCondaForge(server))
@@ -78,6 +80,7 @@ if (import.meta.main) {
     'redis-server',
     'etcd-server',
     'chromium',
+    'prometheus',
   ] as const
   installServers(servers)
   for (const server of servers) console.log(`${server.padEnd(14)} ${findServer(server)}`)

@@ -17,6 +17,7 @@ export type Server =
   | 'redis-server'
   | 'etcd-server'
   | 'chromium'
+  | 'prometheus'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
 
@@ -42,7 +43,7 @@ export function findServer(server: Server): string | undefined {
   const version = /^postgresql-(\d+)$/.exec(server)?.[1]
   const directories = [
     ...[INSTALL_DIRECTORY, SYSTEM_DIRECTORY].flatMap((directory) =>
-      ['bin', 'usr/sbin'].map((each) => join(directory, server, each)),
+      ['bin', 'usr/bin', 'usr/sbin'].map((each) => join(directory, server, each)),
     ),
     version === undefined ? '/usr/sbin' : `/usr/lib/postgresql/${version}/bin`,
     ...(process.env['PATH'] ?? '').split(delimiter),

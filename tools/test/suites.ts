@@ -27,7 +27,7 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server' | 'chromium'
+type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server' | 'chromium' | 'prometheus'
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -39,6 +39,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
+  ['prometheus-server.ts', /./, 'prometheus'],
 ]
 
 /** Every test file, relative to the repository's root. */
@@ -51,7 +52,7 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const others = (['nats-server', 'redis-server', 'etcd-server', 'chromium'] as const).filter(
+  const others = (['nats-server', 'redis-server', 'etcd-server', 'chromium', 'prometheus'] as const).filter(
     (each) => needs.has(each),
   )
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }

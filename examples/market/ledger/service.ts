@@ -33,10 +33,14 @@ export const ledgerService = service(ledger, database, {
 
   subscriptions: [
     // A batch subscription: all orders that are waiting are booked in one transaction.
-    subscribeBatch(orders.paid, async ({ tx, events }) => {
-      const sales = events.map(({ event }) => event)
-      await book(tx, sales, { kind: 'sale', debit: 'receivable', credit: 'sales' })
-    }),
+    subscribeBatch(
+      orders.paid,
+      async ({ tx, events }) => {
+        const sales = events.map(({ event }) => event)
+        await book(tx, sales, { kind: 'sale', debit: 'receivable', credit: 'sales' })
+      },
+      { objectives: { lag: { within: '30s', target: 0.999 } } },
+    ),
   ],
 
   leaders: [

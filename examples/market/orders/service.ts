@@ -14,6 +14,10 @@ export const ordersService = service(orders, database, {
   sagas: [checkout],
   authenticate,
   authorize: { place: 'authenticated', get: 'authenticated' },
+  objectives: {
+    place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } },
+    get: { availability: 0.999 },
+  },
 
   handlers: {
     place: async ({ tx, input, principal, sagas, refuse }) => {

@@ -170,7 +170,7 @@ function addAnalysisCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./contracts.ts')).contracts(folder, options))
   addExportCommands(
-    cli.command('export').description('export contracts in formats that other tools read'),
+    cli.command('export').description('export declarations in formats that other tools read'),
   )
   addImportCommands(
     cli.command('import').description('generate a contract from an API description'),
@@ -202,6 +202,16 @@ function addExportCommands(cli: Command): void {
     .argument('<service>', 'service name')
     .argument(...FOLDER_ARGUMENT)
     .action(async (service, folder) => (await import('./export.ts')).exportClient(service, folder))
+  for (const [kind, description] of [
+    ['alerts', 'export burn-rate alerts for the objectives as a Prometheus rule file'],
+    ['dashboards', 'export the objectives and metrics as a Grafana dashboard'],
+  ] as const) {
+    cli
+      .command(kind)
+      .description(description)
+      .argument(...FOLDER_ARGUMENT)
+      .action(async (folder) => (await import('./export.ts')).exportMonitoring(kind, folder))
+  }
   for (const [broker, format] of [
     ['nats', 'a NATS authorization block'],
     ['redis', 'Redis ACL commands'],

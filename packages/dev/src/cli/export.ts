@@ -1,8 +1,9 @@
 /**
  * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client,
- * and event edges as broker permissions.
+ * event edges as broker permissions, and objectives as alerts and dashboards.
  */
 import { generateAsyncApi, generateClient, generateOpenApi } from '../codegen/index.ts'
+import { generateAlertRules, generateDashboard } from '../slo/index.ts'
 import {
   generateNatsPermissions,
   generateRedisPermissions,
@@ -23,6 +24,13 @@ export async function exportDocument(
       ? generateOpenApi(system, { internal, servers: server })
       : generateAsyncApi(system)
   print(JSON.stringify(document, undefined, 2))
+}
+
+/** Prints the Prometheus rule file of a system, or its Grafana dashboard. */
+export async function exportMonitoring(kind: 'alerts' | 'dashboards', folder: string): Promise<void> {
+  const system = await loadSystem(folder)
+  if (kind === 'alerts') print(generateAlertRules(system))
+  else print(JSON.stringify(generateDashboard(system), undefined, 2))
 }
 
 /**

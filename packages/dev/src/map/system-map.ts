@@ -19,6 +19,7 @@ import { stepLatency, computeWaits, type WorkMs } from './analysis/latency.ts'
 import { lintDeclarations } from './lints/declaration-lints.ts'
 import { lintLeaders } from './lints/leader-lints.ts'
 import { lintLoad } from './lints/load-lints.ts'
+import { lintObjectives } from './lints/objective-lints.ts'
 import type { Observation } from './observed/aggregate.ts'
 import { buildPaths } from './path.ts'
 import { lintPolicies } from './lints/policy-lints.ts'
@@ -117,6 +118,7 @@ export function buildMap(system: System, options: MapOptions = {}): SystemMap {
     findings: sortBySeverity([
       ...lintDeclarations(metrics),
       ...lintLeaders(graph),
+      ...lintObjectives(system, graph, { availability, availabilityDefault, workMs }),
       ...lintPolicies(metrics, workMs),
       ...lintLoad(metrics, (service) => instances[service] ?? 1),
       ...drift,

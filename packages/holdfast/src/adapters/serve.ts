@@ -19,6 +19,7 @@ import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
+import { openMetrics } from './metrics/open-metrics.ts'
 import { connectService, nodeWorld } from './node.ts'
 import { openServiceNetworks } from './service-networks.ts'
 
@@ -101,6 +102,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
   const world = nodeWorld(network)
   const resolvers = createResolvers(config, world)
   try {
+    const metrics = await openMetrics({ system, config, environment, world }, networks)
     const running = await runSystem({
       system,
       world,
@@ -110,11 +112,12 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       environment,
       overrides: options.overrides,
       connect: async (service) => connectService(config, service),
-      onTelemetry,
+      onTelemetry: metrics.tap(onTelemetry),
       onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),
       ...resolvers,
     })
+    metrics.observe(async () => running.inspect())
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
       await resolvers.close()

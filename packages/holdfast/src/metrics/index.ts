@@ -6,3 +6,18 @@ export { COUNT_MAX } from './measure-database.ts'
 export { judgeEvent } from './objective-events.ts'
 export { classifyRequest } from './request-outcome.ts'
 export type { ServiceSnapshot } from './snapshot.ts'
+export {
+  BUCKETS_SECONDS,
+  type Label,
+  type Labels,
+  type MetricDefinition,
+  type MetricKey,
+  METRICS,
+  prometheusLabel,
+  prometheusName,
+  toAttributes,
+} from './definitions.ts'
+export { type GaugeValue, readGauges } from './gauges.ts'
+export { MemorySink, type StoredSeries } from './memory-sink.ts'
+export { createRecorder } from './recorder.ts'
+export type { MetricSink } from './series.ts'

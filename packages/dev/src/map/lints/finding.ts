@@ -22,6 +22,7 @@ export type FindingCode =
   | 'event-unordered'
   | 'route-shadowed'
   | 'unprotected-effect'
+  | 'objective-unsupported'
   | 'breaker-window-too-short'
   | 'hedge-too-late'
   | 'attempt-too-short'

@@ -1,0 +1,184 @@
+/**
+ * The metrics of a system that `serve` runs: the Prometheus endpoint, OTLP, and the application's SDK.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, type RequestListener } from 'node:http'
+import { text as readText } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { metrics } from '@opentelemetry/api'
+import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
+import { connectPostgres, type RunningSystem, serve } from 'holdfast/node'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { freePorts } from '../support/free-ports.ts'
+import { waitFor } from '../support/leaders/wait-for.ts'
+import { notebook } from './notes.ts'
+
+const NOTES = 'holdfast_system="notebook",holdfast_service="notes"'
+const saves = (outcome: string): string =>
+  `holdfast_requests_total{${NOTES},rpc_method="notes/save",holdfast_outcome="${outcome}"}`
+
+async function start(
+  variables: Readonly<Record<string, string>>,
+): Promise<RunningSystem & AsyncDisposable> {
+  const environment = { PORT: '0', DATABASE_URL: await freshPostgresUrl(), ...variables }
+  const running = await serve(notebook, { environment })
+  return { ...running, [Symbol.asyncDispose]: async () => running.drain() }
+}
+
+async function send(url: string, body: unknown, headers = {}): Promise<number> {
+  const response = await fetch(url, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    body: JSON.stringify(body),
+  })
+  await response.text()
+  return response.status
+}
+
+async function scrape(port: number): Promise<ReadonlyMap<string, number>> {
+  const response = await fetch(`http://127.0.0.1:${port}/metrics`)
+  assert.equal(response.status, 200)
+  const lines = (await response.text()).matchAll(/^([^#].*) (\S+)$/gm)
+  return new Map([...lines].map(([, series = '', value]) => [series, Number(value)]))
+}
+
+async function scrapeWhile(port: number, isUp: 0 | 1): Promise<ReadonlyMap<string, number>> {
+  let found = await scrape(port)
+  await waitFor(`holdfast_database_up is ${isUp}`, async () => {
+    found = await scrape(port)
+    const archive = found.get(`holdfast_database_up{${NOTES.replace('"notes"', '"archive"')}}`)
+    return found.get(`holdfast_database_up{${NOTES}}`) === isUp && archive === 1
+  })
+  return found
+}
+
+async function startCollector(listener: RequestListener): Promise<{ url: string } & Disposable> {
+  const port = await freePorts(1)
+  const server = createServer(listener).listen(port, '127.0.0.1')
+  await once(server, 'listening')
+  return { url: `http://127.0.0.1:${port}`, [Symbol.dispose]: () => server.close().closeAllConnections() }
+}
+
+test('every series exists from the start, and no request adds one', async () => {
+  const port = await freePorts(1)
+  await using running = await start({ HOLDFAST_METRICS_PORT: String(port) })
+  const before = await scrapeWhile(port, 1)
+
+  const internal = running.services[0]?.origin
+  for (const origin of [running.origin, internal]) {
+    await send(`${origin}/${crypto.randomUUID()}`, {}, { 'holdfast-caller': 'mallory' })
+    await send(`${origin}/notes/save`, { id: 'x' }, { 'holdfast-caller': 'a"}\\' })
+  }
+  await send(`${running.origin}/notes`, { id: 7 })
+  await send(`${running.origin}/notes`, { id: 'reserved' })
+  const after = await scrapeWhile(port, 1)
+
+  assert.deepEqual([...after.keys()], [...before.keys()])
+  assert.equal(before.get(saves('failed')), 0)
+  assert.equal(before.get(`rpc_server_call_duration_seconds_count{${NOTES},rpc_system_name="holdfast",rpc_method="notes/save"}`), 0)
+  assert.equal(before.get(`holdfast_db_connections_used{${NOTES}}`) !== undefined, true)
+  assert.deepEqual([after.get(saves('invalid')), after.get(saves('refused'))], [1, 1])
+})
+
+test('only the metrics port serves /metrics, and it serves nothing else', async () => {
+  const port = await freePorts(2)
+  const variables = { HOLDFAST_METRICS_PORT: String(port), HOLDFAST_HEALTH_PORT: String(port + 1) }
+  await using running = await start(variables)
+
+  for (const origin of [running.origin, running.services[0]?.origin, `http://127.0.0.1:${port + 1}`]) {
+    const response = await fetch(`${origin}/metrics`)
+    assert.doesNotMatch(await response.text(), /holdfast_requests_total/)
+    assert.equal(response.ok, false)
+  }
+  assert.equal(await send(`http://127.0.0.1:${port}/notes`, { id: 'a' }), 404)
+})
+
+test('while the database hangs, a scrape succeeds and omits what it cannot measure', async () => {
+  const port = await freePorts(1)
+  const url = await freshPostgresUrl()
+  await using _running = await start({ HOLDFAST_METRICS_PORT: String(port), DATABASE_URL_NOTES: url })
+  const pending = `holdfast_outbox_pending{${NOTES},holdfast_edge="notes>archive",messaging_destination_name="notes.saved"}`
+  assert.equal((await scrapeWhile(port, 1)).get(pending), 0)
+  const pool = connectPostgres({ url })
+  const connection = await pool.acquire(30_000)
+
+  await connection.script('begin; lock table hf.saga')
+  const during = await scrapeWhile(port, 0)
+  connection.release({ broken: true })
+  await pool.close()
+
+  assert.equal(during.has(pending), false)
+  assert.equal(during.get(saves('ok')), 0)
+})
+
+for (const protocol of ['http/json', 'http/protobuf']) {
+  test(`the standard variables send metrics as ${protocol}, and draining flushes them`, async () => {
+    const bodies: string[] = []
+    using collector = await startCollector((request, response) => {
+      void readText(request).then((body) => {
+        if (request.url === '/v1/metrics' && request.headers['x-key'] === 'a b') bodies.push(body)
+        return response.end()
+      })
+    })
+    await using running = await start({
+      OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
+      OTEL_EXPORTER_OTLP_PROTOCOL: protocol,
+      OTEL_EXPORTER_OTLP_HEADERS: 'x-key=a%20b',
+    })
+    await send(`${running.origin}/notes`, { id: 'secret-id' })
+
+    await running.drain()
+
+    await waitFor('the export arrives', () => bodies.length > 0)
+    const body = bodies.join('')
+    for (const name of ['rpc.server.call.duration', 'holdfast.ready', 'service.instance.id'])
+      assert.ok(body.includes(name), name)
+    assert.equal(body.startsWith('{'), protocol === 'http/json')
+    assert.equal(body.includes('secret-id'), false)
+  })
+}
+
+test('a collector that never responds holds up neither requests nor the shutdown', async () => {
+  let exports = 0
+  using collector = await startCollector(() => (exports += 1))
+  await using running = await start({
+    OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: collector.url,
+    OTEL_METRIC_EXPORT_INTERVAL: '200',
+  })
+  await waitFor('an export hangs', () => exports > 0)
+
+  assert.equal(await send(`${running.origin}/notes`, { id: 'reserved' }), 422)
+  await running.drain()
+})
+
+test("metrics go to the application's MeterProvider if one is registered", async (t) => {
+  const reader = new (class extends MetricReader {
+    protected async onForceFlush(): Promise<void> {}
+    protected async onShutdown(): Promise<void> {}
+  })()
+  metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }))
+  t.after(() => metrics.disable())
+  // This variable is now meant for the application's SDK, which may support the value.
+  await using running = await start({ OTEL_METRICS_EXPORTER: 'console' })
+  await send(`${running.origin}/notes`, { id: 'reserved' })
+
+  const { resourceMetrics } = await reader.collect()
+
+  const all = resourceMetrics.scopeMetrics.flatMap((scope) => scope.metrics)
+  const valuesOf = (name: string): unknown[] =>
+    all.find(({ descriptor }) => descriptor.name === name)?.dataPoints.map(({ value }) => value) ?? []
+  assert.deepEqual(valuesOf('holdfast.requests').slice(0, 3), [0, 1, 0])
+  assert.deepEqual(valuesOf('holdfast.ready'), [1, 1])
+})
+
+test('an invalid setting prevents the start', async () => {
+  for (const environment of [
+    { HOLDFAST_METRICS_PORT: 'yes' },
+    { HOLDFAST_METRICS_HOST: '0.0.0.0' },
+    { OTEL_METRICS_EXPORTER: 'statsd' },
+    { OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: 'collector:4318' },
+    { OTEL_METRICS_EXPORTER: 'otlp', OTEL_EXPORTER_OTLP_METRICS_PROTOCOL: 'grpc' },
+  ])
+    await assert.rejects(serve(notebook, { environment }), { code: 'HF_CONFIG_INVALID' })
+})
