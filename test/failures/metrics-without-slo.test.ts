@@ -46,7 +46,8 @@ async function run(minutes: readonly Minute[]): Promise<readonly (readonly Telem
   return events
 }
 
-const repeat = (count: number, minute: Minute): Minute[] => Array.from({ length: count }, () => minute)
+const repeat = (count: number, minute: Minute): Minute[] =>
+  Array.from({ length: count }, () => minute)
 
 /** Minute 2 has one error at low traffic, and minute 10 a broken client. From 30 to 44, 8% fail. */
 const MINUTES: readonly Minute[] = [

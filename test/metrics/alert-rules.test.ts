@@ -5,7 +5,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Objective } from 'holdfast'
-import { evaluateObjective, generateAlertRules, type ObjectiveSample } from '../../packages/dev/src/slo/index.ts'
+import {
+  evaluateObjective,
+  generateAlertRules,
+  type ObjectiveSample,
+} from '../../packages/dev/src/slo/index.ts'
 import { select } from '../../packages/dev/src/slo/promql.ts'
 import { promtool } from '../support/prometheus-server.ts'
 import { notebook } from './notes.ts'
@@ -104,7 +108,9 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
     )
     const samples = counts.flatMap((each, step) => (each ? [{ ...each, atMs: timeOf(step) }] : []))
 
-    const firing = counts.map((_, step) => evaluateObjective(objective, samples, timeOf(step)).firing)
+    const firing = counts.map(
+      (_, step) => evaluateObjective(objective, samples, timeOf(step)).firing,
+    )
 
     assert.deepEqual(new Set(firing.flat().map(({ alert }) => alert)), new Set(alerts))
     assert.deepEqual(firing.at(-1), [])
@@ -158,7 +164,8 @@ function toSeries(objective: Objective, counts: readonly ReturnType<Scenario['at
     return { selector: select('objectiveEvents', { ...labels, outcome }), values }
   })
   const overdue = counts.map((each) => each?.overdue ?? '_')
-  if (objective.kind === 'lag') series.push({ selector: select('overdue', labels), values: overdue })
+  if (objective.kind === 'lag')
+    series.push({ selector: select('overdue', labels), values: overdue })
   return ['a', 'b'].flatMap((instance) =>
     series.map(({ selector, values }) => ({
       series: onInstance(selector, instance),

@@ -7,7 +7,12 @@ import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { notebook, notesService } from './notes.ts'
 
-const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: new ManualNetwork() }
+const world = {
+  clock: nodeClock,
+  timers: nodeTimers,
+  random: nodeRandom,
+  network: new ManualNetwork(),
+}
 const SLOW = { timeoutMs: 120_000 }
 
 async function insertEvents(
@@ -24,7 +29,12 @@ async function insertEvents(
   )
 }
 
-async function insertSagas(database: Database, count: number, status: string, columns: object): Promise<void> {
+async function insertSagas(
+  database: Database,
+  count: number,
+  status: string,
+  columns: object,
+): Promise<void> {
   await database.query(
     `insert into hf.saga (name, id, status, ${Object.keys(columns).join()})
      select 'review', gen_random_uuid(), $1, ${Object.values(columns).join()} from generate_series(1, ${count})`,
@@ -54,7 +64,12 @@ for (const engine of engines) {
       `insert into hf.lease values ('leader:a', 7, 'me', now() + interval '1 h'), ('leader:b', 1, 'me', '-infinity')`,
     )
 
-    const { outbox, sagas, leases } = await measureDatabase(database, notebook, notesService)
+    const { outbox, sagas, leases } = await measureDatabase(
+      database,
+      notebook,
+      notesService,
+      SLOW.timeoutMs,
+    )
 
     assert.deepEqual(
       outbox.map((row) => [row.edge, row.pending, row.deadLetters, row.overdue?.events]),
@@ -62,7 +77,10 @@ for (const engine of engines) {
     )
     assert.equal(Math.round((outbox[0]?.lagMs ?? 0) / 3_600_000), 2)
     assert.deepEqual(sagas, [{ saga: 'review', running: 3, compensating: 4, stuck: 8 }])
-    assert.deepEqual(leases.map(({ name, token }) => [name, token]), [['leader:a', '7']])
+    assert.deepEqual(
+      leases.map(({ name, token }) => [name, token]),
+      [['leader:a', '7']],
+    )
   })
 }
 
@@ -90,7 +108,12 @@ if (engines.includes(postgres)) {
       })
 
     const counting = { queryAll } as Database // Measuring uses only `queryAll`.
-    const { outbox, sagas } = await measureDatabase(counting, notebook, notesService)
+    const { outbox, sagas } = await measureDatabase(
+      counting,
+      notebook,
+      notesService,
+      SLOW.timeoutMs,
+    )
 
     assert.equal(outbox[0]?.overdue?.events, 5)
     assert.equal(sagas[0]?.running, 10_000)

@@ -19,9 +19,11 @@ import {
 import { z } from 'zod'
 
 const Note = z.object({ id: z.string() })
-const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+const database = sql({ migrations: new URL('./notes/', import.meta.url) })
 
-export const spelling = contract('spelling', { check: query({ input: Note, output: z.object({}) }) })
+export const spelling = contract('spelling', {
+  check: query({ input: Note, output: z.object({}) }),
+})
 const toSpelling = edge(spelling, { deadline: '500ms', ops: { check: { maxAttempts: 1 } } })
 
 export const notes = contract('notes', {
@@ -63,7 +65,9 @@ export const notesService = service(notes, database, {
   },
 })
 
-const archiveService = service(contract('archive', {}), database, {
+const archiveDatabase = sql({ migrations: new URL('./archive/', import.meta.url) })
+
+const archiveService = service(contract('archive', {}), archiveDatabase, {
   handlers: {},
   subscriptions: [
     subscribe(

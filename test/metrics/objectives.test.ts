@@ -1,7 +1,20 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { contract, edge, event, external, type OperationObjectives, query, service, type Service, sql, subscribe, system, withPrepare } from 'holdfast'
+import {
+  contract,
+  edge,
+  event,
+  external,
+  type OperationObjectives,
+  query,
+  service,
+  type Service,
+  sql,
+  subscribe,
+  system,
+  withPrepare,
+} from 'holdfast'
 import { buildMap, type MapOptions } from 'holdfast-dev/map'
 import { judgeEvent, METRICS, prometheusName } from 'holdfast/internal'
 import { z } from 'zod'
@@ -22,8 +35,9 @@ function backWith(objectives?: OperationObjectives): Service {
 test('an objective must name an operation and have valid numbers', () => {
   const handlers = { get: () => ({}) }
   assert.throws(
-    // @ts-expect-error -- an event is not an operation.
-    () => service(back, tables('back'), { handlers, objectives: { changed: { availability: 0.9 } } }),
+    () =>
+      // @ts-expect-error -- an event is not an operation.
+      service(back, tables('back'), { handlers, objectives: { changed: { availability: 0.9 } } }),
     /unknown option 'changed'. Valid options: get/,
   )
   for (const availability of [99.9, 1, 0, Number.NaN])
@@ -42,13 +56,24 @@ test("a lag objective requires that events stay in the producer's outbox", () =>
   })
 
   assert.equal(subscription.ack, 'end-to-end')
-  assert.throws(() => subscribe(back.changed, () => {}, { objectives: lag, ack: 'broker' }), /broker/)
+  assert.throws(
+    () => subscribe(back.changed, () => {}, { objectives: lag, ack: 'broker' }),
+    /broker/,
+  )
   assert.throws(() => system('s', { services: [consumer], external: [external(back)] }), /external/)
 })
 
 test("O1, O2: business errors are good, shed requests are bad, and the caller's faults are neither", () => {
   const { objectives } = backWith({ availability: 0.99, latency: { within: '100ms', target: 0.9 } })
-  const request = { type: 'request.completed', service: 'back', operation: 'back.get', caller: 'x', replayed: false, traceId: '', durationMs: 1 } as const
+  const request = {
+    type: 'request.completed',
+    service: 'back',
+    operation: 'back.get',
+    caller: 'x',
+    replayed: false,
+    traceId: '',
+    durationMs: 1,
+  } as const
   const judge = (status: number, code?: string, more = {}): string =>
     objectives.map((each) => judgeEvent(each, { ...request, status, code, ...more }) ?? '-').join()
 
@@ -60,7 +85,10 @@ test("O1, O2: business errors are good, shed requests are bad, and the caller's 
   assert.equal(judge(409, 'HF_DB_LOCK_TIMEOUT'), 'bad,bad')
   assert.equal(judge(504, 'HF_DEADLINE_EXPIRED'), 'bad,bad')
   assert.equal(judge(504, 'HF_DEADLINE_EXPIRED', { hasShortDeadline: true }), '-,-')
-  assert.equal(judge(504, 'HF_DEADLINE_EXPIRED', { hasShortDeadline: true, durationMs: 2_000 }), 'bad,bad')
+  assert.equal(
+    judge(504, 'HF_DEADLINE_EXPIRED', { hasShortDeadline: true, durationMs: 2_000 }),
+    'bad,bad',
+  )
   assert.equal(judge(400, 'HF_INPUT_INVALID'), '-,-')
   assert.equal(judge(429, 'HF_QUOTA_EXCEEDED'), '-,-')
 })
@@ -72,23 +100,41 @@ test('R2: the budget follows the counts, and an objective without data is not ok
     evaluateObjective(objective, [{ atMs: 1, good, bad }], nowMs).state
   const { budgetRemaining } = evaluateObjective(objective, [{ atMs: 1, good: 3_999, bad: 1 }], 1)
 
-  assert.deepEqual(burnRules(objective).map(({ badRatio }) => badRatio), [0.0144, 0.006, 0.001])
+  assert.deepEqual(
+    burnRules(objective).map(({ badRatio }) => badRatio),
+    [0.0144, 0.006, 0.001],
+  )
   assert.equal(budgetRemaining?.toFixed(3), '0.750')
   assert.deepEqual(
-    [stateAfter(9, 0), stateAfter(0, 0), stateAfter(9, 1), stateAfter(9, 5), stateAfter(9, 0, 400_000)],
+    [
+      stateAfter(9, 0),
+      stateAfter(0, 0),
+      stateAfter(9, 1),
+      stateAfter(9, 5),
+      stateAfter(9, 0, 400_000),
+    ],
     ['ok', 'idle', 'exhausted', 'burning', 'no-data'],
   )
 })
 
 function warnings(
   objectives: OperationObjectives,
-  { callee, hasFallback, ...options }: MapOptions & { callee?: OperationObjectives; hasFallback?: true } = {},
+  {
+    callee,
+    hasFallback,
+    ...options
+  }: MapOptions & { callee?: OperationObjectives; hasFallback?: true } = {},
 ): string {
   const toBack = edge(back, { deadline: '1s', ops: { get: hasFallback ? { fallback: {} } : {} } })
   const caller = service(front, tables('front'), {
     uses: [toBack],
     objectives: { get: objectives },
-    handlers: { get: withPrepare(async ({ call }) => call(toBack.get, {}), () => ({})) },
+    handlers: {
+      get: withPrepare(
+        async ({ call }) => call(toBack.get, {}),
+        () => ({}),
+      ),
+    },
   })
   const { findings } = buildMap(system('s', { services: [caller, backWith(callee)] }), options)
   return findings
@@ -102,9 +148,18 @@ test('the map warns about an objective that its dependencies cannot support', ()
   const latency = { within: '100ms', target: 0.9 } as const
 
   assert.match(warnings({ availability }), /support only 99.80 % \(back at 99.90 %, db\(back\)/)
-  assert.match(warnings({ availability }, { callee: { availability: 0.99 } }), /back.get at 99.00 %/)
-  assert.match(warnings({ latency }, { callee: { latency: { ...latency, within: '1s' } } }), /back.get may take 1 s/)
-  assert.match(warnings({ availability }, { hasFallback: true, availability: { 'db(front)': 0.99 } }), /db\(front\)/)
+  assert.match(
+    warnings({ availability }, { callee: { availability: 0.99 } }),
+    /back.get at 99.00 %/,
+  )
+  assert.match(
+    warnings({ latency }, { callee: { latency: { ...latency, within: '1s' } } }),
+    /back.get may take 1 s/,
+  )
+  assert.match(
+    warnings({ availability }, { hasFallback: true, availability: { 'db(front)': 0.99 } }),
+    /db\(front\)/,
+  )
   assert.equal(warnings({ availability: 0.99, latency }), '')
   assert.equal(warnings({ availability }, { hasFallback: true }), '')
   assert.equal(warnings({ availability }, { callee: { availability } }), '')
@@ -112,10 +167,12 @@ test('the map warns about an objective that its dependencies cannot support', ()
 })
 
 test('the reference lists exactly the metrics that exist', () => {
-  const rows = readFileSync('docs/metrics.md', 'utf8').matchAll(/^\| `(\w+)` +\| `([\w.]+)`/gm)
+  const rows = readFileSync('docs/metrics.md', 'utf8').matchAll(/^\| `([a-z_]+)` +\| `([\w.]+)`/gm)
 
   assert.deepEqual(
     [...rows].map(([, inPrometheus, name]) => `${inPrometheus} ${name}`).toSorted(),
-    Object.values(METRICS).map((each) => `${prometheusName(each)} ${each.name}`).toSorted(),
+    Object.values(METRICS)
+      .map((each) => `${prometheusName(each)} ${each.name}`)
+      .toSorted(),
   )
 })

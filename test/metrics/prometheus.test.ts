@@ -25,10 +25,14 @@ test('promtool accepts the metrics and rules, and every dashboard query returns 
   await using stack = new AsyncDisposableStack()
   const { path } = stack.use(await mkdtempDisposable(join(tmpdir(), 'holdfast-metrics-')))
   const port = await freePorts(2)
-  const provider = spawn(process.execPath, ['--conditions=holdfast-src', 'examples/market/provider/main.ts'], {
-    env: { PORT: String(port + 1), HOLDFAST_DIR: path },
-    stdio: 'ignore',
-  })
+  const provider = spawn(
+    process.execPath,
+    ['--conditions=holdfast-src', 'examples/market/provider/main.ts'],
+    {
+      env: { PORT: String(port + 1), HOLDFAST_DIR: path },
+      stdio: 'ignore',
+    },
+  )
   stack.defer(() => void provider.kill('SIGKILL'))
   const environment = {
     ...marketIssuer.environment,
@@ -46,6 +50,10 @@ test('promtool accepts the metrics and rules, and every dashboard query returns 
     targets.map(({ expr }) => expr.replaceAll('$__rate_interval', '5m')),
   )
   assert.ok(queries.length > 25)
+  await waitFor(
+    'the first scrape',
+    async () => (await prometheus.query('holdfast_ready')).length > 0,
+  )
 
   // A quantile of a histogram without values is NaN, which does not count as data.
   for (const query of [...queries, 'holdfast_objective:bad_ratio:5m']) {

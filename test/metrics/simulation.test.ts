@@ -1,13 +1,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { createRecorder, type Labels, MemorySink, type MetricKey } from '../../packages/holdfast/src/metrics/index.ts'
+import {
+  createRecorder,
+  type Labels,
+  MemorySink,
+  type MetricKey,
+} from '../../packages/holdfast/src/metrics/index.ts'
 import { notebook, notes } from './notes.ts'
 
 function total(sink: MemorySink, metric: MetricKey, wanted: Labels = {}): number {
   return sink.series
     .filter((each) => each.metric === metric)
-    .filter(({ labels }) => Object.entries(wanted).every(([key, value]) => Reflect.get(labels, key) === value))
+    .filter(({ labels }) =>
+      Object.entries(wanted).every(([key, value]) => Reflect.get(labels, key) === value),
+    )
     .reduce((sum, each) => sum + each.sum, 0)
 }
 
@@ -17,12 +24,12 @@ test('counters equal the committed rows, although requests and events are repeat
 
   const { violations } = await simulate(notebook, {
     seeds,
-    faults: FAULTS,
+    faults: ['request-loss', 'response-loss', 'duplicate', 'delay', 'connection-reset', 'sql-error'],
     stubs: { spelling: () => ({ fetch: async () => Response.json({}) }) },
     onTelemetry: createRecorder(notebook, notebook.services, sink),
     workload: async (world) =>
       world.concurrently(20, async (n) =>
-        world.retryUntilResolved(async () => world.client(notes).save({ id: `n${n % 10}` })),
+        world.retryUntilResolved(async () => world.client(notes).save.outcome({ id: `n${n % 10}` })),
       ),
     finally: {
       'ten notes are archived': async ({ sql }) =>

@@ -27,7 +27,14 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server' | 'etcd-server' | 'chromium' | 'prometheus'
+type Need =
+  | 'engines'
+  | 'postgres'
+  | 'nats-server'
+  | 'redis-server'
+  | 'etcd-server'
+  | 'chromium'
+  | 'prometheus'
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -52,9 +59,9 @@ export function allTestFiles(): readonly string[] {
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/')
-  const others = (['nats-server', 'redis-server', 'etcd-server', 'chromium', 'prometheus'] as const).filter(
-    (each) => needs.has(each),
-  )
+  const others = (
+    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'prometheus'] as const
+  ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
     const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))

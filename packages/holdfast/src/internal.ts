@@ -201,4 +201,15 @@ export { generateNatsPermissions, generateRedisPermissions } from './adapters/in
 export { leaderOperation } from './model/index.ts'
 export { keyScopeOf } from './model/index.ts'
 export type { Objective } from './model/index.ts'
-export { classifyRequest, COUNT_MAX, judgeEvent, type Label, type Labels, type MetricKey, METRICS, prometheusLabel, prometheusName, type ServiceSnapshot } from './metrics/index.ts'
+export {
+  classifyRequest,
+  COUNT_MAX,
+  judgeEvent,
+  type Label,
+  type Labels,
+  type MetricKey,
+  METRICS,
+  prometheusLabel,
+  prometheusName,
+  type ServiceSnapshot,
+} from './metrics/index.ts'

@@ -27,7 +27,10 @@ export async function exportDocument(
 }
 
 /** Prints the Prometheus rule file of a system, or its Grafana dashboard. */
-export async function exportMonitoring(kind: 'alerts' | 'dashboards', folder: string): Promise<void> {
+export async function exportMonitoring(
+  kind: 'alerts' | 'dashboards',
+  folder: string,
+): Promise<void> {
   const system = await loadSystem(folder)
   if (kind === 'alerts') print(generateAlertRules(system))
   else print(JSON.stringify(generateDashboard(system), undefined, 2))

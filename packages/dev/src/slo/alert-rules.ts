@@ -135,7 +135,9 @@ function formatRule(rule: Rule): readonly string[] {
   const lines = Object.entries(rule).flatMap(([key, value]) =>
     typeof value === 'string'
       ? [`${key}: ${quote(value)}`]
-      : [`${key}:`].concat(Object.entries(value).map(([name, text]) => `  ${name}: ${quote(text)}`)),
+      : [`${key}:`].concat(
+          Object.entries(value).map(([name, text]) => `  ${name}: ${quote(text)}`),
+        ),
   )
   return lines.map((line, index) => `      ${index === 0 ? '- ' : '  '}${line}`)
 }

@@ -151,7 +151,10 @@ function sumSamples(
   return { good, bad, badRatio: bad / (good + bad) }
 }
 
-function stateOf(firing: readonly FiringAlert[], used: number | undefined): ObjectiveStatus['state'] {
+function stateOf(
+  firing: readonly FiringAlert[],
+  used: number | undefined,
+): ObjectiveStatus['state'] {
   if (firing.length > 0) return 'burning'
   if (used === undefined) return 'idle'
   return used > 1 ? 'exhausted' : 'ok'

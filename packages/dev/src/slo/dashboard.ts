@@ -74,10 +74,14 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
   const calls = services.flatMap(({ uses }) => uses.flatMap(edgeOperations))
   const hasLeases = eventEdges.length > 0 || services.some(({ leaders }) => leaders.length > 0)
   return {
-    Objectives: services.flatMap((each) => each.objectives).flatMap((one) => objectivePanels(name, one)),
+    Objectives: services
+      .flatMap((each) => each.objectives)
+      .flatMap((one) => objectivePanels(name, one)),
     Requests: [
       rate('Requests', 'requests', ['method']),
-      rate('Failed and shed requests', 'requests', ['method', 'outcome'], { outcome: 'failed|shed' }),
+      rate('Failed and shed requests', 'requests', ['method', 'outcome'], {
+        outcome: 'failed|shed',
+      }),
       p99('Request duration', 'requestDuration', 'method'),
     ],
     Calls: onlyIf(calls.length > 0, [
@@ -86,9 +90,10 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
       p99('Call duration', 'callDuration', 'edge'),
       rate('Retries', 'retries', ['edge']),
       rate('Calls rejected by a policy', 'rejections', ['edge', 'reason']),
-      ...onlyIf(calls.some(({ policy }) => policy.breaker !== undefined), [
-        gauge('Open circuit breakers', 'sum', ['breakers', { state: 'open' }], ['edge']),
-      ]),
+      ...onlyIf(
+        calls.some(({ policy }) => policy.breaker !== undefined),
+        [gauge('Open circuit breakers', 'sum', ['breakers', { state: 'open' }], ['edge'])],
+      ),
     ]),
     Events: onlyIf(eventEdges.length > 0, [
       rate('Deliveries', 'deliveries', ['edge', 'outcome']),
@@ -99,13 +104,17 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
       gauge('Dead letters', 'max', ['deadLetters'], ['service', 'edge', 'event']),
     ]),
     'Background work': [
-      ...onlyIf(services.some(({ sagas }) => sagas.length > 0), [
-        gauge('Unfinished sagas', 'max', ['sagas'], ['service', 'saga', 'state']),
-        rate('Saga changes', 'sagaChanges', ['service', 'saga', 'change']),
-      ]),
-      ...onlyIf(services.some(({ schedules }) => schedules.length > 0), [
-        rate('Scheduled runs', 'scheduleRuns', ['service', 'schedule', 'outcome']),
-      ]),
+      ...onlyIf(
+        services.some(({ sagas }) => sagas.length > 0),
+        [
+          gauge('Unfinished sagas', 'max', ['sagas'], ['service', 'saga', 'state']),
+          rate('Saga changes', 'sagaChanges', ['service', 'saga', 'change']),
+        ],
+      ),
+      ...onlyIf(
+        services.some(({ schedules }) => schedules.length > 0),
+        [rate('Scheduled runs', 'scheduleRuns', ['service', 'schedule', 'outcome'])],
+      ),
       ...onlyIf(hasLeases, [gauge('Held leases', 'sum', ['leasesHeld'], ['service', 'lease'])]),
     ],
     Instances: [
@@ -160,7 +169,13 @@ function objectivePanels(system: string, objective: Objective): readonly Panel[]
   const shared = { description: describeObjective(objective), legend: ['objective'] } as const
   const remaining = `1 - ${burnRate(windowMs)}`
   return [
-    { ...shared, title: `${name} budget left`, unit: 'percentunit', expr: remaining, isBudget: true },
+    {
+      ...shared,
+      title: `${name} budget left`,
+      unit: 'percentunit',
+      expr: remaining,
+      isBudget: true,
+    },
     { ...shared, title: `${name} burn rate (1h)`, unit: 'short', expr: burnRate(HOUR_MS) },
   ]
 }

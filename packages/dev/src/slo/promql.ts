@@ -27,7 +27,11 @@ export function match(labels: Labels): string {
 }
 
 /** Returns an aggregation such as `sum by (holdfast_edge) (…)`. */
-export function aggregate(operator: 'sum' | 'max' | 'min', by: readonly Label[], query: string): string {
+export function aggregate(
+  operator: 'sum' | 'max' | 'min',
+  by: readonly Label[],
+  query: string,
+): string {
   return `${operator} by (${by.map(prometheusLabel).join(', ')}) (${query})`
 }
 
@@ -54,7 +58,10 @@ export function overdueEvents(labels: Labels): string {
 
 /** Returns the bad events, or all events, of each objective in a period, with the overdue ones. */
 export function objectiveEvents(which: 'bad' | 'all', labels: Labels, periodMs: number): string {
-  const counter = select('objectiveEvents', which === 'bad' ? { ...labels, outcome: 'bad' } : labels)
+  const counter = select(
+    'objectiveEvents',
+    which === 'bad' ? { ...labels, outcome: 'bad' } : labels,
+  )
   const increase = `increase(${counter}[${formatPeriod(periodMs)}])`
   const counted = aggregate('sum', ['system', 'objective'], increase)
   return `(${counted} + ${overdueEvents(labels)} or ${counted})`

@@ -23,6 +23,9 @@ export interface InspectorOptions {
   readonly connections: ConnectionPool
 }
 
+/** Well below the default scrape timeout of Prometheus, which is 10 seconds. */
+const TIMEOUT_MS = 2_000
+
 /** A result is reused for `factor` times as long as it took, within these limits. */
 const REUSE = { factor: 20, msMin: 1_000, msMax: 10_000 }
 
@@ -103,7 +106,9 @@ export class Inspector {
     if (startedMs < this.#reuseUntilMs) return this.#measurement
     this.#reuseUntilMs = Infinity
     // The snapshot reports a failure by having no `database`. The readiness check gives the cause.
-    this.#measurement = measureDatabase(this.#database, system, service).catch(() => undefined)
+    this.#measurement = measureDatabase(this.#database, system, service, TIMEOUT_MS).catch(
+      () => undefined,
+    )
     const result = await this.#measurement
     const nowMs = world.clock.monotonicMs()
     const reuseMs = Math.max(REUSE.msMin, REUSE.factor * (nowMs - startedMs))

@@ -15,18 +15,16 @@ import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot, SagaCounts } from
 /** The most rows that one index scan reads. */
 export const COUNT_MAX = 10_000
 
-/** Well below the default scrape timeout of Prometheus, which is 10 seconds. */
-const TIMEOUT_MS = 2_000
-
 interface OutboxRow extends Omit<OutboxSnapshot, 'overdue'> {
   readonly overdue: number
 }
 
-/** Measures the database of a service. @throws HF_DB_* (effect none) after at most 2 seconds. */
+/** Measures the database of a service. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
 export async function measureDatabase(
   database: Database,
   system: System,
   service: Service,
+  timeoutMs: number,
 ): Promise<DatabaseSnapshot> {
   const objectives = objectivesCountedBy(system, service.name).filter((one) => one.kind === 'lag')
   const routes = system.eventEdges
@@ -48,7 +46,7 @@ export async function measureDatabase(
     { text: SAGAS, params: [service.sagas.map(({ name }) => name)], isPlannedOnce: true },
     { text: LEASES, params: [], isPlannedOnce: true },
   ]
-  const results = await queryWithRelaySettings(database, statements, { timeoutMs: TIMEOUT_MS })
+  const results = await queryWithRelaySettings(database, statements, { timeoutMs })
   // The statements determine the row types.
   const [outbox, sagas, leases] = results as [
     Rows<OutboxRow>,

@@ -15,7 +15,9 @@ import { classifyRequest } from './request-outcome.ts'
 export function objectivesCountedBy(system: System, service: string): readonly Objective[] {
   return system.services
     .flatMap(({ objectives }) => objectives)
-    .filter((each) => each.service === service || (each.kind === 'lag' && each.producer === service))
+    .filter(
+      (each) => each.service === service || (each.kind === 'lag' && each.producer === service),
+    )
 }
 
 /** Returns whether an event is good or bad, or `undefined` if the objective does not count it. */

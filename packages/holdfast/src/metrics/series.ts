@@ -83,7 +83,9 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     [label, declared]: readonly ['saga' | 'schedule' | 'lease' | 'objective', readonly string[]],
     [inner, values]: readonly ['change' | 'outcome', readonly string[]],
   ): ReadonlyMap<string, Family> =>
-    new Map(declared.map((name) => [name, factory.family(metric, { [label]: name }, inner, values)]))
+    new Map(
+      declared.map((name) => [name, factory.family(metric, { [label]: name }, inner, values)]),
+    )
   const objectives = objectivesCountedBy(system, service.name)
   const leases = declaredLeases(system, service)
   const schedules = namesOf(service.schedules)
@@ -93,9 +95,21 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     calls: createCallSeries(service, factory),
     ...createEventSeries(system, service, factory),
     sagas: families('sagaChanges', ['saga', namesOf(service.sagas)], ['change', SAGA_CHANGES]),
-    schedules: families('scheduleRuns', ['schedule', schedules], ['outcome', ['ok', 'failed', 'skipped']]),
-    leases: families('leaseChanges', ['lease', leases], ['change', ['acquired', 'lost', 'released']]),
-    objectives: families('objectiveEvents', ['objective', namesOf(objectives)], ['outcome', ['good', 'bad']]),
+    schedules: families(
+      'scheduleRuns',
+      ['schedule', schedules],
+      ['outcome', ['ok', 'failed', 'skipped']],
+    ),
+    leases: families(
+      'leaseChanges',
+      ['lease', leases],
+      ['change', ['acquired', 'lost', 'released']],
+    ),
+    objectives: families(
+      'objectiveEvents',
+      ['objective', namesOf(objectives)],
+      ['outcome', ['good', 'bad']],
+    ),
     denials: factory.one('denials', {}),
     errors: factory.one('errors', {}),
   }
@@ -146,12 +160,26 @@ function createCallSeries({ name, uses }: Service, factory: SeriesFactory): Serv
     if (calls.has(edge)) continue
     const method = `${target}/${operation.name}`
     calls.set(edge, {
-      outcomes: factory.family('calls', { edge }, 'outcome', ['ok', 'refused', 'failed', 'unknown']),
+      outcomes: factory.family('calls', { edge }, 'outcome', [
+        'ok',
+        'refused',
+        'failed',
+        'unknown',
+      ]),
       duration: factory.one('callDuration', { rpcSystem: 'holdfast', method, edge }),
       retries: factory.one('retries', { edge }),
-      rejections: factory.family('rejections', { edge }, 'reason', Object.values(REJECTION_REASONS)),
+      rejections: factory.family(
+        'rejections',
+        { edge },
+        'reason',
+        Object.values(REJECTION_REASONS),
+      ),
       degraded: factory.one('degraded', { edge }),
-      transitions: factory.family('transitions', { edge }, 'state', ['closed', 'open', 'half-open']),
+      transitions: factory.family('transitions', { edge }, 'state', [
+        'closed',
+        'open',
+        'half-open',
+      ]),
     })
   }
   return calls

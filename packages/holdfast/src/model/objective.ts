@@ -95,7 +95,9 @@ export function resolveObjectives(
     const producer = subscribed.contract
     const event = `${producer}.${subscribed.name}`
     const edge = `${producer}>${service}`
-    return [{ name: `${service}<${event}:lag`, kind: 'lag', service, producer, edge, event, ...lag }]
+    return [
+      { name: `${service}<${event}:lag`, kind: 'lag', service, producer, edge, event, ...lag },
+    ]
   })
   return [...ofOperations, ...ofSubscriptions]
 }

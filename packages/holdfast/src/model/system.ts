@@ -137,8 +137,12 @@ function findUnmeasurableObjectives(
 ): string[] {
   return services
     .flatMap(({ objectives }) => objectives)
-    .filter((one) => one.kind === 'lag' && externalServices.some(({ name }) => name === one.producer))
-    .map(({ name }) => `the objective '${name}' cannot be measured, because its producer is external`)
+    .filter(
+      (one) => one.kind === 'lag' && externalServices.some(({ name }) => name === one.producer),
+    )
+    .map(
+      ({ name }) => `the objective '${name}' cannot be measured, because its producer is external`,
+    )
 }
 
 function findClientProblems(

@@ -5,7 +5,12 @@
  * costs no memory, and the next export that succeeds has the full totals.
  */
 import { randomUUID } from 'node:crypto'
-import { detectResources, defaultResource, envDetector, resourceFromAttributes } from '@opentelemetry/resources'
+import {
+  detectResources,
+  defaultResource,
+  envDetector,
+  resourceFromAttributes,
+} from '@opentelemetry/resources'
 import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics'
 import type { OtlpMetricsSettings } from './settings.ts'
 

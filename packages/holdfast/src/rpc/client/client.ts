@@ -162,7 +162,8 @@ export function createCallFactory(
     const pipeline = { runtime, runPipeline: compile(runtime) }
     pipelines.set(reference, pipeline)
     // Only a service's references are bounded. A standalone client can declare edges as it runs.
-    if (caller.inheritsPrincipal === true && caller.declares(reference)) declaredRuntimes.push(runtime)
+    if (caller.inheritsPrincipal === true && caller.declares(reference))
+      declaredRuntimes.push(runtime)
     return pipeline
   }
   return {
