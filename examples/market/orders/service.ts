@@ -20,7 +20,7 @@ export const ordersService = service(orders, database, {
   },
 
   handlers: {
-    place: async ({ tx, input, principal, sagas, refuse }) => {
+    place: async ({ tx, input, principal, sagas, refuse, log }) => {
       const price = await tx
         .selectFrom('prices')
         .select('cents')
@@ -35,6 +35,7 @@ export const ordersService = service(orders, database, {
         .values({ order_id: orderId, customer_id: requirePrincipal(principal).id, ...item })
         .execute()
       await sagas.start(checkout, { orderId, ...item })
+      log.info('order placed', { orderId, ...item })
       return { orderId, status: 'pending' }
     },
 

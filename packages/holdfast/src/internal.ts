@@ -213,3 +213,4 @@ export {
   prometheusName,
   type ServiceSnapshot,
 } from './metrics/index.ts'
+export { type FinishedSpan, LocalTracer, type LogListener, type LogRecord, type SpanListener, withEventLog } from './telemetry/index.ts'
