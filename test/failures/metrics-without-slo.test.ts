@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { judgeEvent, type TelemetryEvent } from 'holdfast/internal'
 import { evaluateObjective } from '../../packages/dev/src/slo/index.ts'
 import { notebook, notesService } from '../metrics/notes.ts'
@@ -24,8 +24,6 @@ interface Minute {
 async function run(minutes: readonly Minute[]): Promise<readonly (readonly TelemetryEvent[])[]> {
   const events: TelemetryEvent[][] = []
   let status = 200
-  const check = async (world: WorkloadContext, id: unknown): Promise<unknown> =>
-    world.request('notes', { method: 'POST', path: '/notes/check', body: { id } })
   const { violations } = await simulate(notebook, {
     seeds: 1,
     faults: [],
@@ -37,7 +35,8 @@ async function run(minutes: readonly Minute[]): Promise<readonly (readonly Telem
         events.push([])
         for (let n = 0; n < requests + malformed; n += 1) {
           status = n < failures ? 500 : 200
-          await check(world, n < requests ? 'a' : 7)
+          const body = { id: n < requests ? 'a' : 7 }
+ await world.request('notes', { method: 'POST', path: '/notes/check', body })
         }
       }
     },

@@ -163,9 +163,13 @@ function toSeries(objective: Objective, counts: readonly ReturnType<Scenario['at
     const values = counts.map((each) => (each ? (total += each[outcome] / 2) : '_'))
     return { selector: select('objectiveEvents', { ...labels, outcome }), values }
   })
-  const overdue = counts.map((each) => each?.overdue ?? '_')
-  if (objective.kind === 'lag')
+  // While the database is down, the gauge keeps a value, as it does in an application's SDK.
+  const overdue = counts.map((each) => each?.overdue ?? 0)
+  const isUp = counts.map((each) => Number(each?.overdue !== undefined))
+  if (objective.kind === 'lag') {
     series.push({ selector: select('overdue', labels), values: overdue })
+    series.push({ selector: select('databaseUp', { system: 'notebook', service: 'notes' }), values: isUp })
+  }
   return ['a', 'b'].flatMap((instance) =>
     series.map(({ selector, values }) => ({
       series: onInstance(selector, instance),

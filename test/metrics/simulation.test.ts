@@ -24,12 +24,21 @@ test('counters equal the committed rows, although requests and events are repeat
 
   const { violations } = await simulate(notebook, {
     seeds,
-    faults: ['request-loss', 'response-loss', 'duplicate', 'delay', 'connection-reset', 'sql-error'],
+    faults: [
+      'request-loss',
+      'response-loss',
+      'duplicate',
+      'delay',
+      'connection-reset',
+      'sql-error',
+    ],
     stubs: { spelling: () => ({ fetch: async () => Response.json({}) }) },
     onTelemetry: createRecorder(notebook, notebook.services, sink),
     workload: async (world) =>
       world.concurrently(20, async (n) =>
-        world.retryUntilResolved(async () => world.client(notes).save.outcome({ id: `n${n % 10}` })),
+        world.retryUntilResolved(async () =>
+          world.client(notes).save.outcome({ id: `n${n % 10}` }),
+        ),
       ),
     finally: {
       'ten notes are archived': async ({ sql }) =>

@@ -213,4 +213,11 @@ export {
   prometheusName,
   type ServiceSnapshot,
 } from './metrics/index.ts'
-export { type FinishedSpan, LocalTracer, type LogListener, type LogRecord, type SpanListener, withEventLog } from './telemetry/index.ts'
+export {
+  type FinishedSpan,
+  LocalTracer,
+  type LogListener,
+  type LogRecord,
+  type SpanListener,
+  withEventLog,
+} from './telemetry/index.ts'

@@ -55,7 +55,18 @@ export type { AccessMode, PublicOptions } from './context/index.ts'
 export { type EtcdOptions, fence } from './coordination/index.ts'
 export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
 export type { ServiceSnapshot } from './metrics/index.ts'
-export type { FinishedSpan, LogLevel, LogListener, LogRecord, SpanAttributes, SpanKind, SpanLink, SpanListener, TelemetryEvent, TelemetryListener } from './telemetry/index.ts'
+export type {
+  FinishedSpan,
+  LogLevel,
+  LogListener,
+  LogRecord,
+  SpanAttributes,
+  SpanKind,
+  SpanLink,
+  SpanListener,
+  TelemetryEvent,
+  TelemetryListener,
+} from './telemetry/index.ts'
 export type { ConnectionPool, Migration } from './db/index.ts'
 export type { BrokerFactory } from './messaging/index.ts'
 export type { IncomingRequest, Network, World } from './world/index.ts'

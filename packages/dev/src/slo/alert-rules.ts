@@ -75,21 +75,27 @@ function objectiveAlerts(system: string, objective: Objective): readonly Rule[] 
       description: `Too many events were bad in the last ${formatPeriod(rule.longMs)}, and still are. ${goal}`,
     },
   }))
-  // A lag objective has no data unless the producer's outbox is being measured.
-  const measured =
-    objective.kind === 'lag'
-      ? select('overdue', { ...labels, service: objective.producer })
-      : select('objectiveEvents', labels)
   const noData = {
     alert: 'HoldfastObjectiveNoData',
-    expr: `absent_over_time(${measured}[${formatPeriod(NO_DATA_MS)}])`,
-    labels: routing('page'),
+    expr: noDataCondition(system, objective),
+    labels: { ...routing('page'), [prometheusLabel('objective')]: objective.name, [prometheusLabel('system')]: system },
     annotations: {
       summary: `${objective.name} is not being measured`,
       description: `No instance reports it. The service or its database is down, or its metrics are not collected. ${goal}`,
     },
   }
   return [...burnAlerts, noData]
+}
+
+function noDataCondition(system: string, objective: Objective): string {
+  const labels = { system, objective: objective.name }
+  const period = `[${formatPeriod(NO_DATA_MS)}]`
+  if (objective.kind !== 'lag') return `absent_over_time(${select('objectiveEvents', labels)}${period})`
+  // An application's SDK can repeat the last value of a gauge, so its presence is not enough.
+  const producer = { system, service: objective.producer }
+  const overdue = `${select('overdue', { ...labels, ...producer })}${period}`
+  const isUp = `max_over_time(${select('databaseUp', producer)}${period}) > 0`
+  return `absent_over_time(${overdue}) or on () absent(${isUp})`
 }
 
 function burnCondition(rule: BurnRule, labels: Labels): string {

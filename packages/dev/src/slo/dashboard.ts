@@ -143,8 +143,11 @@ interface PanelBuilders {
   ) => Panel
 }
 
+function rateOf(selector: string): string {
+  return `rate(${selector}[$__rate_interval])`
+}
+
 function createPanelBuilders(system: string): PanelBuilders {
-  const rateOf = (selector: string): string => `rate(${selector}[$__rate_interval])`
   return {
     rate: (title, metric, legend, labels) => {
       const expr = aggregate('sum', legend, rateOf(select(metric, { system, ...labels })))

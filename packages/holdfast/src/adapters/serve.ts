@@ -102,7 +102,12 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
-  const instruments = new Instruments({ ...options, environment, system: system.name, services: config.services })
+  const instruments = new Instruments({
+    ...options,
+    environment,
+    system: system.name,
+    services: config.services,
+  })
   const { onTelemetry } = instruments
   await instruments.open()
   const network = httpNetwork()
@@ -112,7 +117,7 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
   const world = nodeWorld(network)
   const resolvers = createResolvers(config, world)
   try {
-    const metrics = await openMetrics({ system, config, environment, world }, networks)
+    const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
     const running = await runSystem({
       system,
       world,

@@ -95,7 +95,7 @@ export interface SubscriptionOptions {
    * acknowledgement, because lag is measured in the producer's outbox.
    *
    * @example
-   * objectives: { lag: { within: '30s', target: 0.999 } }
+   * subscribe(orders.paid, book, { objectives: { lag: { within: '30s', target: 0.999 } } })
    */
   readonly objectives?: SubscriptionObjectives
 }

@@ -7,14 +7,16 @@ import {
   createRecorder,
   type GaugeValue,
   MemorySink,
-  type MetricSink,
   readGauges,
   type ServiceSnapshot,
 } from '../../metrics/index.ts'
-import type { Environment, System } from '../../model/index.ts'
+import type { Environment, Service, System } from '../../model/index.ts'
 import type { TelemetryListener } from '../../telemetry/index.ts'
-import type { World } from '../../world/index.ts'
-import { readMetricsSettings } from './settings.ts'
+import { uuid, type World } from '../../world/index.ts'
+import { findRegistrations } from '../telemetry/application-sdk.ts'
+import type { Instruments } from '../telemetry/instruments.ts'
+import { createMeterSink } from './meter-sink.ts'
+import { type OtlpMetricsSettings, readMetricsSettings } from './settings.ts'
 
 /** The process whose metrics are reported. */
 export interface MetricsOptions {
@@ -22,6 +24,7 @@ export interface MetricsOptions {
   readonly config: Config
   readonly environment: Environment
   readonly world: World
+  readonly instruments: Instruments
 }
 
 /** The metrics of a process. */
@@ -30,6 +33,13 @@ export interface Metrics {
   tap(next: TelemetryListener): TelemetryListener
   /** Starts to report gauges, which come from `inspect`. */
   observe(inspect: () => Promise<readonly ServiceSnapshot[]>): void
+}
+
+/** What every destination needs. */
+interface Source extends MetricsOptions {
+  readonly services: readonly Service[]
+  readonly measure: () => Promise<readonly GaugeValue[]>
+  readonly resources: AsyncDisposableStack
 }
 
 /** The longest that shutdown waits for the last export. */
@@ -44,73 +54,83 @@ export async function openMetrics(
   options: MetricsOptions,
   resources: AsyncDisposableStack,
 ): Promise<Metrics> {
-  const { system, config } = options
+  const { system, config, environment } = options
+  const settings = readMetricsSettings(environment, config.internalHost, findRegistrations())
   let inspect: (() => Promise<readonly ServiceSnapshot[]>) | undefined
-  const measure = async (): Promise<readonly GaugeValue[]> =>
-    readGauges(system, (await inspect?.()) ?? [])
-  const services = system.services.filter(({ name }) => config.services.includes(name))
-  const sinks = await openSinks(options, measure, resources)
-  const recorders = sinks.map((sink) => createRecorder(system, services, sink))
+  const source: Source = {
+    ...options,
+    services: system.services.filter(({ name }) => config.services.includes(name)),
+    measure: async () => readGauges(system, (await inspect?.()) ?? []),
+    resources,
+  }
+  const recorders = [
+    ...(settings.prometheus === undefined ? [] : [await listen(source, settings.prometheus)]),
+    ...(settings.otlp === undefined ? [joinSdk(source)] : await push(source, settings.otlp)),
+  ]
   return {
-    observe: (source) => {
-      inspect = source
+    observe: (snapshots) => {
+      inspect = snapshots
     },
-    tap: (next) => {
-      if (recorders.length === 0) return next
-      return (event) => {
-        for (const record of recorders) record(event)
-        return next(event)
-      }
+    tap: (next) => (event) => {
+      for (const record of recorders) record(event)
+      return next(event)
     },
   }
 }
 
-async function openSinks(
-  { system, config, environment, world }: MetricsOptions,
-  measure: () => Promise<readonly GaugeValue[]>,
-  resources: AsyncDisposableStack,
-): Promise<readonly MetricSink[]> {
-  const hasSdk = hasRegisteredProvider()
-  const { prometheus, otlp } = readMetricsSettings(environment, { ...config, hasSdk })
-  const sinks: MetricSink[] = []
-  if (prometheus !== undefined) {
-    const { createPrometheusHandler } = await import('./prometheus.ts')
-    const sink = new MemorySink()
-    // The port has no authentication, so it gets the limits of a public one.
-    const address = { ...prometheus, isPublic: true }
-    const listener = await world.network.listen(address, createPrometheusHandler(sink, measure))
-    resources.defer(async () => listener.close())
-    sinks.push(sink)
-  }
-  if (hasSdk) {
-    const { metrics } = await import('@opentelemetry/api')
-    const { createMeterSink } = await import('./meter-sink.ts')
-    const sink = createMeterSink(metrics.getMeterProvider(), measure)
-    resources.defer(() => sink.close())
-    sinks.push(sink)
-  }
-  if (otlp !== undefined) {
-    const { createOtlpProvider } = await import('./otlp.ts')
-    const { createMeterSink } = await import('./meter-sink.ts')
-    const [first = system.name, ...others] = config.services
-    const name = environment['OTEL_SERVICE_NAME'] || (others.length === 0 ? first : system.name)
-    const provider = await createOtlpProvider(otlp, { namespace: system.name, name })
-    resources.defer(async () => waitBriefly(world, provider.shutdown()))
-    sinks.push(createMeterSink(provider, measure))
-  }
-  return sinks
+async function listen(
+  { system, services, world, measure, resources }: Source,
+  address: { readonly host: string; readonly port: number },
+): Promise<TelemetryListener> {
+  const { createPrometheusHandler } = await import('./prometheus.ts')
+  const sink = new MemorySink()
+  const handler = createPrometheusHandler(sink, measure)
+  // The port has no authentication, so it gets the limits of a public one.
+  const listener = await world.network.listen({ ...address, isPublic: true }, handler)
+  resources.defer(async () => listener.close())
+  return createRecorder(system, services, sink)
 }
 
-/** Looks where every copy of `@opentelemetry/api` 1.x registers, which avoids loading the package. */
-function hasRegisteredProvider(): boolean {
-  const registry: unknown = Reflect.get(globalThis, Symbol.for('opentelemetry.js.api.1'))
-  return Reflect.get(Object(registry), 'metrics') !== undefined
+/** Records into the application's provider, from the first event after it was registered. */
+function joinSdk({ system, services, measure, resources }: Source): TelemetryListener {
+  let record: TelemetryListener | undefined
+  let close: (() => void) | undefined
+  resources.defer(() => close?.())
+  return (event) => {
+    const provider = record === undefined ? findRegistrations()?.metrics : undefined
+    if (provider !== undefined && !resources.disposed) {
+      const sink = createMeterSink(provider, measure)
+      close = () => sink.close()
+      record = createRecorder(system, services, sink)
+    }
+    record?.(event)
+  }
 }
 
-/** A collector that is down or slow must neither fail nor hold up the shutdown. */
-async function waitBriefly({ timers }: World, flushing: Promise<void>): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>()
-  const cancel = timers.after(FLUSH_MS_MAX, resolve)
-  await Promise.race([promise, Promise.allSettled([flushing])])
-  cancel()
+/** Each service has its own provider, so that its metrics have the same resource as its spans. */
+async function push(
+  { system, services, world, instruments, measure, resources }: Source,
+  settings: OtlpMetricsSettings,
+): Promise<readonly TelemetryListener[]> {
+  const { createOtlpProvider } = await import('./otlp.ts')
+  const onFailure = (error: unknown): void => instruments.reportFailure('metrics', error)
+  const shutdowns: (() => Promise<void>)[] = []
+  resources.defer(async () => {
+    // A collector that is down or slow must neither fail nor hold up the shutdown.
+    const { promise: expired, resolve } = Promise.withResolvers<void>()
+    const cancel = world.timers.after(FLUSH_MS_MAX, resolve)
+    await Promise.race([expired, Promise.allSettled(shutdowns.map(async (each) => each()))])
+    cancel()
+  })
+  const recorders = services.map(async (service) => {
+    // Without an instance ID, the counters of different instances would overwrite each other.
+    const id = uuid(world.random, world.clock.wallMs())
+    const attributes = { 'service.instance.id': id, ...instruments.resourceOf(service.name) }
+    const provider = await createOtlpProvider(settings, attributes, onFailure)
+    shutdowns.push(async () => provider.shutdown())
+    const measureOwn: Source['measure'] = async () =>
+      (await measure()).filter(({ labels }) => labels.service === service.name)
+    return createRecorder(system, [service], createMeterSink(provider, measureOwn))
+  })
+  return Promise.all(recorders)
 }

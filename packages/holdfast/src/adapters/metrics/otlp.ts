@@ -4,41 +4,47 @@
  * Totals are aggregated in place, and an export that fails is dropped. A dead collector therefore
  * costs no memory, and the next export that succeeds has the full totals.
  */
-import { randomUUID } from 'node:crypto'
+import { defaultResource, resourceFromAttributes } from '@opentelemetry/resources'
 import {
-  detectResources,
-  defaultResource,
-  envDetector,
-  resourceFromAttributes,
-} from '@opentelemetry/resources'
-import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics'
+  AggregationTemporality,
+  InstrumentType,
+  MeterProvider,
+  PeriodicExportingMetricReader,
+  type PushMetricExporter,
+} from '@opentelemetry/sdk-metrics'
 import type { OtlpMetricsSettings } from './settings.ts'
 
-/** The SDK's default of 2,000 series would merge the operations of a large system. */
+/** The SDK's default of 2,000 series would merge the operations of a large service. */
 const SERIES_PER_METRIC_MAX = 100_000
 
-/** Creates a provider that is not registered globally. */
+/** Creates the provider of one service. It is not registered globally. */
 export async function createOtlpProvider(
-  { url, protocol, headers, intervalMs }: OtlpMetricsSettings,
-  { namespace, name }: { readonly namespace: string; readonly name: string },
+  { protocol, intervalMs, ...connection }: OtlpMetricsSettings,
+  attributes: Readonly<Record<string, string>>,
+  onFailure: (error: unknown) => void,
 ): Promise<MeterProvider> {
   const { OTLPMetricExporter } =
     protocol === 'http/json'
       ? await import('@opentelemetry/exporter-metrics-otlp-http')
       : await import('@opentelemetry/exporter-metrics-otlp-proto')
+  const exporter = new OTLPMetricExporter(connection)
+  // The SDK reports a failed export only to its diagnostic logger, which is off by default.
+  const reporting: PushMetricExporter = {
+    export: (metrics, done) =>
+      exporter.export(metrics, (result) => {
+        done(result)
+        if (result.error !== undefined) onFailure(result.error)
+      }),
+    // With cumulative temporality, the SDK repeats the last value of a gauge that is not observed.
+    selectAggregationTemporality: (type) => type === InstrumentType.OBSERVABLE_GAUGE ? AggregationTemporality.DELTA : exporter.selectAggregationTemporality(type),
+    forceFlush: async () => exporter.forceFlush(),
+    shutdown: async () => exporter.shutdown(),
+  }
   const reader = new PeriodicExportingMetricReader({
-    exporter: new OTLPMetricExporter({ url, headers }),
+    exporter: reporting,
     exportIntervalMillis: intervalMs,
     cardinalityLimits: { default: SERIES_PER_METRIC_MAX },
   })
-  // Without an instance ID, the counters of different instances would overwrite each other.
-  const identity = {
-    'service.namespace': namespace,
-    'service.name': name,
-    'service.instance.id': randomUUID(),
-  }
-  const resource = defaultResource()
-    .merge(resourceFromAttributes(identity))
-    .merge(detectResources({ detectors: [envDetector] }))
-  return new MeterProvider({ resource, readers: [reader] })
+  const own = resourceFromAttributes(attributes)
+  return new MeterProvider({ resource: defaultResource().merge(own), readers: [reader] })
 }

@@ -20,6 +20,7 @@ const ACTIVE_SPAN = Symbol.for('OpenTelemetry Context Key SPAN')
 /** What the application has registered. */
 export interface Registrations {
   readonly trace?: OpenTelemetry.TracerProvider
+  readonly metrics?: OpenTelemetry.MeterProvider
   readonly context?: OpenTelemetry.ContextManager
 }
 

@@ -102,8 +102,8 @@ export class Instruments {
     this.#export = await openSpanExport({
       settings,
       timers: createNodeTimerWheel(),
-      resourceOf: (service) => this.#resourceOf(service),
-      onFailure: (error) => this.#reportFailure(error),
+      resourceOf: (service) => this.resourceOf(service),
+      onFailure: (error) => this.reportFailure('spans', error),
     })
   }
 
@@ -113,8 +113,8 @@ export class Instruments {
     await this.#stdout.flush()
   }
 
-  /** One name for several services would merge them in every trace viewer. */
-  #resourceOf(service: string): Readonly<Record<string, string>> {
+  /** Returns a service's resource. One name for several services would merge them in every viewer. */
+  resourceOf(service: string): Readonly<Record<string, string>> {
     const { system, services } = this.#options
     const { resourceAttributes, serviceName = resourceAttributes['service.name'] } = this.#settings
     const isAlone = services.length === 1
@@ -125,17 +125,19 @@ export class Instruments {
     }
   }
 
-  #reportFailure(cause: unknown): void {
+  /** Reports a failed export as an `error` event, at most once per minute. */
+  reportFailure(batch: 'spans' | 'metrics', cause: unknown): void {
     const nowMs = nodeClock.monotonicMs()
     if (nowMs < this.#nextFailureReportMs) return
     this.#nextFailureReportMs = nowMs + FAILURE_INTERVAL_MS
     const error = new HoldfastError('HF_CALL_NOT_SENT', {
-      detail: 'the OpenTelemetry collector did not accept a batch of spans, which is dropped',
+      detail: `the OpenTelemetry collector did not accept a batch of ${batch}, which is dropped`,
       fix: 'Check OTEL_EXPORTER_OTLP_ENDPOINT and the collector. Requests are not affected.',
       cause,
     })
     const [service = this.#options.system] = this.#options.services
-    const source = { service, operation: 'trace export', traceId: undefined }
+    const operation = batch === 'spans' ? 'trace export' : 'metrics export'
+    const source = { service, operation, traceId: undefined }
     guardListener(this.onTelemetry, service)({ type: 'error', ...source, code: error.code, error })
   }
 }

@@ -106,7 +106,7 @@ function readExport(otel: Variables): ExportSettings | undefined {
 }
 
 /** Each method returns `undefined` for a variable that is unset, empty or invalid. */
-class Variables {
+export class Variables {
   readonly #environment: Environment
   readonly #problems: string[]
 

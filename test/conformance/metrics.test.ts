@@ -8,11 +8,11 @@ import { text as readText } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { metrics } from '@opentelemetry/api'
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
-import { connectPostgres, type RunningSystem, serve } from 'holdfast/node'
+import { connectPostgres, type RunningSystem, serve, type TelemetryListener } from 'holdfast/node'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
-import { notebook } from './notes.ts'
+import { notebook } from '../metrics/notes.ts'
 
 const NOTES = 'holdfast_system="notebook",holdfast_service="notes"'
 const saves = (outcome: string): string =>
@@ -20,9 +20,10 @@ const saves = (outcome: string): string =>
 
 async function start(
   variables: Readonly<Record<string, string>>,
+  onTelemetry: TelemetryListener = () => {},
 ): Promise<RunningSystem & AsyncDisposable> {
   const environment = { PORT: '0', DATABASE_URL: await freshPostgresUrl(), ...variables }
-  const running = await serve(notebook, { environment })
+  const running = await serve(notebook, { environment, onTelemetry })
   return { ...running, [Symbol.asyncDispose]: async () => running.drain() }
 }
 
@@ -110,7 +111,7 @@ test('only the metrics port serves /metrics, and it serves nothing else', async 
 test('while the database hangs, a scrape succeeds and omits what it cannot measure', async () => {
   const port = await freePorts(1)
   const url = await freshPostgresUrl()
-  await using _running = await start({
+  await using _ = await start({
     HOLDFAST_METRICS_PORT: String(port),
     DATABASE_URL_NOTES: url,
   })
@@ -146,7 +147,7 @@ for (const protocol of ['http/json', 'http/protobuf']) {
 
     await running.drain()
 
-    await waitFor('the export arrives', () => bodies.length > 0)
+    await waitFor('both services have exported', () => bodies.length === 2)
     const body = bodies.join('')
     for (const name of ['rpc.server.call.duration', 'holdfast.ready', 'service.instance.id'])
       assert.ok(body.includes(name), name)
@@ -187,6 +188,38 @@ test("metrics go to the application's MeterProvider if one is registered", async
     []
   assert.deepEqual(valuesOf('holdfast.requests').slice(0, 3), [0, 1, 0])
   assert.deepEqual(valuesOf('holdfast.ready'), [1, 1])
+})
+
+test('a failed export is reported, and gauges that cannot be measured are not repeated', async () => {
+  const bodies: string[] = []
+  const errors: string[] = []
+  using collector = await startCollector((request, response) => {
+    void readText(request).then((body) => {
+      if (body.includes('notes/save')) bodies.push(body)
+      return response.writeHead(400).end()
+    })
+  })
+  const url = await freshPostgresUrl()
+  const variables = {
+    DATABASE_URL_NOTES: url,
+    OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: collector.url,
+    OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
+    OTEL_METRIC_EXPORT_INTERVAL: '200',
+  }
+  await using _ = await start(variables, (event) => {
+    if (event.type === 'error') errors.push(event.operation)
+  })
+  const hasPending = (): boolean | undefined => bodies.at(-1)?.includes('holdfast.outbox.pending')
+  await waitFor('the gauge is exported', () => hasPending() === true)
+
+  const pool = connectPostgres({ url })
+  const connection = await pool.acquire(30_000)
+  await connection.script('alter table hf.saga rename to missing')
+  connection.release({ broken: false })
+  await pool.close()
+
+  await waitFor('the gauge is left out', () => hasPending() === false)
+  assert.ok(errors.includes('metrics export'))
 })
 
 test('an invalid setting prevents the start', async () => {
