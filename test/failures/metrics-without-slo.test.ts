@@ -36,7 +36,7 @@ async function run(minutes: readonly Minute[]): Promise<readonly (readonly Telem
         for (let n = 0; n < requests + malformed; n += 1) {
           status = n < failures ? 500 : 200
           const body = { id: n < requests ? 'a' : 7 }
- await world.request('notes', { method: 'POST', path: '/notes/check', body })
+          await world.request('notes', { method: 'POST', path: '/notes/check', body })
         }
       }
     },

@@ -168,7 +168,10 @@ function toSeries(objective: Objective, counts: readonly ReturnType<Scenario['at
   const isUp = counts.map((each) => Number(each?.overdue !== undefined))
   if (objective.kind === 'lag') {
     series.push({ selector: select('overdue', labels), values: overdue })
-    series.push({ selector: select('databaseUp', { system: 'notebook', service: 'notes' }), values: isUp })
+    series.push({
+      selector: select('databaseUp', { system: 'notebook', service: 'notes' }),
+      values: isUp,
+    })
   }
   return ['a', 'b'].flatMap((instance) =>
     series.map(({ selector, values }) => ({

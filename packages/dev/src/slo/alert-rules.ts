@@ -78,7 +78,11 @@ function objectiveAlerts(system: string, objective: Objective): readonly Rule[] 
   const noData = {
     alert: 'HoldfastObjectiveNoData',
     expr: noDataCondition(system, objective),
-    labels: { ...routing('page'), [prometheusLabel('objective')]: objective.name, [prometheusLabel('system')]: system },
+    labels: {
+      ...routing('page'),
+      [prometheusLabel('objective')]: objective.name,
+      [prometheusLabel('system')]: system,
+    },
     annotations: {
       summary: `${objective.name} is not being measured`,
       description: `No instance reports it. The service or its database is down, or its metrics are not collected. ${goal}`,
@@ -90,7 +94,8 @@ function objectiveAlerts(system: string, objective: Objective): readonly Rule[] 
 function noDataCondition(system: string, objective: Objective): string {
   const labels = { system, objective: objective.name }
   const period = `[${formatPeriod(NO_DATA_MS)}]`
-  if (objective.kind !== 'lag') return `absent_over_time(${select('objectiveEvents', labels)}${period})`
+  if (objective.kind !== 'lag')
+    return `absent_over_time(${select('objectiveEvents', labels)}${period})`
   // An application's SDK can repeat the last value of a gauge, so its presence is not enough.
   const producer = { system, service: objective.producer }
   const overdue = `${select('overdue', { ...labels, ...producer })}${period}`

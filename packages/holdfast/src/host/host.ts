@@ -154,8 +154,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   let drainPromise: Promise<void> | undefined
   return {
     health: serviceHealth,
-    stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    inspect: async () => inspector.inspect(rpcServer),
+    ...createReaders(rpcServer, inspector),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
@@ -189,6 +188,16 @@ async function verifyRelease(
   // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
   for (const worker of workers) await worker.verify?.()
   await verifyKeyScopes(service, database)
+}
+
+function createReaders(
+  server: Server,
+  inspector: Inspector,
+): Pick<ServiceHost, 'stats' | 'inspect'> {
+  return {
+    stats: () => ({ inFlight: server.inFlight(), permits: server.permits() }),
+    inspect: async () => inspector.inspect(server),
+  }
 }
 
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>

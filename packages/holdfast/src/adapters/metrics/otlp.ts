@@ -36,7 +36,10 @@ export async function createOtlpProvider(
         if (result.error !== undefined) onFailure(result.error)
       }),
     // With cumulative temporality, the SDK repeats the last value of a gauge that is not observed.
-    selectAggregationTemporality: (type) => type === InstrumentType.OBSERVABLE_GAUGE ? AggregationTemporality.DELTA : exporter.selectAggregationTemporality(type),
+    selectAggregationTemporality: (type) =>
+      type === InstrumentType.OBSERVABLE_GAUGE
+        ? AggregationTemporality.DELTA
+        : exporter.selectAggregationTemporality(type),
     forceFlush: async () => exporter.forceFlush(),
     shutdown: async () => exporter.shutdown(),
   }
