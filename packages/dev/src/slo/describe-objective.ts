@@ -1,5 +1,5 @@
 /**
- * States an objective in words, for alerts, dashboards and the map.
+ * States an objective in words, for alerts and dashboards.
  */
 import type { Objective } from 'holdfast/internal'
 import { formatPeriod } from './promql.ts'

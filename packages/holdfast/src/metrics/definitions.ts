@@ -61,14 +61,14 @@ const COUNTERS = {
   denials: ['holdfast.access.denials', '{report}', 'Reports of requests that no edge allows'],
   errors: ['holdfast.errors', '{error}', "Errors that were reported to the service's log"],
   objectiveEvents: ['holdfast.objective.events', '{event}', 'Good and bad events of an objective'],
-} as const satisfies Record<string, Row>
+} as const
 
 const HISTOGRAMS = {
   requestDuration: ['rpc.server.call.duration', 's', 'Time to respond to a request'],
   callDuration: ['rpc.client.call.duration', 's', 'Duration of a call, including retries'],
   consumeDuration: ['messaging.process.duration', 's', 'Time to handle and commit an event'],
   deliveryLag: ['holdfast.event.lag', 's', 'Time from when an event was due until its delivery'],
-} as const satisfies Record<string, Row>
+} as const
 
 const GAUGES = {
   ready: ['holdfast.ready', '{instance}', '1 if the service has started and is not draining'],
@@ -84,7 +84,7 @@ const GAUGES = {
   deadLetters: ['holdfast.dead_letters', '{event}', 'Dead letters that await a decision'],
   sagas: ['holdfast.sagas', '{saga}', 'Unfinished sagas in each state'],
   overdue: ['holdfast.objective.overdue', '{event}', 'Undelivered events that are already late'],
-} as const satisfies Record<string, Row>
+} as const
 
 /** The short name of a counter. */
 export type CounterKey = keyof typeof COUNTERS
