@@ -4,3 +4,4 @@
 export { evaluateObjective, type ObjectiveSample, type ObjectiveStatus } from './burn-rate.ts'
 export { generateAlertRules } from './alert-rules.ts'
 export { generateDashboard } from './dashboard.ts'
+export { describeObjective } from './describe-objective.ts'
