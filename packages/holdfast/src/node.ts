@@ -54,6 +54,7 @@ export { createServiceHost } from './adapters/index.ts'
 export type { AccessMode, PublicOptions } from './context/index.ts'
 export { type EtcdOptions, fence } from './coordination/index.ts'
 export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
+export type { ServiceSnapshot } from './metrics/index.ts'
 export type {
   FinishedSpan,
   LogLevel,

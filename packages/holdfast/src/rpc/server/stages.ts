@@ -70,6 +70,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
       if (reply === undefined) return
       if (incoming.route.kind !== 'events') {
         const refusal = refusalOf(reply)
+        const isHurried = reply.status >= 500 && incoming.client?.hasShortDeadline === true
         const event: TelemetryEvent = {
           type: 'request.completed',
           service: serviceContext.service.name,
@@ -79,6 +80,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
           code: reply.code,
           ...(refusal === undefined ? undefined : { refusal }),
           replayed: reply.isReplayed,
+          ...(isHurried ? { hasShortDeadline: true } : undefined),
           durationMs: nowMs - startedMs,
           traceId: trace.traceId,
         }
