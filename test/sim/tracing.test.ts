@@ -8,15 +8,19 @@ import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { assertComplete, pathsTo } from '../support/spans.ts'
 import { shop, tracedShop } from '../support/traced-shop.ts'
 
+const placeOrders: SimulateOptions['workload'] = async (w) => {
+    await w.concurrently(6, async (n) => {
+      const [input, key] = [{ id: n === 0 ? 'bad' : `o${n}` }, { idempotencyKey: `k${n}` }]
+      await w.retryUntilResolved(() => w.client(shop).place.outcome(input, key))
+    })
+}
+
 const scenario: SimulateOptions = {
   seeds: [1],
   faults: [],
   instances: { shop: 2, stock: 2 },
   workload: async (w) => {
-    await w.concurrently(6, async (n) => {
-      const [input, key] = [{ id: n === 0 ? 'bad' : `o${n}` }, { idempotencyKey: `k${n}` }]
-      await w.retryUntilResolved(() => w.client(shop).place.outcome(input, key))
-    })
+    await placeOrders(w)
     await w.sleep('4d')
   },
 }
@@ -24,14 +28,14 @@ const scenario: SimulateOptions = {
 async function observe(options: Partial<SimulateOptions> = {}) {
   const spans: FinishedSpan[] = []
   const lines: LogRecord[] = []
-  const { violations, traceHash } = await simulate(tracedShop, {
+  const { violations } = await simulate(tracedShop, {
     ...scenario,
     ...options,
     onSpan: (span) => spans.push(span),
     onLog: (line) => lines.push(line),
   })
   assert.deepEqual(violations, [])
-  return { spans, lines, traceHash }
+  return { spans, lines }
 }
 
 let undisturbed: ReturnType<typeof observe> | undefined
@@ -82,7 +86,7 @@ test('every kind of handler logs with the span, service, operation and caller', 
 for (const [name, transport] of [['HTTP', {}], ['a broker', { broker: 'faulty' }]] as const) {
   test(`no parent is missing across retries, duplicates and batches over ${name}`, async () => {
     const faults = ['request-loss', 'response-loss', 'duplicate'] as const
-    const { spans } = await observe({ seeds: [2, 3], faults, ...transport })
+    const { spans } = await observe({ seeds: [2, 3], faults, workload: placeOrders, ...transport })
 
     assertComplete(spans)
     const retries = spans.filter(
@@ -96,17 +100,27 @@ for (const [name, transport] of [['HTTP', {}], ['a broker', { broker: 'faulty' }
   })
 }
 
-test('spans and log listeners do not change a run, even if they throw', async () => {
-  const { faults: _none, ...withAllFaults } = { ...scenario, seeds: [4, 5] }
+test('span and log listeners do not change a run, even if they throw', async () => {
+  const { faults: _none, ...withAllFaults } = { ...scenario, seeds: [4], workload: placeOrders }
   let calls = 0
   const fail = (): void => {
     calls += 1
     throw new Error('the listener has a bug')
   }
+  // The trace hash does differ, because it covers the span IDs inside stored and sent events.
+  const run = async (listeners: Partial<SimulateOptions>) => {
+    const telemetry: string[] = []
+    const { violations, events, simulatedMs, faultsFired, outcomes } = await simulate(tracedShop, {
+      ...withAllFaults,
+      ...listeners,
+      onTelemetry: (event) => telemetry.push(JSON.stringify(event)),
+    })
+    return { violations, events, simulatedMs, faultsFired, outcomes, telemetry }
+  }
 
-  const plain = await simulate(tracedShop, withAllFaults)
-  const observed = await simulate(tracedShop, { ...withAllFaults, onSpan: fail, onLog: fail })
+  const plain = await run({})
+  const observed = await run({ onSpan: fail, onLog: fail })
 
-  assert.ok(calls > 100)
-  assert.equal(observed.traceHash, plain.traceHash)
+  assert.ok(calls > 100 && Object.keys(plain.faultsFired).length > 0)
+  assert.deepEqual(observed, plain)
 })

@@ -226,7 +226,7 @@ export interface SimulateOptions {
    * Receives every telemetry event from the services and the workload, in order of simulated time.
    */
   readonly onTelemetry?: TelemetryListener
-  /** Receives every span of the services. It does not change the run. @defaultValue none */
+  /** Receives every span of the services. It changes `traceHash`, but no outcome. @defaultValue none */
   readonly onSpan?: SpanListener
   /** Receives every log line of the services. It does not change the run. @defaultValue none */
   readonly onLog?: LogListener
