@@ -173,6 +173,9 @@ test('invalid variables are reported together, without their secrets', async () 
   })
 })
 
+/** Records a request in the same way as the instrumentation of undici. */
+const instrument = (): void => trace.getTracer('undici').startSpan('duplicate').end()
+
 test("an application's SDK is joined in both directions, even if it is registered late", async (t) => {
   await using pairs = await start()
   const exporter = new InMemorySpanExporter()
@@ -180,8 +183,6 @@ test("an application's SDK is joined in both directions, even if it is registere
     new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }),
   )
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
-  // This is where and how the instrumentation of undici records a request.
-  const instrument = (): void => trace.getTracer('undici').startSpan('duplicate').end()
   subscribe('undici:request:create', instrument)
   t.after(() => {
     unsubscribe('undici:request:create', instrument)

@@ -9,10 +9,10 @@ import { assertComplete, pathsTo } from '../support/spans.ts'
 import { shop, tracedShop } from '../support/traced-shop.ts'
 
 const placeOrders: SimulateOptions['workload'] = async (w) => {
-    await w.concurrently(6, async (n) => {
-      const [input, key] = [{ id: n === 0 ? 'bad' : `o${n}` }, { idempotencyKey: `k${n}` }]
-      await w.retryUntilResolved(() => w.client(shop).place.outcome(input, key))
-    })
+  await w.concurrently(6, async (n) => {
+    const [input, key] = [{ id: n === 0 ? 'bad' : `o${n}` }, { idempotencyKey: `k${n}` }]
+    await w.retryUntilResolved(() => w.client(shop).place.outcome(input, key))
+  })
 }
 
 const scenario: SimulateOptions = {
@@ -83,7 +83,10 @@ test('every kind of handler logs with the span, service, operation and caller', 
   ])
 })
 
-for (const [name, transport] of [['HTTP', {}], ['a broker', { broker: 'faulty' }]] as const) {
+for (const [name, transport] of [
+  ['HTTP', {}],
+  ['a broker', { broker: 'faulty' }],
+] as const) {
   test(`no parent is missing across retries, duplicates and batches over ${name}`, async () => {
     const faults = ['request-loss', 'response-loss', 'duplicate'] as const
     const { spans } = await observe({ seeds: [2, 3], faults, workload: placeOrders, ...transport })

@@ -17,12 +17,13 @@ export async function startProvider(resources: AsyncDisposableStack): Promise<st
   )
 }
 
+const isForwarded = (name: string): boolean => /^(holdfast-|content-type|idempotency)/.test(name)
+
 /** Starts a proxy that does not forward `traceparent`, and returns its origin. */
 export async function startHeaderDroppingProxy(
   resources: AsyncDisposableStack,
   target: () => string,
 ): Promise<string> {
-  const isForwarded = (name: string): boolean => /^(holdfast-|content-type|idempotency)/.test(name)
   return listen(resources, async (request) =>
     fetch(await toRequest(target(), request, isForwarded)),
   )

@@ -128,14 +128,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
       scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
       options.onTelemetry?.(event)
     }
-  const shared = {
-    replicas,
-    discovery,
-    createTelemetryListener,
-    ready,
-    started,
-    observers: options,
-  }
+  const shared = { replicas, discovery, createTelemetryListener, ready, started }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
     const hasProgram = databaseUsers.some((each) => 'program' in each)
@@ -263,7 +256,6 @@ interface ServiceEnvironment {
   readonly replicas: readonly Replica[]
   readonly discovery: SimulatedDiscovery
   readonly createTelemetryListener: Cluster['createTelemetryListener']
-  readonly observers: InstrumentOptions
   readonly ready: WeakSet<Incarnation>
   readonly started: WeakMap<Incarnation, Stoppable>
 }
@@ -274,7 +266,8 @@ function createMain(
   clusterOptions: Pick<
     ClusterOptions,
     'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
-  >,
+  > &
+    InstrumentOptions,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules, access } = clusterOptions
@@ -286,7 +279,14 @@ function createMain(
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
     const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
-    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
+    return createServiceMain({
+      versionOf,
+      observers: clusterOptions,
+      broker,
+      access,
+      ...sources,
+      ...environment,
+    })
   }
   return createProgramMain({
     service: tenant.program,
@@ -301,6 +301,7 @@ function createServiceMain(
   options: ServiceEnvironment &
     Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
+      readonly observers: InstrumentOptions
     },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =

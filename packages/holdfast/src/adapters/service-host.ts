@@ -54,7 +54,13 @@ export function createServiceHost(
       await instruments.open()
       await withoutActiveSpan(async () => inner.start())
     },
-    drain: async () => inner.drain().finally(async () => instruments.close()),
+    async drain() {
+      try {
+        await inner.drain()
+      } finally {
+        await instruments.close()
+      }
+    },
   }
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { toDate } from '../world/index.ts'
 import { redactFields, redactText } from './redact.ts'
 
 test('secrets and payloads are redacted at any depth, and similar names are kept', () => {
@@ -57,7 +58,7 @@ test('any value becomes bounded JSON', () => {
   const odd = {
     big: 1n,
     bytes: new Uint8Array(3),
-    date: new Date(0),
+    date: toDate(0),
     get broken() {
       throw new Error('no')
     },
