@@ -122,7 +122,7 @@ test('the configuration reference lists exactly the environment variables that a
     .flatMap(([cell = '']) => /^`([A-Z][A-Z_]+)(?:<[A-Z]+>)?`$/.exec(cell)?.[1] ?? [])
     .toSorted()
   const text = read(
-    'packages/holdfast/src/adapters/metrics/settings.ts',
+    'packages/holdfast/src/adapters/{metrics,telemetry}/settings.ts',
     'packages/holdfast/src/host/*config.ts',
     'packages/holdfast/src/adapters/serve.ts',
     'packages/holdfast/src/adapters/jwt/jwt.ts',
