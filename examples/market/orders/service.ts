@@ -14,9 +14,13 @@ export const ordersService = service(orders, database, {
   sagas: [checkout],
   authenticate,
   authorize: { place: 'authenticated', get: 'authenticated' },
+  objectives: {
+    place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } },
+    get: { availability: 0.999 },
+  },
 
   handlers: {
-    place: async ({ tx, input, principal, sagas, refuse }) => {
+    place: async ({ tx, input, principal, sagas, refuse, log }) => {
       const price = await tx
         .selectFrom('prices')
         .select('cents')
@@ -31,6 +35,7 @@ export const ordersService = service(orders, database, {
         .values({ order_id: orderId, customer_id: requirePrincipal(principal).id, ...item })
         .execute()
       await sagas.start(checkout, { orderId, ...item })
+      log.info('order placed', { orderId, ...item })
       return { orderId, status: 'pending' }
     },
 

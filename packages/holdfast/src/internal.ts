@@ -206,3 +206,24 @@ export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
 export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
 export { leaderOperation } from './model/index.ts'
 export { keyScopeOf } from './model/index.ts'
+export type { Objective } from './model/index.ts'
+export {
+  classifyRequest,
+  COUNT_MAX,
+  judgeEvent,
+  type Label,
+  type Labels,
+  type MetricKey,
+  METRICS,
+  prometheusLabel,
+  prometheusName,
+  type ServiceSnapshot,
+} from './metrics/index.ts'
+export {
+  type FinishedSpan,
+  LocalTracer,
+  type LogListener,
+  type LogRecord,
+  type SpanListener,
+  withEventLog,
+} from './telemetry/index.ts'

@@ -21,6 +21,7 @@ import type { SimulatedBroker } from './network/broker.ts'
 import { SimulatedDiscovery } from './network/discovery.ts'
 import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
+import { createInstruments, type InstrumentOptions } from './process/instruments.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
 import { withWorkloadClient } from './network/identity.ts'
@@ -53,8 +54,7 @@ export interface PreparedDatabase extends DatabasePlan {
 }
 
 /** The inputs from which a cluster is built. */
-export interface ClusterOptions {
-  readonly seed: number
+export interface ClusterOptions extends InstrumentOptions {
   readonly system: System
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
@@ -275,7 +275,8 @@ function createMain(
   clusterOptions: Pick<
     ClusterOptions,
     'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
-  >,
+  > &
+    InstrumentOptions,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules, access } = clusterOptions
@@ -287,7 +288,14 @@ function createMain(
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
     const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
-    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
+    return createServiceMain({
+      versionOf,
+      observers: clusterOptions,
+      broker,
+      access,
+      ...sources,
+      ...environment,
+    })
   }
   return createProgramMain({
     service: tenant.program,
@@ -302,6 +310,7 @@ function createServiceMain(
   options: ServiceEnvironment &
     Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
+      readonly observers: InstrumentOptions
     },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
@@ -321,7 +330,12 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      onTelemetry: createTelemetryListener(name),
+      ...createInstruments(
+        options.observers,
+        incarnation,
+        service.name,
+        createTelemetryListener(name),
+      ),
       access: options.access,
       broker: options.broker?.connect(incarnation),
       environment: {

@@ -28,3 +28,4 @@ export {
 } from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
 export { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'
+export type { PoolUsage } from './connection.ts'

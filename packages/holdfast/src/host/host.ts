@@ -13,9 +13,10 @@
  */
 import { verifyTenancy } from '../auth/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
-import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
+import { type BrokerFactory, httpPush, createRelay, withSendSpans } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
+import { Inspector, type ServiceSnapshot } from '../metrics/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { checkForRestore } from './restore-check.ts'
@@ -59,6 +60,10 @@ export interface HostOptions extends DependencySources {
   /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
   readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener
+  /** Starts the service's spans. @defaultValue none */
+  readonly tracer?: ServiceContext['tracer']
+  /** Receives the log lines of handlers. @defaultValue they are discarded */
+  readonly logs?: ServiceContext['logs']
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
 }
@@ -89,6 +94,8 @@ export interface ServiceHost {
   drain(): Promise<void>
   /** Returns the resources in use. After draining, any count other than zero indicates a leak. */
   stats(): HostStats
+  /** Returns the service's current state. It never rejects, and takes at most about 2 seconds. */
+  inspect(): Promise<ServiceSnapshot>
 }
 
 /**
@@ -103,8 +110,9 @@ export interface HostStats {
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
-  const onTelemetry = guardListener(options.onTelemetry, service.name)
   const database = openDurableDatabase(connections, world, service.db)
+  const inspector = new Inspector(options, database)
+  const onTelemetry = guardListener(inspector.tap(options.onTelemetry), service.name)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -126,12 +134,14 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     etcd: options.etcd,
     onTelemetry,
+    tracer: options.tracer,
+    logs: options.logs,
     wake: (edges) => eventRelay.wake(edges),
   }
   const rpcServer = createServiceServer(serviceContext)
   const workers = createWorkers(serviceContext, rpcServer.calls)
   const broker = (options.broker ?? httpPush)(serviceContext)
-  const eventRelay = createRelay(serviceContext, broker)
+  const eventRelay = createRelay(serviceContext, withSendSpans(broker, options.tracer))
   const relayHealth = (): ReturnType<typeof eventRelay.health> => eventRelay.health()
   const serviceHealth = createHealth(database, world, () => phase, relayHealth)
   const drain = async (): Promise<void> => {
@@ -149,7 +159,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   let drainPromise: Promise<void> | undefined
   return {
     health: serviceHealth,
-    stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
+    ...createReaders(rpcServer, inspector),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
@@ -186,6 +196,16 @@ async function verifyRelease(
   // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
   for (const worker of workers) await worker.verify?.()
   await verifyKeyScopes(service, database)
+}
+
+function createReaders(
+  server: Server,
+  inspector: Inspector,
+): Pick<ServiceHost, 'stats' | 'inspect'> {
+  return {
+    stats: () => ({ inFlight: server.inFlight(), permits: server.permits() }),
+    inspect: async () => inspector.inspect(server),
+  }
 }
 
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>

@@ -17,8 +17,9 @@ import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { HoldfastError } from '../errors/index.ts'
+import type { ServiceSnapshot } from '../metrics/index.ts'
 import type { Service, System } from '../model/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Address, Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
@@ -41,6 +42,8 @@ export interface SystemOptions extends DependencySources {
   readonly nodeEnv?: string | undefined
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
+  /** Provides the tracers and the log. @defaultValue none */
+  readonly instruments?: { readonly logs: LogSink; tracerFor(service: string): Tracer }
   readonly onUnknownRoute?: UnknownRouteListener | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
@@ -63,6 +66,8 @@ export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
+  /** Returns the current state of each service in this process. It never rejects. */
+  inspect(): Promise<readonly ServiceSnapshot[]>
   /**
    * Fails readiness, keeps serving for `HOLDFAST_SHUTDOWN_DELAY_MS`, and then finishes the accepted
    * requests and stops.
@@ -132,7 +137,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, drain: () => drain(config.shutdownDelayMs) }
+    return { origin, services, inspect: async () => inspectAll(hosts), drain: () => drain(config.shutdownDelayMs) }
   } catch (error) {
     await drain(0)
     throw error
@@ -207,6 +212,7 @@ async function startAll(
     config,
     connect,
     onTelemetry,
+    instruments,
     broker,
     environment,
     nodeEnv,
@@ -235,6 +241,8 @@ async function startAll(
       access: config.access,
       etcd: config.etcd,
       onTelemetry,
+      tracer: instruments?.tracerFor(service.name),
+      logs: instruments?.logs,
       broker,
       environment,
       nodeEnv,
@@ -245,6 +253,10 @@ async function startAll(
   })
   const failed = (await Promise.allSettled(starts)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
+}
+
+async function inspectAll(hosts: ReadonlyMap<string, ServiceHost>): Promise<ServiceSnapshot[]> {
+  return Promise.all([...hosts.values()].map(async (host) => host.inspect()))
 }
 
 /** The health port has no authentication, so it must not reach any operation. */

@@ -129,6 +129,12 @@ export {
   describeUnknownOption,
   invalidDeclaration,
 } from './options.ts'
+export type {
+  Objective,
+  OperationObjectives,
+  SubscriptionObjectives,
+  TimeObjective,
+} from './objective.ts'
 export { type Outcome, Refused } from './outcome.ts'
 export type {
   BreakerOption,
@@ -242,3 +248,4 @@ export {
   type LeaderRound,
 } from './leader.ts'
 export { keyScopeOf } from './key-scope.ts'
+export type { Logger, LogMethod } from './logger.ts'

@@ -111,6 +111,10 @@ class PostgresPool implements ConnectionPool {
     return new PostgresPool(this.#connector, 1)
   }
 
+  usage(): ReturnType<Semaphore['usage']> {
+    return this.#semaphore.usage()
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.#failover.stop()

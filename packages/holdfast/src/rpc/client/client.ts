@@ -13,13 +13,13 @@ import {
   type Outcome,
   Refused,
 } from '../../model/index.ts'
-import type { TelemetryListener } from '../../telemetry/index.ts'
-import { Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
+import type { TelemetryListener, Tracer } from '../../telemetry/index.ts'
+import { type BreakerListener, Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { type Abort, TimedSignal, type World } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { EdgeRuntime, Caller, CallResult, Resolve, ResultMapper, Pipeline } from './types.ts'
-import { BreakerRegistry } from './breaker-registry.ts'
+import { type BreakerCounts, BreakerRegistry } from './breaker-registry.ts'
 import { startCall } from './call-stages.ts'
 import { Upstream } from './upstream.ts'
 import { compileClientPipeline as compileOutgoing } from './client-pipeline.ts'
@@ -35,16 +35,28 @@ export function createServiceClient(serviceContext: ServiceContext): Call {
   return createServiceCallFactory(serviceContext).bind(undefined)
 }
 
-/**
- * Creates a client for a program that is not a Holdfast service. Services accept its calls only if
- * the system declares it under `name`, with `client`. A call has a principal only if it passes one,
- * even if it is made inside a handler.
- *
- * @example
- * const call = createClient({ world, name: 'support', resolve: () => 'http://payments:8080' })
- * const receipt = await call(pay.authorize, { orderId: 'o1', cents: 500 })
- */
-export function createClient(options: {
+/** Creates a client for a program that is not a Holdfast service. */
+export function createClient(options: ClientOptions, tracer?: Tracer): Call {
+  const { world, resolve, onTelemetry, name = ANONYMOUS, external = [] } = options
+  const isExternal = (target: string): boolean => external.includes(target)
+  const hooks = options.unreachable === undefined ? {} : { unreachable: options.unreachable }
+  // Warm up the network in the background so that the first call does not spend its deadline on it.
+  // If this fails, that call reports the error.
+  if (external.length > 0) world.network.prepare?.().catch(() => {})
+  return createCallFactory({
+    name,
+    world,
+    resolve,
+    ...hooks,
+    onTelemetry,
+    tracer,
+    declares: () => true,
+    isExternal,
+  }).bind(undefined)
+}
+
+/** The options of `createClient`. */
+export interface ClientOptions {
   /**
    * The result of `nodeWorld(httpNetwork())` from `holdfast/node`, or a world that a test controls.
    */
@@ -64,22 +76,6 @@ export function createClient(options: {
    * @defaultValue none
    */
   readonly external?: readonly string[]
-}): Call {
-  const { world, resolve, onTelemetry, name = ANONYMOUS, external = [] } = options
-  const isExternal = (target: string): boolean => external.includes(target)
-  const hooks = options.unreachable === undefined ? {} : { unreachable: options.unreachable }
-  // Warm up the network in the background so that the first call does not spend its deadline on it.
-  // If this fails, that call reports the error.
-  if (external.length > 0) world.network.prepare?.().catch(() => {})
-  return createCallFactory({
-    name,
-    world,
-    resolve,
-    ...hooks,
-    onTelemetry,
-    declares: () => true,
-    isExternal,
-  }).bind(undefined)
 }
 
 /** Observes the calls that one handler run makes. */
@@ -101,6 +97,8 @@ export interface CallFactory {
    * Returns the permits currently held for each edge. All counts are 0 once every call has ended.
    */
   permits(): readonly Permits[]
+  /** Returns the state of the circuit breakers of the declared operations that were called. */
+  breakers(): readonly BreakerCounts[]
 }
 
 /**
@@ -126,6 +124,7 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
     resolve,
     ...hooks,
     onTelemetry,
+    tracer: serviceContext.tracer,
     declares,
     isExternal,
     credentials,
@@ -144,6 +143,7 @@ export function createCallFactory(
   // References are frozen members of edges, so their number is bounded by what the program
   // declares.
   const pipelines = new WeakMap<EdgeOperation, CompiledOperation>()
+  const declaredRuntimes: EdgeRuntime[] = []
   const upstreams = new Map<EdgePolicy, { readonly target: string; readonly upstream: Upstream }>()
   const getUpstream = ({ target, policy: { edge: policy } }: EdgeOperation): Upstream => {
     const { upstream } = upstreams.get(policy) ?? {
@@ -158,6 +158,9 @@ export function createCallFactory(
     const runtime = createEdgeRuntime(caller, reference, getUpstream(reference))
     const pipeline = { runtime, runPipeline: compile(runtime) }
     pipelines.set(reference, pipeline)
+    // Only a service's references are bounded. A standalone client can declare edges as it runs.
+    if (caller.inheritsPrincipal === true && caller.declares(reference))
+      declaredRuntimes.push(runtime)
     return pipeline
   }
   return {
@@ -170,6 +173,10 @@ export function createCallFactory(
         target,
         taken: upstream.permits(),
       })),
+    breakers: () =>
+      declaredRuntimes.flatMap(({ name, breakers }) =>
+        breakers ? [{ edge: name, ...breakers.count(caller.world.clock.monotonicMs()) }] : [],
+      ),
   }
 }
 
@@ -188,14 +195,17 @@ export function createEdgeRuntime(
   const { target, operation, policy } = reference
   const { breaker, hedge } = policy
   const { random } = caller.world
+  const name = `${caller.name}>${target}.${operation.name}`
+  const onBreakerChange: BreakerListener = (from, to) =>
+    caller.onTelemetry?.({ type: 'breaker', service: caller.name, edge: name, from, to })
   return {
     caller,
     reference,
-    name: `${caller.name}>${target}.${operation.name}`,
+    name,
     isIdempotent: operation.kind === 'query' || operation.keyed,
     random: () => random.float(),
     upstream,
-    breakers: breaker === undefined ? undefined : new BreakerRegistry(breaker),
+    breakers: breaker === undefined ? undefined : new BreakerRegistry(breaker, onBreakerChange),
     hedge: hedge === undefined ? undefined : new Hedge(hedgeOptions(hedge)),
     latency: new LatencyEwma(),
   }

@@ -1,0 +1,136 @@
+/**
+ * Connects the services of a process to their metrics destinations. Libraries are loaded only for
+ * the destinations in use, and without any, nothing is recorded.
+ */
+import type { Config } from '../../host/index.ts'
+import {
+  createRecorder,
+  type GaugeValue,
+  MemorySink,
+  readGauges,
+  type ServiceSnapshot,
+} from '../../metrics/index.ts'
+import type { Environment, Service, System } from '../../model/index.ts'
+import type { TelemetryListener } from '../../telemetry/index.ts'
+import { uuid, type World } from '../../world/index.ts'
+import { findRegistrations } from '../telemetry/application-sdk.ts'
+import type { Instruments } from '../telemetry/instruments.ts'
+import { createMeterSink } from './meter-sink.ts'
+import { type OtlpMetricsSettings, readMetricsSettings } from './settings.ts'
+
+/** The process whose metrics are reported. */
+export interface MetricsOptions {
+  readonly system: System
+  readonly config: Config
+  readonly environment: Environment
+  readonly world: World
+  readonly instruments: Instruments
+}
+
+/** The metrics of a process. */
+export interface Metrics {
+  /** Returns a listener that records each event and passes it on to `next`. */
+  tap(next: TelemetryListener): TelemetryListener
+  /** Starts to report gauges, which come from `inspect`. */
+  observe(inspect: () => Promise<readonly ServiceSnapshot[]>): void
+}
+
+/** What every destination needs. */
+interface Source extends MetricsOptions {
+  readonly services: readonly Service[]
+  readonly measure: () => Promise<readonly GaugeValue[]>
+  readonly resources: AsyncDisposableStack
+}
+
+/** The longest that shutdown waits for the last export. */
+const FLUSH_MS_MAX = 3_000
+
+/**
+ * Opens the configured destinations. Disposing of `resources` flushes and closes them.
+ *
+ * @throws HF_CONFIG_INVALID, HF_PORT_IN_USE (effect none)
+ */
+export async function openMetrics(
+  options: MetricsOptions,
+  resources: AsyncDisposableStack,
+): Promise<Metrics> {
+  const { system, config, environment } = options
+  const settings = readMetricsSettings(environment, config.internalHost, findRegistrations())
+  let inspect: (() => Promise<readonly ServiceSnapshot[]>) | undefined
+  const source: Source = {
+    ...options,
+    services: system.services.filter(({ name }) => config.services.includes(name)),
+    measure: async () => readGauges(system, (await inspect?.()) ?? []),
+    resources,
+  }
+  const recorders = [
+    ...(settings.prometheus === undefined ? [] : [await listen(source, settings.prometheus)]),
+    ...(settings.otlp === undefined ? [joinSdk(source)] : await push(source, settings.otlp)),
+  ]
+  return {
+    observe: (snapshots) => {
+      inspect = snapshots
+    },
+    tap: (next) => (event) => {
+      for (const record of recorders) record(event)
+      return next(event)
+    },
+  }
+}
+
+async function listen(
+  { system, services, world, measure, resources }: Source,
+  address: { readonly host: string; readonly port: number },
+): Promise<TelemetryListener> {
+  const { createPrometheusHandler } = await import('./prometheus.ts')
+  const sink = new MemorySink()
+  const handler = createPrometheusHandler(sink, measure)
+  // The port has no authentication, so it gets the limits of a public one.
+  const listener = await world.network.listen({ ...address, isPublic: true }, handler)
+  resources.defer(async () => listener.close())
+  return createRecorder(system, services, sink)
+}
+
+/** Records into the application's provider, from the first event after it was registered. */
+function joinSdk({ system, services, measure, resources }: Source): TelemetryListener {
+  let record: TelemetryListener | undefined
+  let close: (() => void) | undefined
+  resources.defer(() => close?.())
+  return (event) => {
+    const provider = record === undefined ? findRegistrations()?.metrics : undefined
+    if (provider !== undefined && !resources.disposed) {
+      const sink = createMeterSink(provider, measure)
+      close = () => sink.close()
+      record = createRecorder(system, services, sink)
+    }
+    record?.(event)
+  }
+}
+
+/** Each service has its own provider, so that its metrics have the same resource as its spans. */
+async function push(
+  { system, services, world, instruments, measure, resources }: Source,
+  settings: OtlpMetricsSettings,
+): Promise<readonly TelemetryListener[]> {
+  const { createOtlpProvider } = await import('./otlp.ts')
+  const onFailure = (error: unknown): void => instruments.reportFailure('metrics', error)
+  const shutdowns: (() => Promise<void>)[] = []
+  resources.defer(async () => {
+    // A collector that is down or slow must neither fail nor hold up the shutdown.
+    const { promise: expired, resolve } = Promise.withResolvers<void>()
+    const cancel = world.timers.after(FLUSH_MS_MAX, resolve)
+    await Promise.race([expired, Promise.allSettled(shutdowns.map(async (each) => each()))])
+    cancel()
+  })
+  const recorders = services.map(async (service) => {
+    // Without an instance ID, the counters of different instances would overwrite each other.
+    const id = uuid(world.random, world.clock.wallMs())
+    const attributes = { 'service.instance.id': id, ...instruments.resourceOf(service.name) }
+    const provider = await createOtlpProvider(settings, attributes, onFailure)
+    shutdowns.push(async () => provider.shutdown())
+    const measureOwn: Source['measure'] = async () =>
+      (await measure()).filter(({ labels }) => labels.service === service.name)
+    return createRecorder(system, [service], createMeterSink(provider, measureOwn))
+  })
+  return Promise.all(recorders)
+}
