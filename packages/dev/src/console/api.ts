@@ -1,0 +1,636 @@
+/**
+ * The JSON API between the console server and its pages. This module has only types and no imports,
+ * so that browser code can import it.
+ *
+ * - The server prints `http://127.0.0.1:<port>/#token=<token>`. A page takes the token from the
+ *   fragment and sends `Authorization: Bearer <token>` with every `/api/` request.
+ * - The static files are those in `dist/` of the package `holdfast-console`. The content security
+ *   policy allows only the same origin and `data:` images, and no inline script or style.
+ * - A GET takes its parameters from the query string. A POST takes a JSON body.
+ * - A failure has the status 400, 401, 403, 404, 409 or 502 and an `ApiError` as its body.
+ * - Pages poll. The server reads from the instances about once per second.
+ * - Fields that end in `AtMs`, and `sinceMs` and `untilMs`, are milliseconds since the Unix epoch.
+ * - Every string can contain hostile text.
+ */
+
+/** The parameters and the response of each route. */
+export interface Routes {
+  'GET /api/status': Route<NoParameters, Status>
+  'GET /api/map': Route<TimeWindow, LiveMap>
+  'GET /api/series': Route<TimeWindow & { edge: string }, { points: SeriesPoint[] }>
+  'GET /api/traces': Route<TraceQuery, Page<TraceSummary>>
+  'GET /api/trace': Route<{ traceId: string }, Trace>
+  'GET /api/logs': Route<LogQuery, Page<LogLine>>
+  'GET /api/sagas': Route<SagaQuery, Page<SagaSummary> & Gathered>
+  'GET /api/saga': Route<SagaRef, SagaDetails>
+  'POST /api/saga/retry': Route<SagaRef & Change, ChangeResult>
+  'POST /api/saga/cancel': Route<SagaRef & Change, ChangeResult>
+  'GET /api/dead-letters': Route<NoParameters, { groups: DeadLetterGroup[] } & Gathered>
+  /** Previews a redrive: returns the first 50 letters that the selection matches. */
+  'GET /api/dead-letters/preview': Route<DeadLetterSelection, DeadLetterPreview>
+  'POST /api/dead-letters/redrive': Route<DeadLetterSelection & Change, ChangeResult>
+  'GET /api/leaders': Route<NoParameters, { leaders: Leader[] } & Gathered>
+  'GET /api/schedules': Route<NoParameters, { schedules: Schedule[] } & Gathered>
+  'POST /api/schedule/trigger': Route<{ service: string; name: string } & Change, ChangeResult>
+  'GET /api/slos': Route<NoParameters, { slos: Slo[] }>
+  'GET /api/unknown-outcomes': Route<Paging, Page<UnknownOutcome>>
+  'GET /api/operations': Route<NoParameters, { operations: Operation[] }>
+  'POST /api/operations/send': Route<ExplorerRequest, ExplorerResponse>
+  /** Replaces the fault of an edge. It exists only if `Status.canInjectFaults` is true. */
+  'POST /api/faults/set': Route<{ edge: string; fault: Fault }, ChangeResult>
+  /** Removes the fault of one edge, or all faults. */
+  'POST /api/faults/clear': Route<{ edge?: string }, ChangeResult>
+  /** Deploys, breaker changes, operator actions and so on, newest first. */
+  'GET /api/timeline': Route<TimeWindow & { kind?: TimelineKind }, { entries: TimelineEntry[] }>
+}
+
+export interface Route<Parameters, Response> {
+  readonly parameters: Parameters
+  readonly response: Response
+}
+
+export type NoParameters = Record<string, never>
+
+export interface ApiError {
+  /** What happened and how to fix it. */
+  readonly error: string
+}
+
+export interface TimeWindow {
+  /** How far to look back, at most 31 days. The default is 60,000, or a day for the timeline. */
+  readonly windowMs?: number
+}
+
+export interface Paging {
+  /** The `next` of the previous page. */
+  readonly cursor?: string
+  /** From 1 to 200. The default is 50. */
+  readonly limit?: number
+}
+
+export interface Page<Item> {
+  readonly items: Item[]
+  /** `null` on the last page. */
+  readonly next: string | null
+}
+
+/** A response that was gathered from several services. */
+export interface Gathered {
+  /** The services whose data is missing from the response. */
+  readonly unavailable: { readonly service: string; readonly error: string }[]
+}
+
+export interface Change {
+  /** Recorded in the audit log. */
+  readonly reason?: string
+}
+
+export interface ChangeResult {
+  /** A sentence for the user, such as `Redrove 3 dead letters.` */
+  readonly message: string
+}
+
+// Status
+
+export interface Status {
+  readonly system: string
+  readonly mode: 'dev' | 'attached'
+  /** If true, every POST is rejected with 403. */
+  readonly isReadOnly: boolean
+  readonly canInjectFaults: boolean
+  /** The name under which changes are audited. */
+  readonly actor: string
+  readonly nowAtMs: number
+  /** The origin to which the API explorer sends requests. */
+  readonly publicOrigin: string | null
+  readonly services: string[]
+  readonly instances: Instance[]
+  readonly storage: {
+    readonly spans: number
+    readonly maxSpans: number
+    readonly logs: number
+    readonly maxLogs: number
+    readonly oldestSpanAtMs: number | null
+  }
+  /** Numbers for the navigation. They can be a few seconds old. */
+  readonly counts: {
+    readonly deadLetters: number
+    readonly stuckSagas: number
+    readonly firingAlerts: number
+    /** In the last hour. */
+    readonly unknownOutcomes: number
+    readonly faults: number
+  }
+}
+
+/** One admin port. `id` and the following fields are from its last response. */
+export interface Instance {
+  readonly url: string
+  readonly state: 'connecting' | 'up' | 'down'
+  /** Why it is down. */
+  readonly error: string | null
+  /** Changes on every restart. */
+  readonly id: string | null
+  readonly release: string | null
+  readonly services: string[]
+  readonly startedAtMs: number | null
+  readonly lastSeenAtMs: number | null
+  /** The restarts that this console has seen. */
+  readonly restarts: number
+  /** The records that the instance overwrote before the console read them. */
+  readonly lostRecords: number
+}
+
+// Map
+
+export interface Point {
+  readonly x: number
+  readonly y: number
+}
+
+/** `x` and `y` are the top left corner, in pixels. */
+export interface Box extends Point {
+  readonly width: number
+  readonly height: number
+}
+
+/** `idle` means that there was no traffic, which is not the same as healthy. */
+export type Health = 'idle' | 'healthy' | 'degraded' | 'failing'
+
+/** The layout depends only on the declarations, so it does not change between polls. */
+export interface LiveMap {
+  readonly windowMs: number
+  readonly width: number
+  readonly height: number
+  readonly nodes: MapNode[]
+  readonly arrows: MapArrow[]
+  readonly edges: MapEdge[]
+  readonly findings: MapFinding[]
+}
+
+export interface MapNode {
+  readonly name: string
+  /** The one `public` node stands for the users of the public routes. */
+  readonly kind: 'service' | 'external' | 'client' | 'public'
+  readonly box: Box
+  readonly team: string | null
+  /** `null` unless it is a service. */
+  readonly instances: { readonly up: number; readonly total: number } | null
+  readonly health: Health
+  /** The requests that it served. */
+  readonly observed: Observed | null
+}
+
+/** All edges of one kind from one node to another. */
+export interface MapArrow {
+  readonly id: string
+  readonly kind: EdgeKind
+  readonly source: string
+  readonly target: string
+  /** Draw a curve between consecutive points of different heights. Empty if source is target. */
+  readonly points: Point[]
+  /** The space for the label. The arrow runs along its bottom. */
+  readonly label: Box
+  /** The IDs of its edges. */
+  readonly edges: string[]
+  /** The worst of its edges. */
+  readonly health: Health
+  readonly observed: Observed | null
+}
+
+/** `request` is a public route. */
+export type EdgeKind = 'call' | 'event' | 'request'
+
+/** One operation or event between two nodes. */
+export interface MapEdge {
+  /**
+   * `orders>payments.charge` for a call, `orders>inventory:placed` for an event, and
+   * `public>orders.place` for a route. Every `edge` parameter takes this ID.
+   */
+  readonly id: string
+  readonly kind: EdgeKind
+  readonly source: string
+  readonly target: string
+  /** The operation or event. */
+  readonly name: string
+  readonly declared: {
+    /** Such as `deadline 2 s, up to 3 attempts`. */
+    readonly summary: string
+    /** Further guarantees, one phrase each. */
+    readonly details: string[]
+    readonly deadlineMs: number | null
+    readonly maxAttempts: number | null
+  }
+  /** `null` without traffic in the window. */
+  readonly observed: Observed | null
+  /** It follows the last 10 seconds if they had traffic, and otherwise the window. */
+  readonly health: Health
+  /** Why it is not healthy. */
+  readonly healthReason: string | null
+  /** The worst state among the instances. */
+  readonly breaker: 'closed' | 'half-open' | 'open' | null
+  /** Of all events from the source to the target. `null` unless it is an event. */
+  readonly backlog: { readonly lagMs: number; readonly deadLetters: number } | null
+  /** The most recent stored trace in the window in which the edge failed. */
+  readonly failedTraceId: string | null
+  readonly canInjectFault: boolean
+  readonly fault: Fault | null
+}
+
+/** Counts of all traffic, regardless of trace sampling. For events, durations are delivery lag. */
+export interface Observed {
+  readonly count: number
+  readonly ratePerSecond: number
+  /** Includes unknown outcomes and fallbacks, but not declared business errors. */
+  readonly errors: number
+  /** From 0 to 1. */
+  readonly errorRatio: number
+  readonly unknown: number
+  readonly retries: number
+  readonly p50Ms: number | null
+  readonly p99Ms: number | null
+  /** The error codes, most frequent first. */
+  readonly codes: { readonly code: string; readonly count: number }[]
+}
+
+/** One of up to 60 equal intervals, oldest first. */
+export interface SeriesPoint {
+  readonly atMs: number
+  readonly count: number
+  readonly errors: number
+  readonly p99Ms: number | null
+}
+
+export interface MapFinding {
+  readonly code: string
+  readonly severity: 'error' | 'warning' | 'note'
+  readonly location: string
+  readonly message: string
+  readonly fix: string
+}
+
+export type Fault =
+  /** Delays each request by 1 to 60,000 ms. */
+  | { readonly kind: 'latency'; readonly delayMs: number }
+  /** The callee handles the request, but this share of responses (above 0, up to 1) is lost. */
+  | { readonly kind: 'drop-responses'; readonly ratio: number }
+  /** No request reaches the callee. */
+  | { readonly kind: 'partition' }
+
+// Traces and logs
+
+/** A trace matches if one span meets all of `text`, `attribute`, `service` and `edge`. */
+export interface TraceQuery extends Paging {
+  /** A trace ID, or part of a span's name or of an attribute value. */
+  readonly text?: string
+  /** `key` or `key=value`. */
+  readonly attribute?: string
+  readonly service?: string
+  readonly edge?: string
+  /** `error` matches a trace with a failed span. With `edge`, that edge must have failed. */
+  readonly status?: 'ok' | 'error'
+  readonly minDurationMs?: number
+  readonly maxDurationMs?: number
+  readonly sinceMs?: number
+  readonly untilMs?: number
+}
+
+/** Traces are listed newest first. */
+export interface TraceSummary {
+  readonly traceId: string
+  /** Of the earliest span. */
+  readonly name: string
+  readonly service: string
+  readonly startAtMs: number
+  readonly durationMs: number
+  readonly spanCount: number
+  readonly errorCount: number
+  readonly services: string[]
+}
+
+export interface Trace extends TraceSummary {
+  /** By start time, at most 2,000. A parent can be missing. */
+  readonly spans: Span[]
+  /** Oldest first, at most 500. */
+  readonly logs: LogLine[]
+  /** Other stored traces that link to this one or that it links to. */
+  readonly linked: TraceSummary[]
+}
+
+export type AttributeValue = string | number | boolean
+
+export interface Span {
+  readonly traceId: string
+  readonly spanId: string
+  readonly parentSpanId: string | null
+  readonly name: string
+  readonly kind: string
+  readonly service: string
+  readonly startAtMs: number
+  readonly durationMs: number
+  readonly status: 'ok' | 'error'
+  /** The ID of its `MapEdge`. */
+  readonly edge: string | null
+  /**
+   * An attempt has `holdfast.edge`, `holdfast.attempt`, `holdfast.outcome`,
+   * `holdfast.deadline.remaining_ms` and, if it failed, `error.type`.
+   */
+  readonly attributes: Readonly<Record<string, AttributeValue>>
+  readonly links: readonly { readonly traceId: string; readonly spanId: string }[]
+}
+
+export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal'
+
+/** Lines are listed newest first. */
+export interface LogQuery extends Paging {
+  readonly text?: string
+  /** The lowest level to include. */
+  readonly level?: LogLevel
+  readonly service?: string
+  readonly traceId?: string
+}
+
+export interface LogLine {
+  readonly id: number
+  readonly atMs: number
+  readonly level: LogLevel
+  readonly service: string
+  readonly message: string
+  readonly traceId: string | null
+  readonly spanId: string | null
+  /** False if the trace was not sampled or is no longer stored. */
+  readonly hasTrace: boolean
+  /** All other fields, such as `operation` and `caller`. */
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+// Sagas
+
+export interface SagaRef {
+  readonly service: string
+  readonly name: string
+  readonly id: string
+}
+
+export type SagaStatus = 'running' | 'compensating' | 'completed' | 'compensated' | 'unmatched'
+
+/** Sagas are listed by start time, newest first. */
+export interface SagaQuery extends Paging {
+  readonly service?: string
+  readonly name?: string
+  readonly id?: string
+  readonly status?: SagaStatus | 'unfinished' | 'stuck' | 'paused'
+}
+
+export interface SagaSummary extends SagaRef {
+  readonly status: SagaStatus
+  readonly key: string
+  /** The steps in progress. */
+  readonly activeSteps: readonly string[]
+  /** The error of a step in progress whose last attempt failed. */
+  readonly lastError: string | null
+  readonly stuckReason: string | null
+  readonly isPaused: boolean
+  readonly startedAtMs: number
+  readonly updatedAtMs: number
+  readonly wakeAtMs: number | null
+}
+
+export interface SagaDetails extends SagaSummary {
+  /** One sentence that says what the saga waits for, or how it ended. */
+  readonly explanation: string
+  /** The steps that it has reached, and then the declared steps that it has not. */
+  readonly steps: SagaStep[]
+  readonly canRetry: boolean
+  readonly canCancel: boolean
+  /** The saga's state, or `null` if the admin token may not read payloads. */
+  readonly state: unknown
+  readonly traceIds: string[]
+  readonly audit: readonly {
+    readonly atMs: number
+    readonly action: string
+    readonly actor: string
+    readonly detail: string
+  }[]
+}
+
+export interface SagaStep {
+  /** The name, with loop indexes, such as `reserve[2]`. */
+  readonly path: string
+  /** `call`, `local`, `sleep`, `wait`, `parallel`, `group`, `each`, `repeat` or `unknown`. */
+  readonly kind: string
+  readonly status:
+    | 'pending'
+    | 'running'
+    | 'done'
+    | 'skipped'
+    | 'failed'
+    | 'compensating'
+    | 'compensated'
+  readonly isPivot: boolean
+  /** The operation that it calls, such as `payments.authorize`. */
+  readonly callee: string | null
+  /** The operation that undoes it, or `local`. */
+  readonly compensation: string | null
+  readonly startedAtMs: number | null
+  readonly endedAtMs: number | null
+  readonly compensatedAtMs: number | null
+  /** When a sleep ends or a wait times out. */
+  readonly dueAtMs: number | null
+  /** The consecutive failed attempts. Without `retryAtMs`, the step waits for an operator. */
+  readonly failures: {
+    readonly count: number
+    readonly error: string
+    readonly retryAtMs: number | null
+  } | null
+  readonly note: string | null
+}
+
+// Dead letters
+
+export interface DeadLetterGroup {
+  /** The producer, whose outbox holds the letters. */
+  readonly service: string
+  /** Such as `orders>inventory`. */
+  readonly edge: string
+  /** Such as `orders.placed`. */
+  readonly event: string
+  /** The error, with `…` in place of numbers and IDs. */
+  readonly cause: string
+  readonly count: number
+  /** The number of distinct ordering keys. */
+  readonly keys: number
+  readonly oldestMs: number
+}
+
+/** A group, by its fields, or with `id` one letter. */
+export interface DeadLetterSelection {
+  readonly service: string
+  readonly edge: string
+  readonly event?: string
+  readonly cause?: string
+  readonly id?: string
+}
+
+export interface DeadLetterPreview {
+  /** The number of letters that a redrive would deliver again. */
+  readonly count: number
+  readonly letters: DeadLetter[]
+}
+
+export interface DeadLetter {
+  readonly id: string
+  readonly event: string
+  readonly key: string
+  readonly attempts: number
+  readonly lastError: string
+  readonly ageMs: number
+  /** `null` if the admin token may not read payloads. */
+  readonly payload: unknown
+  readonly traceId: string | null
+  /** The later events with the same key that wait behind it. */
+  readonly blockedCount: number
+}
+
+// Leaders, schedules, SLOs and unknown outcomes
+
+export interface Leader {
+  readonly service: string
+  readonly name: string
+  /** `unknown` if etcd grants the lease and no reachable instance holds it. */
+  readonly state: 'held' | 'vacant' | 'unknown'
+  readonly holder: string | null
+  /** The fencing token. */
+  readonly token: string | null
+  /** The number of committed rounds. */
+  readonly rounds: number
+  readonly everyMs: number
+  readonly ttlMs: number
+  /** The most recent change that the console has stored. */
+  readonly changedAtMs: number | null
+}
+
+export interface Schedule {
+  readonly service: string
+  readonly name: string
+  readonly status: 'new' | 'waiting' | 'running' | 'failing' | 'overdue' | 'undeclared'
+  readonly cron: string
+  readonly timeZone: string
+  readonly nextAtMs: number | null
+  /** The most recent slot that committed. */
+  readonly lastAtMs: number | null
+  readonly attempts: number
+  readonly lastError: string | null
+}
+
+export interface Slo {
+  readonly id: string
+  readonly service: string
+  /** The operation or subscription. */
+  readonly subject: string
+  /** Such as `99.9% of requests succeed`. */
+  readonly description: string
+  /** From 0 to 1. */
+  readonly target: number
+  readonly periodMs: number
+  /** How much of the period lies after the first stored count. */
+  readonly coveredMs: number
+  readonly status: 'no-data' | 'ok' | 'burning' | 'exhausted'
+  readonly total: number
+  readonly bad: number
+  /** The share of the error budget that is left. It is negative if overspent. */
+  readonly budgetRemaining: number | null
+  readonly alerts: SloAlert[]
+  /** The last hour, by minute. */
+  readonly history: { readonly atMs: number; readonly total: number; readonly bad: number }[]
+}
+
+export interface SloAlert {
+  readonly severity: string
+  readonly longWindowMs: number
+  readonly shortWindowMs: number
+  /** The burn rate above which it fires. At 1, the budget lasts exactly one period. */
+  readonly threshold: number
+  /** Over the long window. */
+  readonly burnRate: number | null
+  readonly isFiring: boolean
+}
+
+/** A call whose caller does not know whether it took effect. They are listed newest first. */
+export interface UnknownOutcome {
+  readonly id: number
+  readonly atMs: number
+  readonly service: string
+  readonly edge: string
+  readonly code: string | null
+  readonly attempts: number
+  readonly durationMs: number
+  readonly traceId: string
+  readonly hasTrace: boolean
+  /** What to do about it, which depends on whether the operation is idempotent. */
+  readonly advice: string
+}
+
+// API explorer
+
+export interface Operation {
+  /** Such as `orders.place`. */
+  readonly id: string
+  readonly service: string
+  readonly name: string
+  readonly kind: 'command' | 'query'
+  readonly description: string | null
+  /** `null` for an internal operation, which the explorer cannot call. */
+  readonly route: { readonly method: string; readonly path: string } | null
+  readonly requiresAuthentication: boolean
+  /** JSON Schema. */
+  readonly input: unknown
+  readonly output: unknown
+  /** The names of the declared business errors. */
+  readonly errors: string[]
+  /** A request to start from, built from the schema. `null` without a route. */
+  readonly example: ExplorerRequest | null
+}
+
+/** A request to the public port. */
+export interface ExplorerRequest {
+  readonly method: string
+  /** With the query string. */
+  readonly path: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly body?: string
+}
+
+export interface ExplorerResponse {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  /** The first 256 KiB. */
+  readonly body: string
+  readonly durationMs: number
+  /** The trace appears within a few seconds, if it is sampled. */
+  readonly traceId: string
+}
+
+// Timeline
+
+export type TimelineKind =
+  | 'deploy'
+  | 'instance'
+  | 'breaker'
+  | 'leader'
+  | 'slo'
+  | 'errors'
+  | 'dead-letter'
+  | 'saga'
+  /** A change by an operator. These entries are the audit log. */
+  | 'operator'
+
+export interface TimelineEntry {
+  readonly atMs: number
+  readonly kind: TimelineKind
+  readonly severity: 'info' | 'warning' | 'error'
+  readonly service: string | null
+  readonly message: string
+  readonly actor: string | null
+  readonly traceId: string | null
+}
