@@ -76,6 +76,7 @@ testOnEachEngine(
       'hf.saga_control',
       'hf.saga_definition',
       'hf.schedule',
+      'hf.schedule_audit',
       'hf.subscription',
       'hf.token_epoch',
       'public.orders',

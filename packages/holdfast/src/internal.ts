@@ -14,6 +14,24 @@ export {
   serve,
   toListenError,
 } from './adapters/index.ts'
+export { type InternalServeOptions, type ServeOptions, WRAP_NETWORK } from './adapters/index.ts'
+export {
+  AUDIT_ENTRIES_MAX,
+  type AuditEntry,
+  type Batches,
+  type CountSlice,
+  type Cursors,
+  DURATION_BUCKET_RATIO,
+  eventSeries,
+  type InstanceIdentity,
+  type MethodResults,
+  Parameters,
+  type PollResult,
+  type Tally,
+  type TimedEvent,
+} from './admin/index.ts'
+export { isLoopback, readAdminTokens } from './host/index.ts'
+export { parseDateMs, randomHex } from './world/index.ts'
 export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
 export { sagaOperations } from './model/index.ts'
 export type { AnyPrincipal, Environment, PrincipalOf } from './model/index.ts'

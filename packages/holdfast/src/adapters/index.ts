@@ -5,6 +5,7 @@
  * entry points.
  */
 export { campaign, type Campaign, type CampaignOptions } from './campaign.ts'
+export { type InternalServeOptions, WRAP_NETWORK } from './wrap-network.ts'
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'

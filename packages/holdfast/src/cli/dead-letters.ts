@@ -14,6 +14,7 @@ import {
   subtractRoutes,
 } from '../outbox/index.ts'
 import {
+  listBlockingEvents,
   listDeadLetterCauses,
   listDecisions,
   type DeadLetterFilter,
@@ -302,18 +303,6 @@ function printSummary(cause: FailureCause, state: 'dead' | 'failing'): void {
   const count = `${letters} ${state} ${keySummary}, oldest ${formatDuration(oldestMs)}`
   print(`${paint('cyan', edge)}  ${escapeText(event)}  ${count}`)
   print(`    ${escapeText(cause.cause)}`)
-}
-
-/**
- * Lists the events whose dead letters block later events with the same ordering key, each prefixed
- * with its edge.
- */
-function listBlockingEvents({ eventEdges }: System): readonly string[] {
-  return eventEdges.flatMap(({ name, source, events, nonBlockingEvents }) =>
-    events
-      .filter((each) => !nonBlockingEvents.includes(each))
-      .map((each) => `${name} ${source}.${each}`),
-  )
 }
 
 function countLetters(causes: readonly FailureCause[]): number {

@@ -12,6 +12,8 @@ const ENTRY_POINT: string = 'holdfast-dev/cli'
 
 const DEV_COMMANDS = [
   'dev',
+  'console',
+  'incident',
   'certs',
   'token',
   'sim',

@@ -9,6 +9,7 @@ import {
   type Trigger,
   triggerSchedule,
 } from '../schedules/index.ts'
+import { userName } from './dead-letters.ts'
 import { plural } from './format.ts'
 import { paint, print, printJson } from './output.ts'
 import { withEachDatabase } from './project/databases.ts'
@@ -37,7 +38,7 @@ export async function runTrigger(
   const { service, name, operation } = findSchedule(system, given)
   const [trigger] = await withEachDatabase(
     system,
-    async (_service, database) => triggerSchedule(database, name),
+    async (_service, database) => triggerSchedule(database, name, { actor: userName() }),
     { only: service },
   )
   if (trigger === undefined) {

@@ -10,6 +10,7 @@ import type { Migration } from './migration.ts'
 import { SAGA_TABLES } from './tables/sagas.ts'
 import { CANCELABLE_EVENT_TABLE } from './tables/cancelable-event.ts'
 import { SCHEDULE_TABLE } from './tables/schedule.ts'
+import { SCHEDULE_AUDIT_TABLE } from './tables/schedule-audit.ts'
 import { IDEMPOTENCY_SCOPE_TABLE } from './tables/idempotency-scope.ts'
 import { LEADER_TABLES } from './tables/leader.ts'
 
@@ -151,4 +152,5 @@ create trigger publish after insert or delete or truncate or update of edge, eve
   { number: 4, name: 'cancelable_event', sql: CANCELABLE_EVENT_TABLE },
   { number: 5, name: 'leader', sql: LEADER_TABLES },
   { number: 6, name: 'idempotency_scope', sql: IDEMPOTENCY_SCOPE_TABLE },
+  { number: 7, name: 'schedule_audit', sql: SCHEDULE_AUDIT_TABLE },
 ]

@@ -12,6 +12,7 @@ import { describeEtcdProblem, type EtcdOptions } from '../coordination/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
+import { type AdminConfig, readAdminConfig } from './admin-config.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
 import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 
@@ -53,6 +54,8 @@ export interface Config {
   /** The Redis URLs of individual services, with their credentials, by service name. */
   readonly redisUrlsByService: ReadonlyMap<string, string>
   readonly access: AccessMode
+  /** The admin port, if one is configured. */
+  readonly admin: AdminConfig | undefined
   /** The etcd cluster, if it grants the leases of leaders. */
   readonly etcd: EtcdOptions | undefined
 }
@@ -112,6 +115,7 @@ export function readConfig(environment: Environment, system: System): Config {
     redisUrl: readRedisUrl(environment, problems),
     ...readServiceBrokerUrls(environment, system, problems),
     access: readAccessMode(environment, problems),
+    admin: readAdminConfig(environment, problems),
     etcd: readEtcd(environment, problems),
   }
   if (problems.length === 0) return config

@@ -12,6 +12,7 @@
  *       response to an accepted request is never cut off.
  */
 import { verifyTenancy } from '../auth/index.ts'
+import { assert } from '../errors/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
@@ -95,6 +96,16 @@ export interface HostStats {
   readonly permits: readonly Permits[]
 }
 
+/** The contexts by `ServiceHost.health`, which keeps them out of the public interface. */
+const contexts = new WeakMap<Health, ServiceContext>()
+
+/** Returns the context of a host that `createServiceHost` has created. */
+export function serviceContextOf({ health }: ServiceHost): ServiceContext {
+  const context = contexts.get(health)
+  assert(context !== undefined, 'a host must come from createServiceHost')
+  return context
+}
+
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
@@ -129,6 +140,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   const eventRelay = createRelay(serviceContext, broker)
   const relayHealth = (): ReturnType<typeof eventRelay.health> => eventRelay.health()
   const serviceHealth = createHealth(database, world, () => phase, relayHealth)
+  contexts.set(serviceHealth, serviceContext)
   const drain = async (): Promise<void> => {
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker

@@ -2,6 +2,7 @@
  * Runs declared services: configuration, startup and shutdown, health checks and the public
  * gateway.
  */
+export { type AdminConfig, type AdminToken, readAdminTokens } from './admin-config.ts'
 export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'
 export { publicRoutes } from './gateway.ts'
@@ -11,3 +12,5 @@ export { readSchema } from './read-schema.ts'
 export { type RunningSystem, runSystem, type SystemOptions } from './run-system.ts'
 export { checkOverrides, type DependencySources } from './dependencies.ts'
 export { allowsPlaintext, assertPortsAreProtected, type MeshConfig } from './security-config.ts'
+export { isLoopback } from './security-config.ts'
+export { serviceContextOf } from './host.ts'

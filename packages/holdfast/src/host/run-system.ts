@@ -39,6 +39,8 @@ export interface SystemOptions extends DependencySources {
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
   readonly onUnknownRoute?: UnknownRouteListener | undefined
+  /** Receives each host after all have started. @defaultValue none */
+  readonly onHostStarted?: ((host: ServiceHost) => void) | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
   /** Creates the service discovery lookup for the named service. */
@@ -60,6 +62,8 @@ export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
+  /** The origin of the admin port, if `HOLDFAST_ADMIN_PORT` is set. */
+  readonly adminOrigin?: string | undefined
   drain(): Promise<void>
 }
 
@@ -121,6 +125,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       resolve: createResolver(config, topology, origins),
       topology,
     })
+    for (const host of hosts.values()) options.onHostStarted?.(host)
     for (const [name, found] of origins)
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))

@@ -134,7 +134,8 @@ export function allowsPlaintext(address: string, nodeEnv: string | undefined): b
   return nodeEnv !== 'production' && isLoopback(address)
 }
 
-function isLoopback(address: string): boolean {
+/** Returns true if only this machine can reach the address. */
+export function isLoopback(address: string): boolean {
   return address === 'localhost' || isInRanges(address, LOOPBACK)
 }
 

@@ -10,6 +10,7 @@ export { createQueuedBroker } from './broker/queued-broker.ts'
 export type { BrokerMessage, Queues, ReceivedMessage } from './broker/queues.ts'
 export { receive } from './consumer/consumer.ts'
 export {
+  listBlockingEvents,
   listDeadLetterCauses,
   listDecisions,
   type DeadLetterFilter,
@@ -18,6 +19,7 @@ export {
   listRetryCauses,
   type FailureCause,
   listDeadLetters,
+  previewDeadLetters,
   redrive,
   getDeadLetterDetails,
   skip,

@@ -99,6 +99,11 @@ const SUMMARY = `name, id, status, key, ${IS_PAUSED} as "isPaused",
   ${epochMs('started_at')} as "startedAtMs", ${epochMs('updated_at')} as "updatedAtMs",
   case when owner is null then ${epochMs('wake_at')} end as "wakeAtMs"`
 
+const HAS_STATUS = `case $2::text when 'unfinished' then expires_at is null when 'paused' then ${IS_PAUSED}
+  when 'unmatched' then expires_at is not null and signals <> '[]'
+  when 'stuck' then stuck_reason is not null or ${IS_OVERDUE}
+  else $2 is null or status = $2 end`
+
 /** A row with the columns of `SUMMARY`. */
 type RowOf<T> = Omit<T, 'steps' | 'failingSteps'> & { readonly activeSteps: readonly StepRecord[] }
 
@@ -113,13 +118,33 @@ export async function listSagas(database: Database, filter: SagaFilter): Promise
   const { rows } = await database.query<RowOf<SagaSummary>>(
     `select ${SUMMARY} from ${SOURCE}
      where ($1::text is null or name = $1) and ($3::text is null or key = $3) and (name, id) > ($4, $5)
-       and case $2::text when 'unfinished' then expires_at is null when 'paused' then ${IS_PAUSED}
-             when 'unmatched' then expires_at is not null and signals <> '[]'
-             when 'stuck' then stuck_reason is not null or ${IS_OVERDUE}
-             else $2 is null or status = $2 end
+       and ${HAS_STATUS}
      order by name, id limit $6`,
     [name, status, key, after?.name ?? '', after?.id ?? '', limit],
     TIMEOUT,
+  )
+  return rows.map(summarizeSteps)
+}
+
+/** Selects sagas that started before the last saga of the previous page. */
+export interface RecentSagaFilter extends Pick<SagaFilter, 'name' | 'status' | 'limit'> {
+  readonly id: string | undefined
+  readonly before: Pick<SagaSummary, 'startedAtMs' | 'name' | 'id'>
+}
+
+/** Lists sagas, newest first. It scans the table, because an index would slow down every saga. */
+export async function listRecentSagas(
+  database: Database,
+  { name, status, id, before, limit }: RecentSagaFilter,
+): Promise<SagaSummary[]> {
+  const { rows } = await database.query<RowOf<SagaSummary>>(
+    `select ${SUMMARY} from ${SOURCE} where (name, id) in (
+       select name, id from ${SOURCE}
+       where ($1::text is null or name = $1) and ${HAS_STATUS} and ($3::text is null or id = $3)
+         and (${epochMs('started_at')}, name, id) < ($4::float8, $5, $6)
+       order by ${epochMs('started_at')} desc, name desc, id desc limit $7)
+     order by "startedAtMs" desc, name desc, id desc`,
+    [name ?? null, status ?? null, id ?? null, before.startedAtMs, before.name, before.id, limit],
   )
   return rows.map(summarizeSteps)
 }

@@ -12,6 +12,7 @@ export { SagaRuntime } from './runtime.ts'
 export { createSagaWorker } from './worker.ts'
 export {
   cancelSagaAsOperator,
+  listRecentSagas,
   listSagaControls,
   listSagas,
   type Operator,

@@ -5,6 +5,7 @@
 import type { Database } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Schedule, Service } from '../model/index.ts'
+import type { Operator } from '../sagas/index.ts'
 import { formatTimestamp } from '../world/index.ts'
 import { changeSchedule, readSchedules, type Stored } from './store.ts'
 import { isInEffect, isRunning, requestRun } from './transitions.ts'
@@ -45,6 +46,10 @@ export interface Trigger {
 
 const OVERDUE_MS = 60_000
 
+const AUDIT = `
+  with expired as (delete from hf.schedule_audit where at < now() - interval '90 days')
+  insert into hf.schedule_audit (name, actor, reason) values ($1, $2, $3) on conflict do nothing`
+
 /** Lists the schedules of a service by name. */
 export async function listSchedules(
   service: Service,
@@ -72,13 +77,21 @@ export async function listSchedules(
 }
 
 /**
- * Requests one run of a schedule. A running instance starts it within about a second.
+ * Requests one run of a schedule, and records who did. A running instance starts it within about a
+ * second.
  *
  * @throws HF_USAGE (effect none) if no instance has ever started with the schedule.
  */
-export async function triggerSchedule(database: Database, name: string): Promise<Trigger> {
-  const changed = await changeSchedule(database, name, ({ state, nowMs }) =>
-    isRunning(state, nowMs) ? undefined : requestRun(state, nowMs),
+export async function triggerSchedule(
+  database: Database,
+  name: string,
+  { actor, reason = '' }: Operator = { actor: 'unknown' },
+): Promise<Trigger> {
+  const changed = await changeSchedule(
+    database,
+    name,
+    ({ state, nowMs }) => (isRunning(state, nowMs) ? undefined : requestRun(state, nowMs)),
+    { text: AUDIT, params: [name, actor, reason] },
   )
   if (changed !== undefined) {
     const { previous, state } = changed

@@ -1,7 +1,7 @@
 /**
  * Reads and writes `hf.schedule`. Every read also returns the database's time.
  */
-import type { Database } from '../db/index.ts'
+import type { Database, Statement } from '../db/index.ts'
 import { assert } from '../errors/index.ts'
 import type { SqlExecutor } from '../model/index.ts'
 import { formatTimestamp } from '../world/index.ts'
@@ -38,12 +38,14 @@ export async function insertSchedule(database: Database, state: ScheduleState): 
 
 /**
  * Locks a schedule and stores the state that `change` returns, if any. Returns the old and the new
- * state, or `undefined` if nothing changed or the row is locked, as it is during a run.
+ * state, or `undefined` if nothing changed or the row is locked, as it is during a run. `audit`
+ * commits with the change.
  */
 export async function changeSchedule(
   database: Database,
   name: string,
   change: (stored: Stored) => ScheduleState | undefined,
+  audit?: Statement,
 ): Promise<(Stored & { readonly previous: ScheduleState }) | undefined> {
   return database.transaction({ timeoutMs: TRANSITION_TIMEOUT_MS }, async (tx) => {
     const { rows } = await tx.query<Row>(`${SELECT} where name = $1 for update skip locked`, [name])
@@ -52,6 +54,7 @@ export async function changeSchedule(
     const state = change({ state: previous, nowMs })
     if (state === undefined) return undefined
     tx.beforeCommit({ text: UPDATE, params: toParams(state) })
+    if (audit !== undefined) tx.beforeCommit(audit)
     return { previous, state, nowMs }
   })
 }

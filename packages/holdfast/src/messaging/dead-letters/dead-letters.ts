@@ -18,6 +18,7 @@
  *       ones stay applied, and repeating the decision applies the rest.
  */
 import type { Database } from '../../db/index.ts'
+import type { System } from '../../model/index.ts'
 import { keyNotIn } from '../../outbox/index.ts'
 
 /** Selects dead letters. An empty filter matches all of them. */
@@ -25,7 +26,11 @@ export interface DeadLetterFilter {
   /** The edge name, such as `orders>inventory`. */
   readonly edge?: string
   readonly key?: string
-  readonly id?: string
+  readonly id?: string | undefined
+  /** The event type, such as `orders.placed`. */
+  readonly event?: string | undefined
+  /** The `cause` of a `FailureCause`. */
+  readonly cause?: string | undefined
   /** The code of the last error, such as `HF_HANDLER_FAILED`. */
   readonly code?: string
 }
@@ -50,8 +55,13 @@ export interface DeadLetter {
 /** The maximum number of dead letters in one listing. */
 const LISTED_MAX = 1_000
 
+// Masks the parts of an error that differ between messages with the same cause.
+const CAUSE = String.raw`regexp_replace(last_error,
+  '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\m[0-9]+\M', '…', 'g')`
+
 const MATCHES_FILTER = `last_error is not null and ($1::text is null or edge = $1) and ($2::text is null or key = $2)
-  and ($3::text is null or id = $3) and ($4::text is null or split_part(last_error, ':', 1) = $4)`
+  and ($3::text is null or id = $3) and ($4::text is null or split_part(last_error, ':', 1) = $4)
+  and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)`
 
 const IS_DEAD = `due_at = 'infinity' and ${MATCHES_FILTER}`
 
@@ -113,10 +123,6 @@ export async function listRetryCauses(
   return groupByCause(database, IS_FAILING, filter)
 }
 
-// Masks the parts of an error that differ between messages with the same cause.
-const CAUSE = String.raw`regexp_replace(last_error,
-  '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\m[0-9]+\M', '…', 'g')`
-
 async function groupByCause(
   database: Database,
   condition: string,
@@ -149,14 +155,34 @@ export async function getDeadLetterDetails(
   id: string,
   edge?: string,
 ): Promise<readonly DeadLetterDetails[]> {
+  return selectDetails(database, edge === undefined ? { id } : { id, edge }, LISTED_MAX)
+}
+
+/** Returns the number of dead letters that a redrive would affect, and the oldest 50 of them. */
+export async function previewDeadLetters(
+  database: Database,
+  filter: DeadLetterFilter,
+): Promise<{ readonly count: number; readonly letters: readonly DeadLetterDetails[] }> {
+  const { rows } = await database.query<{ count: number }>(
+    `select count(*)::int as count from hf.outbox where ${IS_DEAD}`,
+    filterParams(filter),
+  )
+  return { count: rows[0]?.count ?? 0, letters: await selectDetails(database, filter, 50) }
+}
+
+async function selectDetails(
+  database: Database,
+  filter: DeadLetterFilter,
+  limit: number,
+): Promise<readonly DeadLetterDetails[]> {
   const { rows } = await database.query<DeadLetterDetails>(
     `select edge, headers ->> 'event' as event, key, id, attempts, last_error as "lastError",
        (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs",
        payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
        (select count(*)::int from hf.outbox later where dead.key <> '' and later.edge = dead.edge
           and later.partition = dead.partition and later.key = dead.key and later.seq > dead.seq) as "blockedCount"
-     from hf.outbox dead where ${IS_DEAD}`,
-    filterParams(edge === undefined ? { id } : { id, edge }),
+     from (select * from hf.outbox where ${IS_DEAD} order by seq limit ${limit}) as dead order by seq`,
+    filterParams(filter),
   )
   return rows
 }
@@ -209,6 +235,18 @@ export interface RenewalOptions {
   readonly blocking: readonly string[]
   /** True if the operator has verified that none of the messages had an effect. */
   readonly forceExpired?: boolean
+}
+
+/**
+ * Lists the events whose dead letters block later events with the same ordering key, each prefixed
+ * with its edge.
+ */
+export function listBlockingEvents({ eventEdges }: System): readonly string[] {
+  return eventEdges.flatMap(({ name, source, events, nonBlockingEvents }) =>
+    events
+      .filter((each) => !nonBlockingEvents.includes(each))
+      .map((each) => `${name} ${source}.${each}`),
+  )
 }
 
 /** Requeues dead letters with their attempt count reset, and returns how many there were. */
@@ -326,6 +364,6 @@ const REDRIVE = buildDecisionSql(`
   update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, created_at = clock_timestamp(),
     headers = case when ${HAD_NO_EFFECT} then headers || ${AGE_FROM_NOW} else headers end`)
 
-function filterParams({ edge, key, id, code }: DeadLetterFilter): readonly unknown[] {
-  return [edge ?? null, key ?? null, id ?? null, code ?? null]
+function filterParams({ edge, key, id, code, event, cause }: DeadLetterFilter): readonly unknown[] {
+  return [edge ?? null, key ?? null, id ?? null, code ?? null, event ?? null, cause ?? null]
 }

@@ -1,0 +1,170 @@
+/**
+ * The methods of the admin API that read or change one service's database.
+ */
+import type { ServiceContext } from '../context/index.ts'
+import {
+  type DeadLetterFilter,
+  listBlockingEvents,
+  listDeadLetterCauses,
+  previewDeadLetters,
+  redrive,
+} from '../messaging/index.ts'
+import {
+  cancelSagaAsOperator,
+  listRecentSagas,
+  type Operator,
+  retrySaga,
+  showSaga,
+} from '../sagas/index.ts'
+import { listSchedules, triggerSchedule } from '../schedules/index.ts'
+import { readAudit } from './audit.ts'
+import type { Parameters } from './parameters.ts'
+
+/** An authenticated request for one service. */
+export interface MethodCall {
+  readonly context: ServiceContext
+  readonly parameters: Parameters
+  readonly operator: Operator
+  readonly canReadPayloads: boolean
+}
+
+/** One method. Every method also takes the parameter `service`, and a change takes `reason`. */
+export interface Method<Result> {
+  readonly isChange: boolean
+  readonly parameters: readonly string[]
+  readonly run: (call: MethodCall) => Promise<Result>
+}
+
+/** The lease and progress of a leader that has been elected at least once. */
+export interface LeaderRow {
+  readonly name: string
+  /** `null` if the lease has expired. */
+  readonly holder: string | null
+  readonly token: string
+  readonly rounds: number
+}
+
+/** The result of each method. */
+export interface MethodResults {
+  'sagas.list': Awaited<ReturnType<typeof listRecentSagas>>
+  'sagas.show': Awaited<ReturnType<typeof showSaga>>
+  'sagas.retry': Awaited<ReturnType<typeof retrySaga>>
+  'sagas.cancel': Awaited<ReturnType<typeof cancelSagaAsOperator>>
+  'deadLetters.causes': Awaited<ReturnType<typeof listDeadLetterCauses>>
+  'deadLetters.preview': Awaited<ReturnType<typeof previewDeadLetters>>
+  'deadLetters.redrive': number
+  'schedules.list': Awaited<ReturnType<typeof listSchedules>>
+  'schedules.trigger': Awaited<ReturnType<typeof triggerSchedule>>
+  'leaders.list': readonly LeaderRow[]
+  'audit.list': Awaited<ReturnType<typeof readAudit>>
+}
+
+const SAGA_STATUSES = [
+  'running',
+  'compensating',
+  'completed',
+  'compensated',
+  'unmatched',
+  'unfinished',
+  'stuck',
+  'paused',
+] as const
+
+const SELECTION = ['edge', 'event', 'cause', 'id']
+
+const SELECT_LEADERS = `
+  select substr(lease.name, 8) as name, case when expires_at >= clock_timestamp() then holder end as holder,
+    lease.token::text as token, coalesce(round, 0)::float8 as rounds
+  from hf.lease as lease left join hf.leader as leader on 'leader:' || leader.name = lease.name
+  where lease.name like 'leader:%'`
+
+/** The methods by name. */
+export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResults[Name]> } = {
+  'sagas.list': read(
+    ['name', 'id', 'status', 'limit', 'beforeMs', 'beforeName', 'beforeId'],
+    async ({ context, parameters }) =>
+      listRecentSagas(context.database, {
+        name: parameters.optionalText('name'),
+        id: parameters.optionalText('id'),
+        status: parameters.oneOf('status', SAGA_STATUSES),
+        limit: Math.floor(parameters.number('limit', 1, 1_000) ?? 50),
+        before: {
+          startedAtMs: parameters.number('beforeMs') ?? Number.MAX_SAFE_INTEGER,
+          name: parameters.optionalText('beforeName') ?? '',
+          id: parameters.optionalText('beforeId') ?? '',
+        },
+      }),
+  ),
+  'sagas.show': read(['name', 'id'], async ({ context, parameters, canReadPayloads }) => {
+    const saga = await showSaga(context.database, parameters.text('name'), parameters.text('id'))
+    const { progress } = saga
+    for (const step of progress?.steps ?? []) {
+      delete step.input
+      delete step.compensationInput
+      delete step.items
+    }
+    if (progress !== null && !canReadPayloads) {
+      progress.state = null
+      if (progress.failure !== undefined) {
+        const { reason, step, message } = progress.failure
+        progress.failure = { reason, step, message }
+      }
+    }
+    return { ...saga, signals: [] }
+  }),
+  'sagas.retry': change(['name', 'id'], async ({ context, parameters, operator }) =>
+    retrySaga(context.database, readSaga(parameters), operator),
+  ),
+  'sagas.cancel': change(['name', 'id'], async ({ context, parameters, operator }) =>
+    cancelSagaAsOperator(context.database, readSaga(parameters), operator),
+  ),
+  'deadLetters.causes': read([], async ({ context }) => listDeadLetterCauses(context.database)),
+  'deadLetters.preview': read(SELECTION, async ({ context, parameters, canReadPayloads }) => {
+    const { count, letters } = await previewDeadLetters(context.database, readSelection(parameters))
+    return {
+      count,
+      letters: canReadPayloads ? letters : letters.map((each) => ({ ...each, payload: null })),
+    }
+  }),
+  'deadLetters.redrive': change(SELECTION, async ({ context, parameters, operator }) => {
+    const decision = { by: operator.actor, reason: operator.reason ?? '' }
+    const blocking = listBlockingEvents(context.system)
+    const count = await redrive(context.database, readSelection(parameters), decision, { blocking })
+    context.wake()
+    return count
+  }),
+  'schedules.list': read([], async ({ context }) =>
+    listSchedules(context.service, context.database),
+  ),
+  'schedules.trigger': change(['name'], async ({ context, parameters, operator }) =>
+    triggerSchedule(context.database, parameters.text('name'), operator),
+  ),
+  'leaders.list': read([], async ({ context }) => {
+    const { rows } = await context.database.query<LeaderRow>(SELECT_LEADERS)
+    return rows
+  }),
+  'audit.list': read(['sinceMs'], async ({ context, parameters }) =>
+    readAudit(context.database, parameters.number('sinceMs', 0, 1e14) ?? 0),
+  ),
+}
+
+function read<Result>(parameters: readonly string[], run: Method<Result>['run']): Method<Result> {
+  return { isChange: false, parameters: ['service', ...parameters], run }
+}
+
+function change<Result>(parameters: readonly string[], run: Method<Result>['run']): Method<Result> {
+  return { isChange: true, parameters: ['service', 'actor', 'reason', ...parameters], run }
+}
+
+function readSaga(parameters: Parameters): { readonly name: string; readonly id: string } {
+  return { name: parameters.text('name'), id: parameters.text('id') }
+}
+
+function readSelection(parameters: Parameters): DeadLetterFilter {
+  return {
+    edge: parameters.text('edge'),
+    event: parameters.optionalText('event'),
+    cause: parameters.optionalText('cause'),
+    id: parameters.optionalText('id'),
+  }
+}
