@@ -1,0 +1,114 @@
+/**
+ * The console of `holdfast dev`. It reads from an admin port on the loopback interface, as
+ * `holdfast console` does, and can also inject faults.
+ */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  type Environment,
+  HoldfastError,
+  type InternalServeOptions,
+  nodeRandom,
+  nodeTimers,
+  paint,
+  print,
+  randomHex,
+  readConfig,
+  type RunningSystem,
+  sleep,
+  type System,
+  userName,
+  WRAP_NETWORK,
+} from 'holdfast/internal'
+import { FaultInjector, type OpenSources, openSources, startConsole } from '../../console/index.ts'
+import { openDevIssuer } from '../../tokens/index.ts'
+import { CONSOLE_PORT, consoleFile, parsePort, storageFile } from './settings.ts'
+
+/** The options of `holdfast dev` that concern the console. */
+export interface DevConsoleOptions {
+  readonly consolePort?: string
+  /** The variables for `serve`. */
+  readonly environment: Environment
+  /** True if the system trusts the tokens of `holdfast token`. */
+  readonly hasDevIssuer: boolean
+}
+
+/** A system whose `drain` also stops the console. */
+export interface SystemWithConsole extends RunningSystem {
+  readonly consoleUrl?: string
+}
+
+/** Runs `serve` with the given settings. */
+export type Serve = (environment: Environment, internal: InternalServeOptions) => Promise<RunningSystem>
+
+const DRAIN_POLL_MS = 50
+
+/** Starts the system and its console. If only the console fails, it prints why and continues. */
+export async function serveWithConsole(
+  system: System,
+  { consolePort, environment, hasDevIssuer }: DevConsoleOptions,
+  serve: Serve,
+): Promise<SystemWithConsole> {
+  // With its own `PORT`, this is probably one of several processes, and must not take another's port.
+  const defaultPorts = environment['PORT'] ? ([0] as const) : ([CONSOLE_PORT, 0] as const)
+  const ports = consolePort === undefined ? defaultPorts : ([parsePort('--console-port', consolePort)] as const)
+  const adminToken = randomHex(nodeRandom, 24)
+  const config = readConfig(environment, system)
+  const faults = new FaultInjector(system, config, { timers: nodeTimers, random: nodeRandom })
+  const running = await serve(withAdminPort(environment, adminToken), { [WRAP_NETWORK]: faults.wrap })
+  const userHeaders = (): Record<string, string> => ({
+    authorization: `Bearer ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
+  })
+  try {
+    const token = readOrCreateToken()
+    const urls = [toLocalOrigin(running.adminOrigin ?? '')]
+    const sources = openSources({ system, storageFile: storageFile(system, 'dev'), urls, adminToken })
+    await sources.fleet.catchUp()
+    const { url, close } = await startConsole(sources, {
+      ...{ token, ports, faults, actor: userName(), isReadOnly: false },
+      publicOrigin: toLocalOrigin(running.origin),
+      userHeaders: hasDevIssuer ? userHeaders : undefined,
+    })
+    const drain = async (): Promise<void> => {
+      faults.clear()
+      await readUntil(running.drain(), sources).finally(close)
+    }
+    return { ...running, consoleUrl: url, drain }
+  } catch (error) {
+    const reason = error instanceof HoldfastError ? `${error.detail}. ${error.fix}` : String(error)
+    print(`${paint('yellow', '! The console did not start:', process.stderr)} ${reason}`, process.stderr)
+    return running
+  }
+}
+
+/** Keeps the user's own admin settings, so that `holdfast console` can attach to `holdfast dev`. */
+function withAdminPort(environment: Environment, token: string): Environment {
+  const tokens = [`dev:${token}`, environment['HOLDFAST_ADMIN_TOKEN']].filter(Boolean).join(',')
+  const port = environment['HOLDFAST_ADMIN_PORT'] || '0'
+  return { ...environment, HOLDFAST_ADMIN_PORT: port, HOLDFAST_ADMIN_TOKEN: tokens }
+}
+
+function toLocalOrigin(origin: string): string {
+  return origin.replace('//0.0.0.0:', '//127.0.0.1:').replace('//[::]:', '//[::1]:')
+}
+
+/** The token is kept, so that an open page continues to work after a restart. */
+function readOrCreateToken(): string {
+  const file = consoleFile('token')
+  const stored = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  if (/^[\da-f]{48}$/.test(stored)) return stored
+  const token = randomHex(nodeRandom, 24)
+  writeFileSync(file, token, { mode: 0o600 })
+  return token
+}
+
+/** The admin port waits for a last poll before it closes, so polling often shortens the shutdown. */
+async function readUntil(drained: Promise<void>, { fleet }: OpenSources): Promise<void> {
+  const done = new AbortController()
+  const read = async (): Promise<void> => {
+    while (!done.signal.aborted) {
+      await fleet.catchUp()
+      await sleep(nodeTimers, DRAIN_POLL_MS, done.signal).catch(() => undefined)
+    }
+  }
+  await Promise.all([drained.finally(() => done.abort()), read()])
+}

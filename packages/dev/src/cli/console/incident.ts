@@ -1,0 +1,65 @@
+/**
+ * Implements `holdfast incident`, which writes the draft of a post-mortem.
+ */
+import { existsSync } from 'node:fs'
+import {
+  type Duration,
+  durationMs,
+  HoldfastError,
+  loadSystem,
+  nodeClock,
+  parseTimestamp,
+  print,
+  type System,
+  writeOutputFile,
+} from 'holdfast/internal'
+import { openSources, writeIncidentReport } from '../../console/index.ts'
+import { type AttachOptions, readAdminToken, readInstanceUrls, storageFile } from './settings.ts'
+
+interface Options extends AttachOptions {
+  readonly since: string
+  readonly until?: string
+  readonly output?: string
+}
+
+/** Prints the report, or writes it to a file. */
+export async function incident(folder: string, options: Options): Promise<void> {
+  const urls = readInstanceUrls(options)
+  const adminToken = urls.length === 0 ? '' : readAdminToken(true)
+  const system = await loadSystem(folder)
+  const nowMs = nodeClock.wallMs()
+  const sinceMs = parseTime('--since', options.since, nowMs)
+  const untilMs = options.until === undefined ? nowMs : Math.min(nowMs, parseTime('--until', options.until, nowMs))
+  if (sinceMs >= untilMs)
+    throw new HoldfastError('HF_USAGE', { detail: '--since must be in the past, and before --until' })
+  const file = urls.length > 0 ? (options.storage ?? storageFile(system, 'attached')) : findStorage(system, options)
+  const sources = openSources({ system, storageFile: file, urls, adminToken })
+  try {
+    const report = await writeIncidentReport(sources, { sinceMs, untilMs })
+    if (options.output === undefined) print(report.trimEnd())
+    else await writeOutputFile(options.output, report)
+  } finally {
+    await sources.close()
+  }
+}
+
+function findStorage(system: System, { storage }: Options): string {
+  const candidates = storage === undefined ? [storageFile(system, 'dev'), storageFile(system, 'attached')] : [storage]
+  const [found, other] = candidates.filter((file) => existsSync(file))
+  if (found !== undefined && other === undefined) return found
+  throw new HoldfastError('HF_USAGE', {
+    detail: found === undefined ? `no console has stored data in ${candidates.join(' or ')}` : `both ${found} and ${other} have data`,
+    fix: 'Name the running instances with --instance, or the file of a console with --storage.',
+  })
+}
+
+function parseTime(option: string, text: string, nowMs: number): number {
+  try {
+    // `durationMs` validates the text.
+    return parseTimestamp(text)?.getTime() ?? nowMs - durationMs(text as Duration)
+  } catch {
+    throw new HoldfastError('HF_USAGE', {
+      detail: `${option} must be a duration such as 2h, or a time such as 2026-03-01T14:00:00Z`,
+    })
+  }
+}

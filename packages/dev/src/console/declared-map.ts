@@ -1,0 +1,124 @@
+/**
+ * The part of the console's map that depends only on the declarations: its edges and its layout.
+ */
+import { type System, withBasePath } from 'holdfast/internal'
+import {
+  buildMap,
+  describeCall,
+  describeEntryPoint,
+  describeEvent,
+  layOut,
+  type SystemMap,
+} from '../map/index.ts'
+import type { LiveMap, MapArrow, MapEdge, MapNode } from './api.ts'
+
+/** An edge without observations. */
+export type DeclaredEdge = Pick<MapEdge, 'id' | 'kind' | 'source' | 'target' | 'name' | 'declared'>
+
+/** A map without observations. */
+export interface DeclaredMap extends Pick<LiveMap, 'width' | 'height' | 'findings'> {
+  readonly nodes: readonly Pick<MapNode, 'name' | 'kind' | 'box' | 'team'>[]
+  readonly arrows: readonly Omit<MapArrow, 'health' | 'observed'>[]
+  readonly edges: readonly DeclaredEdge[]
+}
+
+const NODE = { width: 168, height: 76 }
+const LABEL = { width: 164, height: 46 }
+
+const cache = new WeakMap<System, DeclaredMap>()
+
+/** Returns the map of a system. It is built on first use, so that it does not delay the start. */
+export function declaredMapOf(system: System): DeclaredMap {
+  const map = cache.get(system) ?? buildDeclaredMap(system)
+  cache.set(system, map)
+  return map
+}
+
+function buildDeclaredMap(system: System): DeclaredMap {
+  const map = buildMap(system)
+  const { services, clients } = map.graph
+  // A service can have the name `public` too.
+  const publicName = [...services, ...clients].some(({ name }) => name === 'public') ? '(public)' : 'public'
+  const routes = routeEdges(system, map, publicName)
+  const edges = [...routes, ...clientEdges(map), ...callEdges(map), ...eventEdges(map)]
+  const nodes: Omit<DeclaredMap['nodes'][number], 'box'>[] = [
+    ...(routes.length === 0 ? [] : [{ name: publicName, kind: 'public', team: null } as const]),
+    ...clients.map(({ name }) => ({ name, kind: 'client', team: null }) as const),
+    ...services.map(
+      ({ name, isExternal, team = null }) =>
+        ({ name, kind: isExternal ? 'external' : 'service', team }) as const,
+    ),
+  ]
+  const groups = Map.groupBy(edges, ({ kind, source, target }) => `${kind}:${source}>${target}`)
+  const arrows = [...groups].flatMap(([id, all]) =>
+    all.slice(0, 1).map(({ kind, source, target }) => {
+      return { id, kind, source, target, edges: all.map((each) => each.id) }
+    }),
+  )
+  const routed = arrows.filter(({ source, target }) => source !== target)
+  const layout = layOut(
+    nodes.map(({ name }) => ({ id: name, ...NODE })),
+    routed.map(({ source, target }) => ({ source, target, label: LABEL })),
+  )
+  return {
+    width: layout.width,
+    height: layout.height,
+    nodes: nodes.map((node, index) => ({ ...node, box: { x: 0, y: 0, ...layout.nodes[index], ...NODE } })),
+    arrows: arrows.map((arrow) => {
+      const { points = [], label = { x: 0, y: 0 } } = layout.routes[routed.indexOf(arrow)] ?? {}
+      return { ...arrow, points: [...points], label: { ...label, ...LABEL } }
+    }),
+    edges,
+    findings: map.findings.map(({ code, severity, location, message, fix }) => {
+      return { code, severity, location, message, fix }
+    }),
+  }
+}
+
+function describe(description: string): MapEdge['declared'] {
+  const [summary = '', ...details] = description.split('; ')
+  return { summary, details, deadlineMs: null, maxAttempts: null }
+}
+
+function routeEdges(system: System, { graph }: SystemMap, source: string): DeclaredEdge[] {
+  return graph.handlers.flatMap((handler) => {
+    const { name, service: target, route } = handler
+    if (route === undefined || !system.services.some((each) => each.name === target)) return []
+    const declared = describe(`${withBasePath(route, system.http.basePath)}; ${describeEntryPoint(handler)}`)
+    const operation = name.slice(target.length + 1)
+    return { id: `public>${name}`, kind: 'request', source, target, name: operation, declared }
+  })
+}
+
+function clientEdges({ graph }: SystemMap): DeclaredEdge[] {
+  return graph.clients.flatMap(({ name: source, calls }) =>
+    calls.map(({ target, operation: name }) => {
+      const declared = describe('called by a client; measured by the callee')
+      return { id: `${source}>${target}.${name}`, kind: 'call', source, target, name, declared }
+    }),
+  )
+}
+
+function callEdges({ graph, calls }: SystemMap): DeclaredEdge[] {
+  const edges = calls.map((metrics): DeclaredEdge => {
+    const { name: id, source, target, operation: name, policy } = metrics.edge
+    const key = graph.handlers.find((each) => each.name === `${target}.${name}`)?.key
+    const { deadlineMs, attemptsMax: maxAttempts } = policy
+    const declared = { ...describe(describeCall(metrics, key)), deadlineMs, maxAttempts }
+    return { id, kind: 'call', source, target, name, declared }
+  })
+  // Two edges with different policies can reach one operation. Their traffic is counted together.
+  return [...Map.groupBy(edges, ({ id }) => id).values()].flatMap(([first, ...others]) => {
+    if (first === undefined) return []
+    const also = others.map(({ declared }) => `also declared with ${declared.summary}`)
+    return { ...first, declared: { ...first.declared, details: [...first.declared.details, ...also] } }
+  })
+}
+
+function eventEdges({ graph, broker }: SystemMap): DeclaredEdge[] {
+  return graph.events.map((edge) => {
+    const { source, target, event: name } = edge
+    const declared = describe(describeEvent(edge, broker).replace(', deduplicated', '; deduplicated'))
+    return { id: `${source}>${target}:${name}`, kind: 'event', source, target, name, declared }
+  })
+}

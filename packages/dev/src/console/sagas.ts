@@ -1,0 +1,119 @@
+/**
+ * The console's view of sagas: one list across services, and the timeline of one saga.
+ */
+import { formatTimestamp, type MethodResults } from 'holdfast/internal'
+import { buildBackgroundWork, listSteps, type StepNode } from '../map/index.ts'
+import { parseJson } from './admin-client.ts'
+import type { Gathered, Page, SagaDetails, SagaQuery, SagaRef, SagaStep, SagaSummary } from './api.ts'
+import type { Sources } from './context.ts'
+import { RequestError } from './request-error.ts'
+import { type Optional, PAGE_SIZE } from './store/filter.ts'
+import { findSagaTraceIds } from './store/traces.ts'
+
+type StoredSaga = MethodResults['sagas.show']
+type StepRecord = NonNullable<StoredSaga['progress']>['steps'][number]
+
+/** Lists the sagas of all services, newest first. The cursor holds a position for each service. */
+export async function listSagas(
+  { system, fleet }: Sources,
+  { service, name, id, status, cursor, limit = PAGE_SIZE }: Optional<SagaQuery>,
+): Promise<Page<SagaSummary> & Gathered> {
+  const parsed = cursor === undefined ? {} : parseJson(Buffer.from(cursor, 'base64url').toString())
+  if (typeof parsed !== 'object' || parsed === null)
+    throw new RequestError(400, 'The cursor is invalid.')
+  const positions = new Map<string, object>(Object.entries(parsed))
+  const services = system.services.filter((each) =>
+    service === undefined ? each.sagas.length > 0 : each.name === service,
+  )
+  const { items: all, unavailable } = await fleet.gather(services, async (each) => {
+    const parameters = { ...positions.get(each), name, id, status, limit: limit + 1 }
+    return (await fleet.read(each, 'sagas.list', parameters)).map((saga) => summarize(each, saga))
+  })
+  const items = all.toSorted((one, other) => other.startedAtMs - one.startedAtMs).slice(0, limit)
+  for (const each of items)
+    positions.set(each.service, { beforeMs: each.startedAtMs, beforeName: each.name, beforeId: each.id })
+  const next = Buffer.from(JSON.stringify(Object.fromEntries(positions))).toString('base64url')
+  return { items, next: all.length > limit ? next : null, unavailable }
+}
+
+function summarize(service: string, saga: MethodResults['sagas.list'][number]): SagaSummary {
+  const { name, id, status, key, stuckReason, isPaused, startedAtMs, updatedAtMs, wakeAtMs } = saga
+  const progress = { activeSteps: saga.steps, lastError: saga.failingSteps[0]?.lastError ?? null }
+  const times = { startedAtMs, updatedAtMs, wakeAtMs }
+  return { service, name, id, status, key, stuckReason, isPaused, ...progress, ...times }
+}
+
+/** Returns one saga with the steps that it has reached and those that it has not. */
+export async function showSaga(
+  { system, fleet, storage }: Sources,
+  { service, name, id }: SagaRef,
+): Promise<SagaDetails> {
+  const saga = await fleet.read(service, 'sagas.show', { name, id })
+  const { status, progress } = saga
+  const node = buildBackgroundWork(system.services).sagas.find((each) => each.id === `${service}:${name}`)
+  const declared = listSteps(node?.steps ?? [])
+  const records = progress?.steps ?? []
+  const remaining = declared.filter((step) => !records.some((record) => record.name === step.name))
+  const isUnfinished = status === 'running' || status === 'compensating'
+  return {
+    ...summarize(service, saga),
+    explanation: explain(saga, declared),
+    steps: [
+      ...records.map((record) =>
+        toStep(record.path, record, declared.find((step) => step.name === record.name)),
+      ),
+      ...(status === 'completed' ? [] : remaining.map((step) => toStep(step.name, undefined, step))),
+    ],
+    canRetry: isUnfinished && (saga.failingSteps.length > 0 || saga.stuckReason !== null),
+    canCancel: status === 'running' && progress?.pivot !== 'passed' && saga.cancelReason === null,
+    state: progress?.state ?? null,
+    traceIds: findSagaTraceIds(storage, service, name, id),
+    audit: saga.audit,
+  }
+}
+
+function toStep(path: string, record: StepRecord | undefined, step: StepNode | undefined): SagaStep {
+  const failures = record?.failures
+  const isLocallyUndone = step?.kind === 'local' && step.isCompensated
+  const undo = step?.kind === 'call' ? step.compensation?.callee : undefined
+  return {
+    path,
+    kind: step?.kind ?? 'unknown',
+    status: record?.status ?? 'pending',
+    isPivot: step?.phase === 'pivot',
+    callee: step?.kind === 'call' ? step.call.callee : null,
+    compensation: undo ?? (isLocallyUndone ? 'local' : null),
+    startedAtMs: record?.startedAtMs ?? null,
+    endedAtMs: record?.endedAtMs ?? null,
+    compensatedAtMs: record?.compensatedAtMs ?? null,
+    dueAtMs: record?.dueAtMs ?? null,
+    failures:
+      failures === undefined
+        ? null
+        : { count: failures.count, error: failures.error, retryAtMs: failures.retryAtMs ?? null },
+    note: record?.note ?? null,
+  }
+}
+
+function explain(saga: StoredSaga, declared: readonly StepNode[]): string {
+  const { status, progress, stuckReason, failingSteps } = saga
+  const cause = progress?.failure?.message ?? 'no reason was recorded'
+  if (status === 'completed') return 'All steps have completed.'
+  if (status === 'compensated') return `Its steps were undone: ${cause}`
+  if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'
+  if (saga.isPaused) return 'An operator has paused it.'
+  if (stuckReason !== null) return `It is stuck: ${stuckReason}`
+  const [failing] = failingSteps
+  if (failing !== undefined) {
+    const subject = failing.isCompensation ? 'The compensation of' : 'The step'
+    return `${subject} '${failing.path}' failed on attempt ${failing.attempts} and will be retried: ${failing.lastError}`
+  }
+  if (status === 'compensating') return `Its steps are being undone: ${cause}`
+  if (saga.cancelReason !== null) return `A cancellation is pending: ${saga.cancelReason}`
+  const active = progress?.steps.findLast((record) => record.status === 'running')
+  if (active === undefined) return 'It is waiting for a worker.'
+  const step = declared.find(({ name }) => name === active.name)
+  const until = active.dueAtMs === undefined ? '' : ` until ${formatTimestamp(active.dueAtMs)}`
+  if (step?.kind === 'wait') return `It is waiting for ${step.events.join(' or ')}${until}.`
+  return step?.kind === 'sleep' ? `It is sleeping${until}.` : `The step '${active.path}' is running.`
+}
