@@ -141,7 +141,7 @@ export class Market {
   /** Starts the process without waiting for it. */
   start(): void {
     const leakVariables = { LEAK_REPORT: this.#leakReport }
-    const child = start([instrumentFlag, cli, 'dev', marketFolder], {
+    const child = start([instrumentFlag, cli, 'dev', marketFolder, '--no-console'], {
       ...this.environment,
       ...leakVariables,
     })

@@ -14,7 +14,7 @@ export {
   serve,
   toListenError,
 } from './adapters/index.ts'
-export { type InternalServeOptions, type ServeOptions, WRAP_NETWORK } from './adapters/index.ts'
+export { type InternalServeOptions, WRAP_NETWORK } from './adapters/index.ts'
 export {
   AUDIT_ENTRIES_MAX,
   type AuditEntry,
@@ -232,3 +232,6 @@ export {
   type ServiceSnapshot,
 } from './metrics/index.ts'
 export { type FinishedSpan, LocalTracer, type LogListener, type LogRecord, type SpanListener, withEventLog } from './telemetry/index.ts'
+export { httpNetwork, nodeWorld } from './adapters/index.ts'
+export { userName } from './cli/index.ts'
+export { parseTimestamp } from './world/index.ts'

@@ -43,6 +43,8 @@ export function addCommands(cli: Command): void {
     .description('run all services of a system, with embedded databases unless DATABASE_URL is set')
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
+    .option('--no-console', 'do not serve the web console')
+    .option('--console-port <port>', 'port of the console (default: 4900, or any free port)')
     .addHelpText('after', DEV_SETTINGS)
     .action(async (folder, options) => (await import('./dev/dev.ts')).dev(folder, options))
   cli
@@ -61,8 +63,52 @@ export function addCommands(cli: Command): void {
     .action(async (user, folder, options) =>
       (await import('./token.ts')).token(user, folder, options),
     )
+  addConsoleCommands(cli)
   addTestingCommands(cli)
   addAnalysisCommands(cli)
+}
+
+const INSTANCE_OPTION = [
+  '--instance <url>',
+  'admin port of an instance, or dns+http://name:port for all addresses of a name (repeatable)',
+  (url: string, earlier: readonly string[] | undefined): string[] => [...(earlier ?? []), url],
+] as const
+const STORAGE_OPTION = ['--storage <file>', 'SQLite file (default: in .holdfast/console)'] as const
+const PLAINTEXT_OPTION = ['--allow-plaintext', 'send the token over http to other machines'] as const
+const ADMIN_SETTINGS = `
+Environment:
+  HOLDFAST_ADMIN_TOKEN       a read-write token that the instances accept
+  HOLDFAST_ADMIN_READ_TOKEN  a read-only token
+
+Guide: node_modules/holdfast-dev/docs/console.md`
+
+function addConsoleCommands(cli: Command): void {
+  cli
+    .command('console')
+    .description('serve the web console for the instances of a deployed system')
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption(...INSTANCE_OPTION)
+    .option('--read-only', 'reject all changes')
+    .option('--port <port>', 'port of the console (default: 4900, or any free port)')
+    .option('--public-origin <url>', 'origin to which the API explorer sends requests')
+    .option('--by <name>', 'name for the audit log (default: the current user)')
+    .option(...STORAGE_OPTION)
+    .option(...PLAINTEXT_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText('after', ADMIN_SETTINGS)
+    .action(async (folder, options) => (await import('./console/console.ts')).runConsole(folder, options))
+  cli
+    .command('incident')
+    .description('write the draft of a post-mortem, with a timeline, in Markdown')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--since <time>', 'a duration such as 2h, or a time such as 2026-03-01T14:00:00Z', '1h')
+    .option('--until <time>', 'the end of the period (default: now)')
+    .option(...INSTANCE_OPTION)
+    .option(...STORAGE_OPTION)
+    .option(...PLAINTEXT_OPTION)
+    .option('--output <file>', 'write to a file instead of standard output')
+    .addHelpText('after', ADMIN_SETTINGS)
+    .action(async (folder, options) => (await import('./console/incident.ts')).incident(folder, options))
 }
 
 function addTestingCommands(cli: Command): void {

@@ -67,7 +67,8 @@ export async function showSaga(
     canRetry: isUnfinished && (saga.failingSteps.length > 0 || saga.stuckReason !== null),
     canCancel: status === 'running' && progress?.pivot !== 'passed' && saga.cancelReason === null,
     state: progress?.state ?? null,
-    traceIds: findSagaTraceIds(storage, service, name, id),
+    // A span has the ID without its tenant.
+    traceIds: findSagaTraceIds(storage, service, name, id.replace(/^@[^/]*\//, '')),
     audit: saga.audit,
   }
 }

@@ -23,7 +23,7 @@ export interface ConsoleOptions extends Omit<ConsoleContext, keyof Sources> {
   /** The token that the pages must send. */
   readonly token: string
   /** The ports to try, in order. With 0, the operating system chooses. */
-  readonly ports: readonly [number, ...number[]]
+  readonly ports: readonly number[]
 }
 
 /** Sources that must be closed. */

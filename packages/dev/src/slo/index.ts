@@ -5,3 +5,4 @@ export { evaluateObjective, type ObjectiveSample, type ObjectiveStatus } from '.
 export { generateAlertRules } from './alert-rules.ts'
 export { generateDashboard } from './dashboard.ts'
 export { describeObjective } from './describe-objective.ts'
+export { burnRules } from './burn-rate.ts'

@@ -12,36 +12,39 @@ import type { TelemetryListener } from '../telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../world/index.ts'
 import { listen } from './http/server.ts'
 
-/** An open admin port. */
-export interface AdminPort {
-  readonly api: AdminApi
-  readonly origin: string
-}
-
 const RELOAD_MS = 10_000
 
+/** Creates the admin API, if an admin port is configured. */
+export function createAdminApi(
+  system: System,
+  { admin, services }: Config,
+  onTelemetry: TelemetryListener,
+): AdminApi | undefined {
+  if (admin === undefined) return undefined
+  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+  const { release, tokens } = admin
+  return new AdminApi({ world, system, services, release, tokens, onTelemetry })
+}
+
 /**
- * Opens the port if it is configured, and adds it to `resources`.
+ * Opens the port if it is configured, adds it to `resources`, and returns its origin.
  *
  * @throws HF_PORT_IN_USE, HF_CERTIFICATE_INVALID (effect none)
  */
 export async function openAdminPort(
-  system: System,
-  { admin, services }: Config,
+  api: AdminApi | undefined,
+  { admin }: Config,
   resources: AsyncDisposableStack,
-  onTelemetry: TelemetryListener,
-): Promise<AdminPort | undefined> {
-  if (admin === undefined) return undefined
-  const { host, port, tokens, release, tls } = admin
-  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-  const api = new AdminApi({ world, system: system.name, services, release, tokens, onTelemetry })
+): Promise<string | undefined> {
+  if (api === undefined || admin === undefined) return undefined
+  const { host, port, tls } = admin
   const options = tls === undefined ? {} : { createTlsServer: await prepareTls(tls) }
   const listener = await listen({ host, port, isPublic: true }, api.handle, options)
   resources.defer(async () => {
     await api.stop()
     await listener.close()
   })
-  return { api, origin: listener.origin }
+  return listener.origin
 }
 
 type TlsFiles = NonNullable<AdminConfig['tls']>

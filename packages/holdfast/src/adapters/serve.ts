@@ -15,6 +15,7 @@ import {
 } from '../host/index.ts'
 import type { Override, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import { createAdminApi, openAdminPort } from './admin-port.ts'
 import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
@@ -24,6 +25,7 @@ import { connectService, nodeWorld } from './node.ts'
 import { openServiceNetworks } from './service-networks.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
+import { networkWrapperOf } from './wrap-network.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions extends InstrumentListeners {
@@ -102,21 +104,25 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
-  const instruments = new Instruments({ ...options, environment, system: system.name, services: config.services })
-  const { onTelemetry } = instruments
+  const admin = createAdminApi(system, config, (event) => onTelemetry(event))
+  const listeners = admin?.recorder.tap(options)
+  const instruments = new Instruments({ ...options, ...listeners, environment, system: system.name, services: config.services })
+  const onTelemetry: TelemetryListener = instruments.onTelemetry
   await instruments.open()
   const network = httpNetwork()
   const networks = new AsyncDisposableStack()
   networks.defer(async () => instruments.close())
   networks.defer(async () => network.close())
-  const world = nodeWorld(network)
+  const wrapNetwork = networkWrapperOf(options)
+  const world = nodeWorld(wrapNetwork(network))
   const resolvers = createResolvers(config, world)
   try {
     const metrics = await openMetrics({ system, config, environment, world }, networks)
+    const adminOrigin = await openAdminPort(admin, config, networks)
     const running = await runSystem({
       system,
       world,
-      networks: await openServiceNetworks(config, networks, onTelemetry),
+      networks: await openServiceNetworks(config, networks, onTelemetry, wrapNetwork),
       config: { ...config, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
       environment,
@@ -124,6 +130,7 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
       connect: async (service) => connectService(config, service),
       onTelemetry: metrics.tap(onTelemetry),
       instruments,
+      onHostStarted: admin?.addHost,
       onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),
       ...resolvers,
@@ -136,7 +143,7 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
-    return { ...running, drain: () => (draining ??= drainAndClose()) }
+    return { ...running, adminOrigin, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
     await resolvers.close()
     await networks.disposeAsync()

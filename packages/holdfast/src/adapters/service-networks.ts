@@ -19,6 +19,7 @@ export async function openServiceNetworks(
   { security, services }: Config,
   resources: AsyncDisposableStack,
   onTelemetry: TelemetryListener,
+  wrap: (network: Network) => Network = (network) => network,
 ): Promise<ReadonlyMap<string, Network>> {
   const networks = new Map<string, Network>()
   if (security.kind === 'plaintext') return networks
@@ -42,7 +43,7 @@ export async function openServiceNetworks(
             onError,
           })
     resources.defer(async () => network.close())
-    networks.set(name, network)
+    networks.set(name, wrap(network))
   }
   return networks
 }

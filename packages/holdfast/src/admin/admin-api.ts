@@ -15,6 +15,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { escapeText, isHoldfastError } from '../errors/index.ts'
 import { type AdminToken, type ServiceHost, serviceContextOf } from '../host/index.ts'
+import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import {
   type IncomingRequest,
@@ -48,7 +49,8 @@ export interface PollResult {
 }
 
 /** The dependencies of the admin API. */
-export interface AdminApiOptions extends Pick<InstanceIdentity, 'system' | 'release' | 'services'> {
+export interface AdminApiOptions extends Pick<InstanceIdentity, 'release' | 'services'> {
+  readonly system: System
   readonly world: Omit<World, 'network'>
   readonly tokens: readonly AdminToken[]
   /** Receives unexpected errors. */
@@ -77,8 +79,9 @@ export class AdminApi {
     const { world, system, release, services } = options
     const startedAtMs = world.clock.wallMs()
     this.#options = options
-    this.#instance = { id: uuid(world.random, startedAtMs), system, release, services, startedAtMs }
-    this.recorder = new Recorder(world.clock)
+    const id = uuid(world.random, startedAtMs)
+    this.#instance = { id, system: system.name, release, services, startedAtMs }
+    this.recorder = new Recorder(world.clock, system.services.flatMap(({ objectives }) => objectives))
   }
 
   /** Makes a service available, after it has started. */
@@ -95,6 +98,8 @@ export class AdminApi {
     const method = METHODS.get(name ?? '')
     try {
       if (name === 'poll') return respond(200, this.#poll(await readJson(request), token))
+      if (name === 'inspect')
+        return respond(200, await Promise.all([...this.#hosts.values()].map(async (host) => host.inspect())))
       if (method === undefined)
         return failure(404, 'No such method. Use the same version of holdfast and holdfast-dev.')
       if (method.isChange && !token.canWrite) return failure(403, 'The admin token is read-only.')

@@ -8,7 +8,8 @@
  *   R3. A slice of counts ends when it is read or when its minute ends. Without a reader, the
  *       buffer therefore covers six hours.
  */
-import type { FinishedSpan, LogRecord, TelemetryEvent } from '../telemetry/index.ts'
+import type { Objective } from '../model/index.ts'
+import type { FinishedSpan, LogListener, LogRecord, SpanListener, TelemetryEvent, TelemetryListener } from '../telemetry/index.ts'
 import type { Clock } from '../world/index.ts'
 import { type Batch, RingBuffer } from './ring-buffer.ts'
 import { countEvent, type Tally } from './tally.ts'
@@ -26,7 +27,7 @@ export interface CountSlice {
 export interface Records {
   readonly spans: FinishedSpan
   readonly logs: LogRecord
-  /** Changes of lifecycle phases, breakers and leaders. */
+  /** Changes of breakers and leaders. */
   readonly changes: TimedEvent
   /** Calls with an unknown outcome, and stuck sagas. */
   readonly failures: TimedEvent
@@ -39,11 +40,19 @@ export type Cursors = { readonly [Name in keyof Records]?: number }
 /** The unread records of each buffer. */
 export type Batches = { readonly [Name in keyof Records]: Batch<Records[Name]> }
 
+/** The listeners through which a process reports. */
+export interface Listeners {
+  readonly onSpan: SpanListener
+  readonly onLog: LogListener
+  readonly onTelemetry: TelemetryListener
+}
+
 const MINUTE_MS = 60_000
 
 /** Records what the services of one process report. */
 export class Recorder {
   readonly #clock: Clock
+  readonly #objectives: readonly Objective[]
   readonly #spans = new RingBuffer<FinishedSpan>(10_000)
   readonly #logs = new RingBuffer<LogRecord>(5_000)
   readonly #changes = new RingBuffer<TimedEvent>(2_000)
@@ -51,18 +60,30 @@ export class Recorder {
   readonly #counts = new RingBuffer<CountSlice>(360)
   #slice: CountSlice | undefined
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, objectives: readonly Objective[]) {
     this.#clock = clock
+    this.#objectives = objectives
   }
 
-  readonly onSpan = (span: FinishedSpan): void => this.#spans.add(span)
-
-  readonly onLog = (record: LogRecord): void => this.#logs.add(record)
-
-  readonly onTelemetry = (event: TelemetryEvent): void => {
-    countEvent(event, this.#tallyOf)
-    if (isChange(event)) this.#changes.add({ ...event, atMs: this.#clock.wallMs() })
-    else if (isFailure(event)) this.#failures.add({ ...event, atMs: this.#clock.wallMs() })
+  /** Returns listeners that record what they receive, and then pass it on. */
+  tap({ onSpan, onLog, onTelemetry }: { readonly [Name in keyof Listeners]?: Listeners[Name] | undefined }): Listeners {
+    return {
+      onSpan: (span) => {
+        this.#spans.add(span)
+        return onSpan?.(span)
+      },
+      onLog: (record) => {
+        this.#logs.add(record)
+        return onLog?.(record)
+      },
+      onTelemetry: (event) => {
+        const atMs = this.#clock.wallMs()
+        countEvent(event, atMs, this.#objectives, this.#tallyOf)
+        if (isChange(event)) this.#changes.add({ ...event, atMs })
+        else if (isFailure(event)) this.#failures.add({ ...event, atMs })
+        return onTelemetry?.(event)
+      },
+    }
   }
 
   /** Returns a limited number of records, so that a read does not block the process for long. */
@@ -77,8 +98,7 @@ export class Recorder {
     }
   }
 
-  readonly #tallyOf = (series: string): Tally => {
-    const atMs = this.#clock.wallMs()
+  readonly #tallyOf = (series: string, atMs: number): Tally => {
     if (Math.floor(atMs / MINUTE_MS) !== Math.floor((this.#slice?.atMs ?? atMs) / MINUTE_MS))
       this.#endSlice()
     // Without a prototype, a service can be named `constructor`.
@@ -94,7 +114,8 @@ export class Recorder {
 
 function isChange(event: TelemetryEvent): boolean {
   if (event.type === 'lease') return !event.name.startsWith('relay:')
-  return event.type === 'lifecycle' || event.type === 'breaker'
+  // During an outage, a breaker alternates between open and half-open every few seconds.
+  return event.type === 'breaker' && (event.from === 'closed' || event.to === 'closed')
 }
 
 function isFailure(event: TelemetryEvent): boolean {

@@ -106,8 +106,7 @@ export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResu
     if (progress !== null && !canReadPayloads) {
       progress.state = null
       if (progress.failure !== undefined) {
-        const { reason, step, message } = progress.failure
-        progress.failure = { reason, step, message }
+        progress.failure = { ...progress.failure, data: null }
       }
     }
     return { ...saga, signals: [] }

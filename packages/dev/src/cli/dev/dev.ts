@@ -13,7 +13,6 @@ import {
   serve,
   readConfig,
   type LogRecord,
-  type RunningSystem,
   plural,
   type System,
   type TelemetryListener,
@@ -27,6 +26,7 @@ import {
 } from 'holdfast/internal'
 import type { UndeclaredEdge } from '../../map/index.ts'
 import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
+import type { Serve, SystemWithConsole } from '../console/dev-console.ts'
 import { loadEnvFile } from './env-file.ts'
 import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
@@ -37,8 +37,14 @@ import { startStubs } from './stubs.ts'
 import { onSignal } from '../signals.ts'
 import { devIssuerVariables } from '../token.ts'
 
+interface DevOptions {
+  readonly json?: boolean
+  readonly console: boolean
+  readonly consolePort?: string
+}
+
 /** Runs the system until SIGINT or SIGTERM. */
-export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
+export async function dev(folder: string, options: DevOptions): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
   const envFile = loadEnvFile(folder)
   // Start watching before the system is loaded, because a module that saved a reference to the
@@ -69,13 +75,19 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
       ...stubs.variables,
       ...issuer,
     }
-    const running = await serve(system, {
-      environment,
-      onTelemetry,
-      onLog: (record) => printLog(record, options.json === true),
-      onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
-      guardPgPools: true,
-    })
+    const start: Serve = async (variables, internal) =>
+      serve(system, {
+        ...internal,
+        environment: variables,
+        onTelemetry,
+        onLog: (record) => printLog(record, options.json === true),
+        onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
+        guardPgPools: true,
+      })
+    const hasDevIssuer = Object.keys(issuer).length > 0
+    const running = options.console
+      ? await (await import('../console/dev-console.ts')).serveWithConsole(system, { ...options, environment, hasDevIssuer }, start)
+      : await start(environment, {})
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,
       logs: logs.folder,
@@ -140,16 +152,17 @@ interface BannerOptions {
 
 function printBanner(
   system: System,
-  running: RunningSystem,
+  running: SystemWithConsole,
   { durationMs, logs, envFile, asJson }: BannerOptions,
 ): void {
-  const { origin, services } = running
+  const { origin, services, consoleUrl } = running
   const local = system.services.filter(({ name }) => services.some((each) => each.name === name))
   const routes = publicRoutes({ services: local, http: system.http })
   if (asJson)
     return printJson({
       ready: true,
       origin,
+      console: consoleUrl,
       services,
       routes,
       envFile,
@@ -163,6 +176,7 @@ function printBanner(
     `  ${paint('bold', system.name)}  ${plural(services.length, 'service')}, ${plural(calls, 'call edge')}, ${plural(events, 'event edge')}` +
       `   ${paint('green', 'ready')} in ${seconds} s`,
   )
+  if (consoleUrl !== undefined) print(`  ➜  console    ${consoleUrl}`)
   print(`  ➜  public     ${origin}`)
   for (const line of formatRoutes(routes, origin)) print(`${' '.repeat(18)}${line}`)
   for (const each of services) print(`     ${each.name.padEnd(10)} ${each.origin}`)

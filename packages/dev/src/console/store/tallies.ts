@@ -88,7 +88,8 @@ export function readTallies(
 export function sumTallies(tallies: readonly Tally[]): Tally {
   const sum: Tally = {}
   for (const tally of tallies)
-    for (const [name, value] of Object.entries(tally)) sum[name] = (sum[name] ?? 0) + value
+    for (const [name, value] of Object.entries(tally))
+      sum[name] = name.startsWith('first:') ? Math.min(sum[name] ?? value, value) : (sum[name] ?? 0) + value
   return sum
 }
 

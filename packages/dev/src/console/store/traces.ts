@@ -68,14 +68,14 @@ function shorten(value: AttributeValue): AttributeValue {
 
 /** Returns the ID of the edge on the map that a span belongs to. */
 function edgeOf({ kind, attributes }: FinishedSpan): string | null {
-  const { 'holdfast.edge': edge, 'holdfast.event': event } = attributes
+  const { 'holdfast.edge': edge, 'messaging.destination.name': event } = attributes
   if (typeof edge === 'string') return typeof event === 'string' ? eventSeries(edge, event) : edge
-  const isPublic = kind === 'server' && attributes['holdfast.caller'] === 'public'
+  const isPublic = kind === 'server' && attributes['holdfast.caller'] === 'anonymous'
   return isPublic ? `public>${String(attributes['holdfast.operation'])}` : null
 }
 
 function sagaOf({ service, attributes }: FinishedSpan): string | null {
-  const { 'holdfast.saga': name, 'holdfast.saga.id': id } = attributes
+  const { 'holdfast.saga.name': name, 'holdfast.saga.id': id } = attributes
   return name === undefined || id === undefined ? null : `${service} ${name} ${id}`
 }
 
