@@ -1,0 +1,67 @@
+/** Two services with a call, an event, a saga, a schedule, a leader and an objective. */
+import { command, contract, edge, event, HoldfastError, leader, query, saga, schedule, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import { z } from 'zod'
+
+const database = sql({ migrations: new URL('../sim/audit/migrations/', import.meta.url) })
+const Item = z.object({ id: z.string() })
+const idempotencyKey = ({ id }: { id: string }): string => id
+
+const stock = contract('stock', {
+  take: command({ input: Item, idempotencyKey }),
+  count: query({ input: Item, output: z.int() }),
+})
+const shop = contract('shop', {
+  buy: command({ input: Item, idempotencyKey, http: { route: 'POST /buy' } }),
+  start: command({ input: Item, idempotencyKey, http: { route: 'POST /start' } }),
+  started: event({ payload: Item, orderingKey: idempotencyKey }),
+})
+const toStock = edge(stock, { only: 'all', deadline: '30s' })
+
+/** The IDs for which the saga's step or the subscriber succeeds although they start with `bad`. */
+export const repaired = new Set<string>()
+
+const isBroken = (id: string): boolean => id.startsWith('bad') && !repaired.has(id)
+
+const ship = saga(shop, database, {
+  name: 'ship',
+  state: Item,
+  id: idempotencyKey,
+  timeout: '7d',
+  steps: (steps) =>
+    steps
+      .local('pack', ({ state }) => {
+        if (isBroken(state.id)) throw new Error('out of boxes')
+      })
+      .sleep('wait', '3d'),
+})
+
+const shopService = service(shop, database, {
+  uses: [toStock],
+  sagas: [ship],
+  authorize: { buy: 'anyone', start: 'anyone' },
+  objectives: { buy: { availability: 0.999 } },
+  handlers: {
+    buy: withPrepare(
+      async ({ input, call }) => call(toStock.take, input),
+      ({ log }) => log.info('bought'),
+    ),
+    start: async ({ input, emit, sagas }) => {
+      emit.started(input)
+      await sagas.start(ship, input)
+    },
+  },
+})
+
+const stockService = service(stock, database, {
+  handlers: { take: () => {}, count: () => 1 },
+  subscriptions: [
+    subscribe(shop.started, ({ event: { id } }) => {
+      // Only this code makes a dead letter at once.
+      if (isBroken(id)) throw new HoldfastError('HF_EVENT_EXPIRED', { detail: `no ${id.split('-')[1]}` })
+    }),
+  ],
+  schedules: [schedule('yearly', { cron: '0 3 1 1 *' }, () => {})],
+  leaders: [leader('sweep', { every: '12h' }, () => {})],
+})
+
+export const store = system('store', { services: [shopService, stockService] })
