@@ -16,7 +16,9 @@ const READ = 'r'.repeat(32)
 
 test('holdfast console with two instances', async (t) => {
   const folder = await project(t, { 'system.ts': SYSTEM, 'cert.pem': cert, 'key.pem': key })
-  const [certFile = '', keyFile = ''] = ['cert.pem', 'key.pem'].map((name) => fileURLToPath(folder.url(name)))
+  const [certFile = '', keyFile = ''] = ['cert.pem', 'key.pem'].map((name) =>
+    fileURLToPath(folder.url(name)),
+  )
   const environment = {
     PORT: '0',
     DATABASE_URL_SHOP: await freshPostgresUrl(),
@@ -30,19 +32,42 @@ test('holdfast console with two instances', async (t) => {
   }
   await using resources = new AsyncDisposableStack()
   const start = async (extra: Record<string, string>): Promise<RunningSystem> =>
-    resources.adopt(await serve(store, { environment: { ...environment, ...extra } }), async (each) => each.drain())
+    resources.adopt(
+      await serve(store, { environment: { ...environment, ...extra } }),
+      async (each) => each.drain(),
+    )
   const secure = await start({ HOLDFAST_ADMIN_TLS_CERT: certFile, HOLDFAST_ADMIN_TLS_KEY: keyFile })
   const plain = await start({ HOLDFAST_RELEASE: 'v2' })
-  const urls = [secure.adminOrigin?.replace('127.0.0.1', 'localhost'), plain.adminOrigin, 'http://127.0.0.1:1']
-  const args = ['console', '--port', '0', '--by', 'ada', ...urls.flatMap((url = '') => ['--instance', url])]
+  const urls = [
+    secure.adminOrigin?.replace('127.0.0.1', 'localhost'),
+    plain.adminOrigin,
+    'http://127.0.0.1:1',
+  ]
+  const args = [
+    'console',
+    '--port',
+    '0',
+    '--by',
+    'ada',
+    ...urls.flatMap((url = '') => ['--instance', url]),
+  ]
   const variables = { NODE_EXTRA_CA_CERTS: certFile, HOLDFAST_ADMIN_TOKEN: WRITE }
   await using attached = await startCommand(folder.url('.'), args, variables)
   const admin = async (token: string, method: string, body: object): Promise<Response> =>
-    fetch(`${plain.adminOrigin}/v1/${method}`, { method: 'POST', headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) })
-  const states = async (): Promise<string[]> => (await attached.call('GET /api/status')).instances.map(({ state }) => state)
+    fetch(`${plain.adminOrigin}/v1/${method}`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${token}` },
+      body: JSON.stringify(body),
+    })
+  const states = async (): Promise<string[]> =>
+    (await attached.call('GET /api/status')).instances.map(({ state }) => state)
   const ids = ['good', 'bad-label-1', 'bad-label-2', 'bad-box-1']
   for (const [index, id] of ids.entries()) {
-    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ id }) }
+    const init = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ id }),
+    }
     assert.ok((await fetch(`${(index % 2 === 0 ? secure : plain).origin}/start`, init)).ok)
   }
   const saga = (id: string) => ({ service: 'shop', name: 'ship', id })
@@ -60,14 +85,19 @@ test('holdfast console with two instances', async (t) => {
 
   await t.test('M1, M2: a read-only token changes nothing and reads no payloads', async () => {
     const letters = { service: 'shop', edge: 'shop>stock' }
-    await eventually(async () => assert.equal((await attached.call('GET /api/dead-letters/preview', letters)).count, 3))
+    await eventually(async () =>
+      assert.equal((await attached.call('GET /api/dead-letters/preview', letters)).count, 3),
+    )
 
     assert.equal((await admin('x'.repeat(32), 'poll', {})).status, 401)
     assert.equal((await admin('', 'poll', {})).status, 401)
     assert.equal((await admin(READ, 'sagas.cancel', saga('good'))).status, 403)
     assert.equal((await admin(READ, 'deadLetters.redrive', letters)).status, 403)
     assert.equal((await admin(WRITE, 'deadLetters.redrive', { ...letters, key: 'x' })).status, 400)
-    for (const [method, body] of [['deadLetters.preview', letters], ['sagas.show', saga('good')]] as const) {
+    for (const [method, body] of [
+      ['deadLetters.preview', letters],
+      ['sagas.show', saga('good')],
+    ] as const) {
       assert.match(await (await admin(WRITE, method, body)).text(), /"(payload|state)":\{"id"/)
       assert.doesNotMatch(await (await admin(READ, method, body)).text(), /"(payload|state)":\{/)
     }
@@ -75,40 +105,63 @@ test('holdfast console with two instances', async (t) => {
 
   await t.test('redrives only the dead letters with one cause', async () => {
     const { groups } = await attached.call('GET /api/dead-letters')
-    assert.deepEqual(groups.map(({ count }) => count), [2, 1])
+    assert.deepEqual(
+      groups.map(({ count }) => count),
+      [2, 1],
+    )
     const { service, edge, event, cause } = groups[0] ?? assert.fail()
     repaired.add('bad-label-1').add('bad-label-2')
 
-    const { message } = await attached.call('POST /api/dead-letters/redrive', { service, edge, event, cause, reason: 'fixed' })
+    const { message } = await attached.call('POST /api/dead-letters/redrive', {
+      service,
+      edge,
+      event,
+      cause,
+      reason: 'fixed',
+    })
 
     assert.equal(message, 'Redrove 2 dead letters.')
-    assert.deepEqual((await attached.call('GET /api/dead-letters')).groups.map((each) => each.cause), [groups[1]?.cause])
+    assert.deepEqual(
+      (await attached.call('GET /api/dead-letters')).groups.map((each) => each.cause),
+      [groups[1]?.cause],
+    )
   })
 
   await t.test('lists sagas in pages, and retries one', async () => {
     const first = await attached.call('GET /api/sagas', { limit: 3 })
     const second = await attached.call('GET /api/sagas', { limit: 3, cursor: first.next ?? '' })
 
-    assert.deepEqual([...first.items, ...second.items].map(({ id }) => id).toSorted(), ids.toSorted())
+    assert.deepEqual(
+      [...first.items, ...second.items].map(({ id }) => id).toSorted(),
+      ids.toSorted(),
+    )
     assert.equal(second.next, null)
     await eventually(async () => attached.call('POST /api/saga/retry', saga('bad-box-1')))
     assert.equal((await attached.send('POST /api/saga/retry', saga('missing'))).status, 409)
   })
 
-  await t.test('continues on the other instance when one stops, and audits each change', async () => {
-    await secure.drain()
-    await eventually(async () => assert.deepEqual(await states(), ['down', 'up', 'down']))
+  await t.test(
+    'continues on the other instance when one stops, and audits each change',
+    async () => {
+      await secure.drain()
+      await eventually(async () => assert.deepEqual(await states(), ['down', 'up', 'down']))
 
-    await attached.call('POST /api/saga/cancel', { ...saga('good'), reason: 'a test' })
-    await attached.call('POST /api/schedule/trigger', { service: 'stock', name: 'yearly' })
+      await attached.call('POST /api/saga/cancel', { ...saga('good'), reason: 'a test' })
+      await attached.call('POST /api/schedule/trigger', { service: 'stock', name: 'yearly' })
 
-    await eventually(async () => assert.equal((await attached.call('GET /api/saga', saga('good'))).status, 'compensated'))
-    const { entries } = await attached.call('GET /api/timeline', { kind: 'operator' })
-    assert.deepEqual(new Set(entries.map(({ actor }) => actor)), new Set(['ada (token ops)']))
-    assert.deepEqual(new Set(entries.map(({ message }) => /'(\w+)'/.exec(message)?.[1])), new Set(['redrive', 'retry', 'cancel', 'run']))
-    const deploys = await attached.call('GET /api/timeline', { kind: 'deploy' })
-    assert.match(deploys.entries[0]?.message ?? '', /^Release v2 .* replacing v1/)
-  })
+      await eventually(async () =>
+        assert.equal((await attached.call('GET /api/saga', saga('good'))).status, 'compensated'),
+      )
+      const { entries } = await attached.call('GET /api/timeline', { kind: 'operator' })
+      assert.deepEqual(new Set(entries.map(({ actor }) => actor)), new Set(['ada (token ops)']))
+      assert.deepEqual(
+        new Set(entries.map(({ message }) => /'(\w+)'/.exec(message)?.[1])),
+        new Set(['redrive', 'retry', 'cancel', 'run']),
+      )
+      const deploys = await attached.call('GET /api/timeline', { kind: 'deploy' })
+      assert.match(deploys.entries[0]?.message ?? '', /^Release v2 .* replacing v1/)
+    },
+  )
 
   await t.test('--read-only rejects changes even with a read-write token', async () => {
     await using viewer = await startCommand(folder.url('.'), [...args, '--read-only'], variables)

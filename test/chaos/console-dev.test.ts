@@ -13,19 +13,31 @@ const EVENT = 'shop>stock:started'
 
 test('the console of holdfast dev', async (t) => {
   const folder = await project(t, { 'system.ts': SYSTEM })
-  await using dev = await startCommand(folder.url('.'), ['dev'], { PORT: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' })
+  await using dev = await startCommand(folder.url('.'), ['dev'], {
+    PORT: '0',
+    HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+  })
   const post = async (path: string, id: string, extra = {}): Promise<ExplorerResponse> => {
     const headers = { 'content-type': 'application/json', ...extra }
-    return dev.call('POST /api/operations/send', { method: 'POST', path, headers, body: JSON.stringify({ id }) })
+    return dev.call('POST /api/operations/send', {
+      method: 'POST',
+      path,
+      headers,
+      body: JSON.stringify({ id }),
+    })
   }
   const edgeOf = async (id: string): Promise<MapEdge> =>
-    (await dev.call('GET /api/map', { windowMs: 3_600_000 })).edges.find((each) => each.id === id) ?? assert.fail(id)
+    (await dev.call('GET /api/map', { windowMs: 3_600_000 })).edges.find(
+      (each) => each.id === id,
+    ) ?? assert.fail(id)
 
   await t.test('rejects a missing token and foreign Host and Origin headers', async () => {
     const statusOf = async (headers: Record<string, string>, path = '/api/status') =>
       new Promise((resolve, reject) => {
         const { hostname, port } = new URL(dev.origin)
-        get({ hostname, port, path, headers, agent: false }, (response) => resolve(response.resume().statusCode)).on('error', reject)
+        get({ hostname, port, path, headers, agent: false }, (response) =>
+          resolve(response.resume().statusCode),
+        ).on('error', reject)
       })
     const authorization = `Bearer ${dev.token}`
 
@@ -41,7 +53,10 @@ test('the console of holdfast dev', async (t) => {
       assert.equal(await statusOf({ authorization, origin }), 403)
     assert.equal(await statusOf({}, '/../../dev/src/console/../../../../README.md'), 404)
     assert.equal(await statusOf({ authorization }, '/api/traces?servce=shop'), 400)
-    assert.match((await dev.send('GET /api/status')).headers.get('content-security-policy') ?? '', /^default-src 'none'; script-src 'self';/)
+    assert.match(
+      (await dev.send('GET /api/status')).headers.get('content-security-policy') ?? '',
+      /^default-src 'none'; script-src 'self';/,
+    )
   })
 
   await t.test('the explorer sends its example, whose trace and log line appear', async () => {
@@ -53,7 +68,10 @@ test('the console of holdfast dev', async (t) => {
     assert.ok(status < 300)
     await eventually(async () => {
       const { spans, logs } = await dev.call('GET /api/trace', { traceId })
-      assert.ok(spans.some(({ edge }) => edge === CALL) && spans.some(({ edge }) => edge === 'public>shop.buy'))
+      assert.ok(
+        spans.some(({ edge }) => edge === CALL) &&
+          spans.some(({ edge }) => edge === 'public>shop.buy'),
+      )
       assert.ok(logs.some(({ message, hasTrace }) => message === 'bought' && hasTrace))
     })
     for (const path of ['//evil.example/', 'http://evil.example/', '/a b'])
@@ -62,13 +80,18 @@ test('the console of holdfast dev', async (t) => {
 
   await t.test('a partition fails a call, which is counted even if it is not sampled', async () => {
     await dev.call('POST /api/faults/set', { edge: CALL, fault: { kind: 'partition' } })
-    const unsampled = await post('/buy', 'p1', { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-00` })
+    const unsampled = await post('/buy', 'p1', {
+      traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-00`,
+    })
     const { traceId } = await post('/buy', 'p2')
 
     assert.ok(unsampled.status >= 500)
     await eventually(async () => {
       const { health, observed, failedTraceId } = await edgeOf(CALL)
-      assert.deepEqual([health, observed?.count, observed?.errors, failedTraceId], ['failing', 3, 2, traceId])
+      assert.deepEqual(
+        [health, observed?.count, observed?.errors, failedTraceId],
+        ['failing', 3, 2, traceId],
+      )
     })
     assert.equal((await dev.send('GET /api/trace', { traceId: unsampled.traceId })).status, 404)
     const [slo] = (await dev.call('GET /api/slos')).slos
@@ -76,7 +99,10 @@ test('the console of holdfast dev', async (t) => {
   })
 
   await t.test('dropped responses and latency cause unknown outcomes', async () => {
-    for (const fault of [{ kind: 'drop-responses', ratio: 1 }, { kind: 'latency', delayMs: 60_000 }] as const) {
+    for (const fault of [
+      { kind: 'drop-responses', ratio: 1 },
+      { kind: 'latency', delayMs: 60_000 },
+    ] as const) {
       await dev.call('POST /api/faults/set', { edge: CALL, fault })
       const seen: string[] = []
       // On a busy machine, the deadline can pass before the call is sent.
@@ -111,7 +137,10 @@ test('the console of holdfast dev', async (t) => {
     const { code, output } = await folder.holdfast('incident', '--since', '2h')
 
     assert.equal(code, 0, output)
-    assert.match(output, /Injected a partition into shop>stock\.take[^]*failures on shop>stock\.take/)
+    assert.match(
+      output,
+      /Injected a partition into shop>stock\.take[^]*failures on shop>stock\.take/,
+    )
     assert.match(output, /leader stock\.sweep was acquired/)
     assert.match(output, /### Trace \w{32}/)
     assert.match(output, /There is no data from .* for shop, stock/)

@@ -18,11 +18,18 @@ export interface ConsoleProcess extends AsyncDisposable {
   readonly token: string
   send(route: string, parameters?: object): Promise<Response>
   /** Asserts that the request succeeds. */
-  call<Name extends keyof Routes>(route: Name, parameters?: Routes[Name]['parameters']): Promise<Routes[Name]['response']>
+  call<Name extends keyof Routes>(
+    route: Name,
+    parameters?: Routes[Name]['parameters'],
+  ): Promise<Routes[Name]['response']>
 }
 
 /** Starts the command and waits for the URL that it prints. */
-export async function startCommand(cwd: URL, args: readonly string[], env: Record<string, string>): Promise<ConsoleProcess> {
+export async function startCommand(
+  cwd: URL,
+  args: readonly string[],
+  env: Record<string, string>,
+): Promise<ConsoleProcess> {
   const child = spawn(process.execPath, ['--conditions=holdfast-src', MAIN, ...args], {
     cwd,
     env: { NO_COLOR: '1', ...env },
@@ -39,8 +46,11 @@ export async function startCommand(cwd: URL, args: readonly string[], env: Recor
   const send: ConsoleProcess['send'] = async (route, parameters = {}) => {
     const [method, path] = route.split(' ')
     const headers = { authorization: `Bearer ${token}` }
-    if (method === 'POST') return fetch(origin + path, { method, headers, body: JSON.stringify(parameters) })
-    return fetch(`${origin}${path}?${new URLSearchParams(Object.entries(parameters)).toString()}`, { headers })
+    if (method === 'POST')
+      return fetch(origin + path, { method, headers, body: JSON.stringify(parameters) })
+    return fetch(`${origin}${path}?${new URLSearchParams(Object.entries(parameters)).toString()}`, {
+      headers,
+    })
   }
   return {
     ...{ origin, token, send },

@@ -1,5 +1,20 @@
 /** Two services with a call, an event, a saga, a schedule, a leader and an objective. */
-import { command, contract, edge, event, HoldfastError, leader, query, saga, schedule, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import {
+  command,
+  contract,
+  edge,
+  event,
+  HoldfastError,
+  leader,
+  query,
+  saga,
+  schedule,
+  service,
+  sql,
+  subscribe,
+  system,
+  withPrepare,
+} from 'holdfast'
 import { z } from 'zod'
 
 const database = sql({ migrations: new URL('../sim/audit/migrations/', import.meta.url) })
@@ -57,7 +72,8 @@ const stockService = service(stock, database, {
   subscriptions: [
     subscribe(shop.started, ({ event: { id } }) => {
       // Only this code makes a dead letter at once.
-      if (isBroken(id)) throw new HoldfastError('HF_EVENT_EXPIRED', { detail: `no ${id.split('-')[1]}` })
+      if (isBroken(id))
+        throw new HoldfastError('HF_EVENT_EXPIRED', { detail: `no ${id.split('-')[1]}` })
     }),
   ],
   schedules: [schedule('yearly', { cron: '0 3 1 1 *' }, () => {})],

@@ -70,7 +70,10 @@ export class MarketInstance {
 
   /** Starts the process without waiting for it. */
   start(): void {
-    this.#process = start([instrumentFlag, cli, 'dev', marketFolder, '--no-console'], this.#environment)
+    this.#process = start(
+      [instrumentFlag, cli, 'dev', marketFolder, '--no-console'],
+      this.#environment,
+    )
     const appendOutput = (chunk: Buffer): void => {
       this.#output = (this.#output + chunk.toString()).slice(-OUTPUT_MAX)
     }

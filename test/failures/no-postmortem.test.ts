@@ -17,13 +17,20 @@ import { ManualWorld } from '../support/manual-world.ts'
 const TOKEN = 't'.repeat(32)
 const Empty = z.object({})
 const prices = contract('prices', { get: query({ input: Empty, output: z.int() }) })
-const shop = contract('shop', { show: query({ input: Empty, output: z.int(), http: { route: 'GET /show' } }) })
+const shop = contract('shop', {
+  show: query({ input: Empty, output: z.int(), http: { route: 'GET /show' } }),
+})
 const toPrices = edge(prices, { deadline: '1s', breaker: { minCalls: 4 } })
 const shopService = service(shop, noDatabase, {
   uses: [toPrices],
   authorize: { show: 'anyone' },
   objectives: { show: { availability: 0.999 } },
-  handlers: { show: withPrepare(async ({ call }) => call(toPrices.get, {}), ({ prepared }) => prepared) },
+  handlers: {
+    show: withPrepare(
+      async ({ call }) => call(toPrices.get, {}),
+      ({ prepared }) => prepared,
+    ),
+  },
 })
 
 interface Options {
@@ -43,37 +50,65 @@ async function runIncident({ isAttached, badRelease = 'v2', spans = 0 }: Options
   const store = system('store', { services: [shopService, pricesService] })
   const { sendPublic, telemetry } = await startServices(world, [shopService, pricesService])
   const storage = new Storage(':memory:')
-  const attach = () => new Fleet({ world, storage, system: store, urls: ['http://admin:1'], token: TOKEN })
+  const attach = () =>
+    new Fleet({ world, storage, system: store, urls: ['http://admin:1'], token: TOKEN })
   const sinceMs = world.clock.wallMs()
   let listener: Listener | undefined
   let reported = 0
   for (const release of ['v1', badRelease, 'v1']) {
     isBroken = release !== 'v1'
     const tokens = [{ name: 'test', secret: TOKEN, canWrite: false }]
-    const api = new AdminApi({ world, system: store, services: ['shop', 'prices'], release, tokens, onTelemetry: () => {} })
+    const api = new AdminApi({
+      world,
+      system: store,
+      services: ['shop', 'prices'],
+      release,
+      tokens,
+      onTelemetry: () => {},
+    })
     const { onTelemetry, onSpan } = api.recorder.tap({})
     await listener?.close()
     listener = await world.network.listen({ host: 'admin', port: 1 }, api.handle)
     for (let step = 0; step < 20; step += 1) {
-      for (let request = 0; request < 10; request += 1) await world.run(sendPublic({ path: '/show' }))
+      for (let request = 0; request < 10; request += 1)
+        await world.run(sendPublic({ path: '/show' }))
       for (const event of telemetry.slice(reported)) onTelemetry(event)
       reported = telemetry.length
       await world.advance(30_000)
       // A new console each time shows that its restart loses and repeats nothing.
       if (isAttached) await attach().catchUp()
     }
-    const span = { spanId: '1', name: 'work', kind: 'internal', service: 'shop', status: 'ok', durationMs: 1 } as const
+    const span = {
+      spanId: '1',
+      name: 'work',
+      kind: 'internal',
+      service: 'shop',
+      status: 'ok',
+      durationMs: 1,
+    } as const
     for (let index = 0; index < spans; index += 1)
-      onSpan({ ...span, traceId: String(index), startMs: world.clock.wallMs(), attributes: {}, links: [] })
+      onSpan({
+        ...span,
+        traceId: String(index),
+        startMs: world.clock.wallMs(),
+        attributes: {},
+        links: [],
+      })
   }
-  return writeIncidentReport({ world, storage, system: store, fleet: attach() }, { sinceMs, untilMs: world.clock.wallMs() })
+  return writeIncidentReport(
+    { world, storage, system: store, fleet: attach() },
+    { sinceMs, untilMs: world.clock.wallMs() },
+  )
 }
 
 test('V5: if only the processes hold the history, the rollback erases the incident', async () => {
   const report = await runIncident({ isAttached: false })
 
   assert.doesNotMatch(report, /v2|HF_HANDLER_FAILED|opened/)
-  assert.match(report, /There is no data from 2023-11-14 22:13:20 to 2023-11-14 22:33:\d\d for shop, prices/)
+  assert.match(
+    report,
+    /There is no data from 2023-11-14 22:13:20 to 2023-11-14 22:33:\d\d for shop, prices/,
+  )
 })
 
 test('V5: with stored history, the report leads from the deploy through the alert to the rollback', async () => {
@@ -86,7 +121,10 @@ test('V5: with stored history, the report leads from the deploy through the aler
     /HoldfastFastBurn cleared/,
   ].map((pattern) => pattern.exec(report)?.index ?? assert.fail(`${pattern} is not in ${report}`))
 
-  assert.deepEqual(positions, positions.toSorted((one, other) => one - other))
+  assert.deepEqual(
+    positions,
+    positions.toSorted((one, other) => one - other),
+  )
   assert.match(report, /breaker of shop>prices\.get opened[^]*breaker of shop>prices\.get closed/)
   assert.match(report, /\| public>shop\.show \| 600 \| 200 \|/)
   assert.doesNotMatch(report, /There is no data/)

@@ -231,7 +231,14 @@ export {
   prometheusName,
   type ServiceSnapshot,
 } from './metrics/index.ts'
-export { type FinishedSpan, LocalTracer, type LogListener, type LogRecord, type SpanListener, withEventLog } from './telemetry/index.ts'
+export {
+  type FinishedSpan,
+  LocalTracer,
+  type LogListener,
+  type LogRecord,
+  type SpanListener,
+  withEventLog,
+} from './telemetry/index.ts'
 export { httpNetwork, nodeWorld } from './adapters/index.ts'
 export { userName } from './cli/index.ts'
 export { parseTimestamp } from './world/index.ts'

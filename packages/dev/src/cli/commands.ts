@@ -74,7 +74,10 @@ const INSTANCE_OPTION = [
   (url: string, earlier: readonly string[] | undefined): string[] => [...(earlier ?? []), url],
 ] as const
 const STORAGE_OPTION = ['--storage <file>', 'SQLite file (default: in .holdfast/console)'] as const
-const PLAINTEXT_OPTION = ['--allow-plaintext', 'send the token over http to other machines'] as const
+const PLAINTEXT_OPTION = [
+  '--allow-plaintext',
+  'send the token over http to other machines',
+] as const
 const ADMIN_SETTINGS = `
 Environment:
   HOLDFAST_ADMIN_TOKEN       a read-write token that the instances accept
@@ -96,7 +99,9 @@ function addConsoleCommands(cli: Command): void {
     .option(...PLAINTEXT_OPTION)
     .option(...JSON_OPTION)
     .addHelpText('after', ADMIN_SETTINGS)
-    .action(async (folder, options) => (await import('./console/console.ts')).runConsole(folder, options))
+    .action(async (folder, options) =>
+      (await import('./console/console.ts')).runConsole(folder, options),
+    )
   cli
     .command('incident')
     .description('write the draft of a post-mortem, with a timeline, in Markdown')
@@ -108,7 +113,9 @@ function addConsoleCommands(cli: Command): void {
     .option(...PLAINTEXT_OPTION)
     .option('--output <file>', 'write to a file instead of standard output')
     .addHelpText('after', ADMIN_SETTINGS)
-    .action(async (folder, options) => (await import('./console/incident.ts')).incident(folder, options))
+    .action(async (folder, options) =>
+      (await import('./console/incident.ts')).incident(folder, options),
+    )
 }
 
 function addTestingCommands(cli: Command): void {

@@ -92,7 +92,10 @@ export class AttachedInstance {
       startedAtMs: last?.startedAtMs ?? null,
       lastSeenAtMs: last?.lastSeenAtMs ?? null,
       restarts: this.#restarts,
-      lostRecords: losses.reduce((sum, each) => sum + (each.instanceId === last?.id ? each.records : 0), 0),
+      lostRecords: losses.reduce(
+        (sum, each) => sum + (each.instanceId === last?.id ? each.records : 0),
+        0,
+      ),
     }
   }
 
@@ -101,7 +104,12 @@ export class AttachedInstance {
     const name = instanceName(this.#last?.id ?? '')
     const message = `The console lost contact with ${name} (${this.services.join(', ')}). ${error.message}`
     try {
-      addEntry(storage, { atMs: world.clock.wallMs(), kind: 'instance', severity: 'error', message })
+      addEntry(storage, {
+        atMs: world.clock.wallMs(),
+        kind: 'instance',
+        severity: 'error',
+        message,
+      })
     } catch {
       // The next successful poll reports a storage failure as the error of this instance.
     }

@@ -48,7 +48,11 @@ export async function listLeaders({
     const rows = await fleet.read(service, 'leaders.list')
     const declared = services.find(({ name }) => name === service)?.leaders ?? []
     return declared.map(({ name, everyMs, ttlMs }): Leader => {
-      const { holder = null, token = null, rounds = 0 } = rows.find((row) => row.name === name) ?? {}
+      const {
+        holder = null,
+        token = null,
+        rounds = 0,
+      } = rows.find((row) => row.name === name) ?? {}
       const state = holder === null ? 'vacant' : 'held'
       const changedAtMs = lastLeaderChangeAtMs(storage, `${service}.${name}`)
       return { service, name, state, holder, token, rounds, everyMs, ttlMs, changedAtMs }

@@ -45,7 +45,9 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/schedule/trigger': {
     parameters: ['service', 'name', 'reason'],
     run: async (context, given) => {
-      const { outcome } = await change(context, given, 'schedules.trigger', { name: given.text('name') })
+      const { outcome } = await change(context, given, 'schedules.trigger', {
+        name: given.text('name'),
+      })
       if (outcome !== 'running') return { message: 'The schedule is due now.' }
       throw new RequestError(409, 'The schedule is already running. Nothing was changed.')
     },
@@ -56,10 +58,15 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
       const { publicOrigin } = context
       if (publicOrigin === null)
         throw new RequestError(409, 'To send requests, start the console with --public-origin.')
-      const [method, path, headers, body] = ['method', 'path', 'headers', 'body'].map((name) => given.raw(name))
+      const [method, path, headers, body] = ['method', 'path', 'headers', 'body'].map((name) =>
+        given.raw(name),
+      )
       const request = parseExplorerRequest({ method, path, headers, body })
       // The query, the headers and the body can contain secrets.
-      audit(context, `Sent ${request.method} ${request.path.split('?', 1)[0]} from the API explorer.`)
+      audit(
+        context,
+        `Sent ${request.method} ${request.path.split('?', 1)[0]} from the API explorer.`,
+      )
       return sendRequest(context, publicOrigin, request)
     },
   },
@@ -105,7 +112,13 @@ async function change<Name extends keyof MethodResults>(
 }
 
 function audit({ storage, world, actor }: ConsoleContext, message: string): void {
-  addEntry(storage, { atMs: world.clock.wallMs(), kind: 'operator', severity: 'info', message, actor })
+  addEntry(storage, {
+    atMs: world.clock.wallMs(),
+    kind: 'operator',
+    severity: 'info',
+    message,
+    actor,
+  })
 }
 
 function faultsOf({ faults }: ConsoleContext): FaultInjector {
@@ -114,8 +127,12 @@ function faultsOf({ faults }: ConsoleContext): FaultInjector {
 }
 
 function readFaultyEdge({ system, faults }: ConsoleContext, edge: string): string {
-  if (faults?.supports(edge) && declaredMapOf(system).edges.some(({ id }) => id === edge)) return edge
-  throw new RequestError(400, 'A fault needs a call, or an event without a broker, that this process sends.')
+  if (faults?.supports(edge) && declaredMapOf(system).edges.some(({ id }) => id === edge))
+    return edge
+  throw new RequestError(
+    400,
+    'A fault needs a call, or an event without a broker, that this process sends.',
+  )
 }
 
 function readFault(json: unknown): [Fault, description: string] {
@@ -124,9 +141,16 @@ function readFault(json: unknown): [Fault, description: string] {
   const given = new Parameters(json, ['kind', ...fields])
   const delayMs = given.number('delayMs', 1, 60_000)
   const ratio = given.number('ratio', 0.001, 1)
-  if (delayMs !== undefined) return [{ kind: 'latency', delayMs }, `${formatDuration(delayMs)} of latency`]
+  if (delayMs !== undefined)
+    return [{ kind: 'latency', delayMs }, `${formatDuration(delayMs)} of latency`]
   if (ratio !== undefined)
-    return [{ kind: 'drop-responses', ratio }, `the loss of ${Number((ratio * 100).toFixed(1))}% of responses`]
+    return [
+      { kind: 'drop-responses', ratio },
+      `the loss of ${Number((ratio * 100).toFixed(1))}% of responses`,
+    ]
   if (kind === 'partition') return [{ kind }, 'a partition']
-  throw new RequestError(400, "A fault is 'latency' with delayMs, 'drop-responses' with ratio, or 'partition'.")
+  throw new RequestError(
+    400,
+    "A fault is 'latency' with delayMs, 'drop-responses' with ratio, or 'partition'.",
+  )
 }

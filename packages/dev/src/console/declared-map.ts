@@ -38,7 +38,9 @@ function buildDeclaredMap(system: System): DeclaredMap {
   const map = buildMap(system)
   const { services, clients } = map.graph
   // A service can have the name `public` too.
-  const publicName = [...services, ...clients].some(({ name }) => name === 'public') ? '(public)' : 'public'
+  const publicName = [...services, ...clients].some(({ name }) => name === 'public')
+    ? '(public)'
+    : 'public'
   const routes = routeEdges(system, map, publicName)
   const edges = [...routes, ...clientEdges(map), ...callEdges(map), ...eventEdges(map)]
   const nodes: Omit<DeclaredMap['nodes'][number], 'box'>[] = [
@@ -63,7 +65,10 @@ function buildDeclaredMap(system: System): DeclaredMap {
   return {
     width: layout.width,
     height: layout.height,
-    nodes: nodes.map((node, index) => ({ ...node, box: { x: 0, y: 0, ...layout.nodes[index], ...NODE } })),
+    nodes: nodes.map((node, index) => ({
+      ...node,
+      box: { x: 0, y: 0, ...layout.nodes[index], ...NODE },
+    })),
     arrows: arrows.map((arrow) => {
       const { points = [], label = { x: 0, y: 0 } } = layout.routes[routed.indexOf(arrow)] ?? {}
       return { ...arrow, points: [...points], label: { ...label, ...LABEL } }
@@ -84,7 +89,9 @@ function routeEdges(system: System, { graph }: SystemMap, source: string): Decla
   return graph.handlers.flatMap((handler) => {
     const { name, service: target, route } = handler
     if (route === undefined || !system.services.some((each) => each.name === target)) return []
-    const declared = describe(`${withBasePath(route, system.http.basePath)}; ${describeEntryPoint(handler)}`)
+    const declared = describe(
+      `${withBasePath(route, system.http.basePath)}; ${describeEntryPoint(handler)}`,
+    )
     const operation = name.slice(target.length + 1)
     return { id: `public>${name}`, kind: 'request', source, target, name: operation, declared }
   })
@@ -111,14 +118,19 @@ function callEdges({ graph, calls }: SystemMap): DeclaredEdge[] {
   return [...Map.groupBy(edges, ({ id }) => id).values()].flatMap(([first, ...others]) => {
     if (first === undefined) return []
     const also = others.map(({ declared }) => `also declared with ${declared.summary}`)
-    return { ...first, declared: { ...first.declared, details: [...first.declared.details, ...also] } }
+    return {
+      ...first,
+      declared: { ...first.declared, details: [...first.declared.details, ...also] },
+    }
   })
 }
 
 function eventEdges({ graph, broker }: SystemMap): DeclaredEdge[] {
   return graph.events.map((edge) => {
     const { source, target, event: name } = edge
-    const declared = describe(describeEvent(edge, broker).replace(', deduplicated', '; deduplicated'))
+    const declared = describe(
+      describeEvent(edge, broker).replace(', deduplicated', '; deduplicated'),
+    )
     return { id: `${source}>${target}:${name}`, kind: 'event', source, target, name, declared }
   })
 }

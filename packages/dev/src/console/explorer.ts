@@ -13,7 +13,8 @@ const RESPONSE_BYTES_MAX = 8_388_608
 const SHOWN_BYTES_MAX = 262_144
 
 /** The HTTP client sets these, and a wrong value could split the request in two. */
-const TRANSPORT_HEADER = /^(?:host|connection|content-length|transfer-encoding|upgrade|expect|keep-alive|te)$/
+const TRANSPORT_HEADER =
+  /^(?:host|connection|content-length|transfer-encoding|upgrade|expect|keep-alive|te)$/
 
 type Sample = (schema: unknown) => unknown
 
@@ -23,7 +24,9 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
   const { sample } = await import('openapi-sampler')
   const sampleOf: Sample = (schema) => {
     try {
-      return isObject(schema) ? sample(schema, { quiet: true, skipNonRequired: true }, schema) : null
+      return isObject(schema)
+        ? sample(schema, { quiet: true, skipNonRequired: true }, schema)
+        : null
     } catch {
       // The sampler cannot follow every reference.
       return null
@@ -92,7 +95,11 @@ function buildExample(
     else if (parameter['in'] === 'header')
       headers[name] = name === 'idempotency-key' ? randomHex(world.random, 8) : text
   }
-  const request = { method: route.method, path: query.size === 0 ? path : `${path}?${query.toString()}`, headers }
+  const request = {
+    method: route.method,
+    path: query.size === 0 ? path : `${path}?${query.toString()}`,
+    headers,
+  }
   const schema = jsonSchemaOf(objectOf(described['requestBody']))
   if (schema === undefined) return request
   headers['content-type'] = 'application/json'
@@ -130,7 +137,8 @@ export async function sendRequest(
   { method, path, headers, body }: ExplorerRequest,
 ): Promise<ExplorerResponse> {
   const { clock, timers, random, network } = world
-  const traceparent = headers['traceparent'] ?? `00-${randomHex(random, 16)}-${randomHex(random, 8)}-01`
+  const traceparent =
+    headers['traceparent'] ?? `00-${randomHex(random, 16)}-${randomHex(random, 8)}-01`
   const startedMs = clock.monotonicMs()
   const timed = withDeadline(timers, TIMEOUT_MS, () => new Error('the request timed out'))
   try {

@@ -93,7 +93,9 @@ export class FaultInjector {
     const wait = async (delayMs: number): Promise<void> =>
       sleep(timers, delayMs, AbortSignal.any([signal, ended])).catch(() => undefined)
     if (fault.kind === 'partition')
-      throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'an injected fault partitions the edge' })
+      throw new HoldfastError('HF_CALL_NOT_SENT', {
+        detail: 'an injected fault partitions the edge',
+      })
     if (fault.kind === 'latency') {
       await wait(fault.delayMs)
       if (!signal.aborted) return send()
@@ -103,7 +105,9 @@ export class FaultInjector {
     const response = await send()
     if (random.float() >= fault.ratio) return response
     await wait(WAIT_MS_MAX)
-    throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'an injected fault dropped the response' })
+    throw new HoldfastError('HF_CONNECTION_LOST', {
+      detail: 'an injected fault dropped the response',
+    })
   }
 }
 
@@ -142,6 +146,9 @@ function eventTargets({ eventEdges }: System, { nats, redisUrl }: Config): [stri
   if (nats !== undefined || redisUrl !== undefined) return []
   return eventEdges.map(({ name, source, target }) => [
     name,
-    { caller: source, matches: (_origin, { callee, path }) => callee === target && path === EVENTS_PATH },
+    {
+      caller: source,
+      matches: (_origin, { callee, path }) => callee === target && path === EVENTS_PATH,
+    },
   ])
 }

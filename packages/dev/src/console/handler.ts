@@ -24,7 +24,9 @@ import { messageOf, RequestError } from './request-error.ts'
 import { type Handler, isReadOnly } from './route.ts'
 import { readStaticFile } from './static-files.ts'
 
-const ROUTES = new Map<string, Handler<unknown>>(Object.entries({ ...READ_ROUTES, ...CHANGE_ROUTES }))
+const ROUTES = new Map<string, Handler<unknown>>(
+  Object.entries({ ...READ_ROUTES, ...CHANGE_ROUTES }),
+)
 const BODY_BYTES_MAX = 1_048_576
 
 /** Any port is accepted, because an SSH tunnel can change it. */
@@ -69,7 +71,10 @@ async function handle(
     return { status: 200, headers: { ...HEADERS, 'content-type': type }, body }
   }
   if (!timingSafeEqual(hash(authorization), hash(`Bearer ${token}`)))
-    throw new RequestError(401, 'The token is missing or wrong. Open the URL that the command printed.')
+    throw new RequestError(
+      401,
+      'The token is missing or wrong. Open the URL that the command printed.',
+    )
   const handler = ROUTES.get(`${request.method} ${path}`)
   if (handler === undefined) throw new RequestError(404, 'No such route.')
   if (request.method !== 'GET' && isReadOnly(context))
@@ -77,7 +82,9 @@ async function handle(
   // An empty form field is not a filter.
   const values =
     request.method === 'GET'
-      ? Object.fromEntries([...new URLSearchParams(query.join('?'))].filter(([, value]) => value !== ''))
+      ? Object.fromEntries(
+          [...new URLSearchParams(query.join('?'))].filter(([, value]) => value !== ''),
+        )
       : parseJson(new TextDecoder().decode(await request.readBody(BODY_BYTES_MAX)))
   return json(200, await handler.run(context, new Parameters(values, handler.parameters)))
 }

@@ -33,7 +33,11 @@ export function formatTime(atMs: number): string {
 }
 
 /** Describes each gap in the data about a period. */
-export function findGaps(sources: Sources, period: Period, audit: Gathered['unavailable']): string[] {
+export function findGaps(
+  sources: Sources,
+  period: Period,
+  audit: Gathered['unavailable'],
+): string[] {
   const { system, storage, fleet } = sources
   const { sinceMs, untilMs } = period
   const instances = listInstances(storage).filter(
@@ -44,7 +48,9 @@ export function findGaps(sources: Sources, period: Period, audit: Gathered['unav
     return findUncovered(own, period).map((when) => ({ name, when }))
   })
   const down = fleet.instances.filter(({ state }) => state !== 'up').map((each) => each.describe())
-  const liveIds = fleet.instances.filter(({ state }) => state === 'up').map((each) => each.describe().id)
+  const liveIds = fleet.instances
+    .filter(({ state }) => state === 'up')
+    .map((each) => each.describe().id)
   const isReplaced = (one: StoredInstance): boolean =>
     instances.some(({ url, startedAtMs }) => url === one.url && startedAtMs > one.startedAtMs)
   const vanished = instances.filter(
@@ -79,7 +85,10 @@ export function findGaps(sources: Sources, period: Period, audit: Gathered['unav
 }
 
 /** Returns the parts of the period in which none of the instances, in start order, was read. */
-function findUncovered(instances: readonly StoredInstance[], { sinceMs, untilMs }: Period): string[] {
+function findUncovered(
+  instances: readonly StoredInstance[],
+  { sinceMs, untilMs }: Period,
+): string[] {
   const gaps: string[] = []
   let coveredMs = sinceMs
   const end = { startedAtMs: untilMs, lastSeenAtMs: untilMs }
@@ -98,12 +107,17 @@ function findRetentionGaps(sources: Sources, { sinceMs }: Period): string[] {
   const objectives = objectivesOf(sources)
   const gaps = findFullKinds(storage)
     .filter(({ oldestAtMs }) => oldestAtMs > sinceMs)
-    .map(({ kind, oldestAtMs }) => `Entries of the kind '${kind}' are kept only from ${formatTime(oldestAtMs)}.`)
+    .map(
+      ({ kind, oldestAtMs }) =>
+        `Entries of the kind '${kind}' are kept only from ${formatTime(oldestAtMs)}.`,
+    )
   if (sinceMs < minutesFromMs)
     gaps.push(`Failures, dead letters and alerts are kept only from ${formatTime(minutesFromMs)}.`)
   if (tracesFromMs === null) gaps.push('No traces are stored.')
-  else if (tracesFromMs > sinceMs) gaps.push(`The oldest stored trace is from ${formatTime(tracesFromMs)}.`)
-  if (objectives.length === 0) gaps.push('The system declares no objectives, so there are no alerts.')
+  else if (tracesFromMs > sinceMs)
+    gaps.push(`The oldest stored trace is from ${formatTime(tracesFromMs)}.`)
+  if (objectives.length === 0)
+    gaps.push('The system declares no objectives, so there are no alerts.')
   if (objectives.some(({ kind }) => kind === 'lag'))
     gaps.push('Undelivered events count against a lag objective only while a console was attached.')
   return gaps

@@ -30,7 +30,9 @@ export async function writeIncidentReport(sources: Sources, period: Period): Pro
     const middle = entries.slice(ENTRIES_PER_KIND_MAX / 2, -ENTRIES_PER_KIND_MAX / 2)
     for (const entry of middle) omitted.add(entry)
     if (middle.length > 0)
-      gaps.push(`The timeline leaves out ${middle.length} entries of the kind '${kind}'. Choose a shorter period.`)
+      gaps.push(
+        `The timeline leaves out ${middle.length} entries of the kind '${kind}'. Choose a shorter period.`,
+      )
   }
   const timeline = all.filter((entry) => !omitted.has(entry))
   const sections = [
@@ -45,7 +47,8 @@ export async function writeIncidentReport(sources: Sources, period: Period): Pro
     '## Example traces',
     ...describeExamples(storage, timeline),
     '## Gaps in the data',
-    gaps.map((gap) => `- ${escape(gap)}`).join('\n') || 'None are known for the instances that were read.',
+    gaps.map((gap) => `- ${escape(gap)}`).join('\n') ||
+      'None are known for the instances that were read.',
     '## Root cause',
     '_To be written. The order of the timeline does not prove a cause._',
     '## Action items',
@@ -62,14 +65,26 @@ function toRow({ atMs, kind, message, actor, traceId }: TimelineEntry): string[]
 function describeImpact(sources: Sources, { sinceMs, untilMs }: Period): string[] {
   const { storage } = sources
   const observe = (series: string): ReturnType<typeof toObserved> => {
-    const rows = readTallies(storage, MINUTE_MS, sinceMs, { series }).filter(({ atMs }) => atMs <= untilMs)
+    const rows = readTallies(storage, MINUTE_MS, sinceMs, { series }).filter(
+      ({ atMs }) => atMs <= untilMs,
+    )
     return toObserved(sumTallies(rows.map(({ tally }) => tally)), untilMs - sinceMs)
   }
-  const failing = readTallies(storage, MINUTE_MS, sinceMs, 'with errors').map(({ series }) => series)
+  const failing = readTallies(storage, MINUTE_MS, sinceMs, 'with errors').map(
+    ({ series }) => series,
+  )
   const edges = [...new Set(failing.filter(isEdgeSeries))].toSorted().flatMap((series) => {
-    const { count = 0, errors = 0, unknown = 0, errorRatio = 0, p99Ms = null } = observe(series) ?? {}
+    const {
+      count = 0,
+      errors = 0,
+      unknown = 0,
+      errorRatio = 0,
+      p99Ms = null,
+    } = observe(series) ?? {}
     const p99 = p99Ms === null ? '' : formatDuration(p99Ms)
-    return errors === 0 ? [] : [[series, `${count}`, `${errors}`, formatPercent(1 - errorRatio), `${unknown}`, p99]]
+    return errors === 0
+      ? []
+      : [[series, `${count}`, `${errors}`, formatPercent(1 - errorRatio), `${unknown}`, p99]]
   })
   const objectives = objectivesOf(sources).map((objective) => {
     const { count = 0, errors = 0, errorRatio = 0 } = observe(`slo ${objective.name}`) ?? {}
@@ -78,8 +93,16 @@ function describeImpact(sources: Sources, { sinceMs, untilMs }: Period): string[
   })
   return [
     'These numbers count all traffic in whole minutes, regardless of trace sampling.',
-    table(['Edge', 'Total', 'Failed', 'Succeeded', 'Unknown outcome', 'p99'], edges, 'No failures were recorded.'),
-    table(['Objective', 'Target', 'Total', 'Bad', 'Burn rate'], objectives, 'No objectives are declared.'),
+    table(
+      ['Edge', 'Total', 'Failed', 'Succeeded', 'Unknown outcome', 'p99'],
+      edges,
+      'No failures were recorded.',
+    ),
+    table(
+      ['Objective', 'Target', 'Total', 'Bad', 'Burn rate'],
+      objectives,
+      'No objectives are declared.',
+    ),
   ]
 }
 
@@ -101,7 +124,9 @@ function describeExamples(storage: Storage, timeline: readonly TimelineEntry[]):
       `### Trace ${escape(traceId)}`,
       `It started at ${formatTime(startMs)} and has ${plural(spans.length, 'span')}. The first one and the failed ones:`,
       table(['Start', 'Service', 'Span', 'Duration', 'Result'], rows, ''),
-      ...logs.map(({ level, service, message }) => `> ${escape(`${level} ${service}: ${message}`)}`),
+      ...logs.map(
+        ({ level, service, message }) => `> ${escape(`${level} ${service}: ${message}`)}`,
+      ),
     ]
   })
 }
@@ -109,12 +134,20 @@ function describeExamples(storage: Storage, timeline: readonly TimelineEntry[]):
 function toSpanRow(span: Span, startMs: number): string[] {
   const { startAtMs, service, name, durationMs, status, attributes } = span
   const result = String(attributes['error.type'] ?? status)
-  return [`+${formatDuration(startAtMs - startMs)}`, service, name, formatDuration(durationMs), result]
+  return [
+    `+${formatDuration(startAtMs - startMs)}`,
+    service,
+    name,
+    formatDuration(durationMs),
+    result,
+  ]
 }
 
 function table(head: readonly string[], rows: readonly string[][], empty: string): string {
   if (rows.length === 0) return empty
-  return [head, head.map(() => '---'), ...rows].map((row) => `| ${row.map(escape).join(' | ')} |`).join('\n')
+  return [head, head.map(() => '---'), ...rows]
+    .map((row) => `| ${row.map(escape).join(' | ')} |`)
+    .join('\n')
 }
 
 /** Text from a system's users must not become HTML, a link, an image or another table cell. */

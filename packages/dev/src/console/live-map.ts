@@ -13,7 +13,14 @@ import type { ConsoleContext } from './context.ts'
 import { type DeclaredEdge, declaredMapOf } from './declared-map.ts'
 import { listInstances } from './store/instances.ts'
 import type { Storage } from './store/storage.ts'
-import { floorTo, quantileMs, readTallies, stepFor, sumTallies, toObserved } from './store/tallies.ts'
+import {
+  floorTo,
+  quantileMs,
+  readTallies,
+  stepFor,
+  sumTallies,
+  toObserved,
+} from './store/tallies.ts'
 import { findFailedTraceId } from './store/traces.ts'
 
 /** Health follows recent traffic, so that the map reacts to a fault or a fix within seconds. */
@@ -40,9 +47,15 @@ export async function buildLiveMap(context: ConsoleContext, windowMs: number): P
   const edges = declared.edges.map((edge): MapEdge => {
     const observed = observe([edge.id])
     const state = { breaker: breakerOf(edge, snapshots), backlog: backlogOf(edge, snapshots) }
-    const [health, healthReason = null] = judge(observeRecent([edge.id]) ?? observed, { ...edge, ...state })
+    const [health, healthReason = null] = judge(observeRecent([edge.id]) ?? observed, {
+      ...edge,
+      ...state,
+    })
     const failedTraceId = findFailedTraceId(storage, edge.id, nowMs - windowMs)
-    const fault = { canInjectFault: faults?.supports(edge.id) ?? false, fault: faults?.get(edge.id) ?? null }
+    const fault = {
+      canInjectFault: faults?.supports(edge.id) ?? false,
+      fault: faults?.get(edge.id) ?? null,
+    }
     return { ...edge, ...state, ...fault, observed, health, healthReason, failedTraceId }
   })
   const nodes = declared.nodes.map((node) => {
@@ -111,14 +124,20 @@ function worstOf(parts: readonly { readonly health: Health }[]): Health {
   return HEALTH_ORDER.findLast((each) => parts.some(({ health }) => health === each)) ?? 'idle'
 }
 
-function breakerOf({ id }: DeclaredEdge, snapshots: readonly ServiceSnapshot[]): MapEdge['breaker'] {
+function breakerOf(
+  { id }: DeclaredEdge,
+  snapshots: readonly ServiceSnapshot[],
+): MapEdge['breaker'] {
   const all = snapshots.flatMap(({ breakers }) => breakers).filter(({ edge }) => edge === id)
   if (all.some(({ open }) => open > 0)) return 'open'
   if (all.some(({ halfOpen }) => halfOpen > 0)) return 'half-open'
   return all.length === 0 ? null : 'closed'
 }
 
-function backlogOf({ id }: DeclaredEdge, snapshots: readonly ServiceSnapshot[]): MapEdge['backlog'] {
+function backlogOf(
+  { id }: DeclaredEdge,
+  snapshots: readonly ServiceSnapshot[],
+): MapEdge['backlog'] {
   const rows = databasesOf(snapshots)
     .flatMap(({ outbox }) => outbox)
     .filter(({ edge, event }) => eventSeries(edge, event) === id)
@@ -154,6 +173,11 @@ export function buildSeries(
   return Array.from({ length }, (_, index) => {
     const atMs = firstMs + index * intervalMs
     const sum: Tally = sumTallies((byInterval.get(atMs) ?? []).map(({ tally }) => tally))
-    return { atMs, count: sum['count'] ?? 0, errors: sum['errors'] ?? 0, p99Ms: quantileMs(sum, 0.99) }
+    return {
+      atMs,
+      count: sum['count'] ?? 0,
+      errors: sum['errors'] ?? 0,
+      p99Ms: quantileMs(sum, 0.99),
+    }
   })
 }

@@ -22,7 +22,9 @@ export async function measureOverdueEvents(sources: Sources): Promise<void> {
   const { fleet, storage, world } = sources
   if (!objectivesOf(sources).some(({ kind }) => kind === 'lag')) return
   const snapshots = await fleet.snapshots()
-  const measured = databasesOf(snapshots).flatMap(({ outbox }) => outbox.flatMap((row) => row.overdue ?? []))
+  const measured = databasesOf(snapshots).flatMap(({ outbox }) =>
+    outbox.flatMap((row) => row.overdue ?? []),
+  )
   const atMs = floorTo(world.clock.wallMs(), MINUTE_MS)
   for (const objective of objectivesOf(sources)) {
     if (objective.kind !== 'lag') continue
@@ -41,8 +43,19 @@ export function listSlos(sources: Sources): Slo[] {
   return objectivesOf(sources).map((objective) => {
     const { name: id, service, target, windowMs: periodMs } = objective
     const counting = instances.filter(({ services }) => services.includes(counterOf(objective)))
-    const samples = readSamples(storage, objective, nowMs, counting.map((each) => each.lastSeenAtMs))
-    const { state, good, bad, budgetRemaining = null, firing } = evaluateObjective(objective, samples, nowMs)
+    const samples = readSamples(
+      storage,
+      objective,
+      nowMs,
+      counting.map((each) => each.lastSeenAtMs),
+    )
+    const {
+      state,
+      good,
+      bad,
+      budgetRemaining = null,
+      firing,
+    } = evaluateObjective(objective, samples, nowMs)
     const alerts = burnRules(objective).map(({ alert, severity, longMs, shortMs, badRatio }) => {
       const sum = sumBetween(samples, nowMs - longMs, nowMs)
       return {
@@ -59,7 +72,17 @@ export function listSlos(sources: Sources): Slo[] {
       return { atMs, ...sumBetween(samples, atMs, atMs + MINUTE_MS) }
     })
     return {
-      ...{ id, service, target, periodMs, total: good + bad, bad, budgetRemaining, alerts, history },
+      ...{
+        id,
+        service,
+        target,
+        periodMs,
+        total: good + bad,
+        bad,
+        budgetRemaining,
+        alerts,
+        history,
+      },
       subject: id.slice(0, id.lastIndexOf(':')),
       description: describeObjective(objective),
       coveredMs: coveredMs(counting, nowMs - periodMs),
@@ -82,7 +105,9 @@ export function replayAlerts(sources: Sources, sinceMs: number, untilMs: number)
   const firstMs = floorTo(Math.max(sinceMs, nowMs - MINUTES_KEPT_MS), MINUTE_MS)
   return objectivesOf(sources).flatMap((objective) => {
     const samples = readSamples(sources.storage, objective, nowMs, [])
-    const badAtMs = new Set(samples.filter((each) => each.bad + (each.overdue ?? 0) > 0).map(({ atMs }) => atMs))
+    const badAtMs = new Set(
+      samples.filter((each) => each.bad + (each.overdue ?? 0) > 0).map(({ atMs }) => atMs),
+    )
     const entries: TimelineEntry[] = []
     let previous: readonly string[] = []
     for (let minuteMs = firstMs; minuteMs < untilMs + MINUTE_MS; minuteMs += MINUTE_MS) {
@@ -90,18 +115,26 @@ export function replayAlerts(sources: Sources, sinceMs: number, untilMs: number)
       // Evaluating every quiet minute of every objective would take seconds.
       if (minuteMs !== firstMs && previous.length === 0 && !badAtMs.has(atMs)) continue
       const { firing, burnRate = 0 } = evaluateObjective(objective, samples, atMs)
-      const current = firing.map(({ alert }) => alert).filter((each) => each !== 'HoldfastObjectiveNoData')
+      const current = firing
+        .map(({ alert }) => alert)
+        .filter((each) => each !== 'HoldfastObjectiveNoData')
       const add = (severity: 'error' | 'info', alerts: readonly string[], what: string): void => {
         if (alerts.length === 0) return
         const message = `${alerts.join(', ')} ${what}`
         const time = Math.min(Math.max(atMs, sinceMs), untilMs)
-        entries.push(toEntry({ atMs: time, kind: 'slo', severity, service: objective.service, message }))
+        entries.push(
+          toEntry({ atMs: time, kind: 'slo', severity, service: objective.service, message }),
+        )
       }
       const verb = minuteMs === firstMs ? 'had already fired' : 'fired'
       const rate = `Over the last hour, the error budget burned ${burnRate.toFixed(1)} times as fast as it may.`
       const started = current.filter((each) => !previous.includes(each))
       const cleared = previous.filter((each) => !current.some((other) => other === each))
-      add('error', started, `${verb} for ${objective.name} (${describeObjective(objective)}). ${rate}`)
+      add(
+        'error',
+        started,
+        `${verb} for ${objective.name} (${describeObjective(objective)}). ${rate}`,
+      )
       add('info', cleared, `cleared for ${objective.name}.`)
       previous = current
     }

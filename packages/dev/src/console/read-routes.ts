@@ -3,7 +3,12 @@
  */
 import { edgeOperations, type Parameters, type System } from 'holdfast/internal'
 import type { Paging, Status, TimelineKind } from './api.ts'
-import { listDeadLetters, listLeaders, listSchedules, previewDeadLetters } from './background-work.ts'
+import {
+  listDeadLetters,
+  listLeaders,
+  listSchedules,
+  previewDeadLetters,
+} from './background-work.ts'
 import type { ConsoleContext } from './context.ts'
 import { listOperations } from './explorer.ts'
 import { buildLiveMap, buildSeries, databasesOf } from './live-map.ts'
@@ -20,8 +25,27 @@ import { buildTimeline, copyAudit } from './timeline.ts'
 
 const PAGING = ['cursor', 'limit']
 const TIMELINE_ENTRIES_MAX = 1_000
-const SAGA_STATUSES = ['running', 'compensating', 'completed', 'compensated', 'unmatched', 'unfinished', 'stuck', 'paused'] as const
-const TIMELINE_KINDS: readonly TimelineKind[] = ['deploy', 'instance', 'breaker', 'leader', 'slo', 'errors', 'dead-letter', 'saga', 'operator']
+const SAGA_STATUSES = [
+  'running',
+  'compensating',
+  'completed',
+  'compensated',
+  'unmatched',
+  'unfinished',
+  'stuck',
+  'paused',
+] as const
+const TIMELINE_KINDS: readonly TimelineKind[] = [
+  'deploy',
+  'instance',
+  'breaker',
+  'leader',
+  'slo',
+  'errors',
+  'dead-letter',
+  'saga',
+  'operator',
+]
 
 /** The handlers by route. */
 export const READ_ROUTES: Handlers<'GET'> = {
@@ -37,7 +61,18 @@ export const READ_ROUTES: Handlers<'GET'> = {
     }),
   },
   'GET /api/traces': {
-    parameters: [...PAGING, 'text', 'attribute', 'service', 'edge', 'status', 'minDurationMs', 'maxDurationMs', 'sinceMs', 'untilMs'],
+    parameters: [
+      ...PAGING,
+      'text',
+      'attribute',
+      'service',
+      'edge',
+      'status',
+      'minDurationMs',
+      'maxDurationMs',
+      'sinceMs',
+      'untilMs',
+    ],
     run: ({ storage }, given) =>
       traces.searchTraces(storage, {
         ...readPaging(given),
@@ -58,7 +93,10 @@ export const READ_ROUTES: Handlers<'GET'> = {
       const traceId = given.text('traceId')
       const summary = traces.findTrace(storage, traceId)
       if (summary === undefined)
-        throw new RequestError(404, 'The trace has not arrived yet, was not sampled, or has been deleted.')
+        throw new RequestError(
+          404,
+          'The trace has not arrived yet, was not sampled, or has been deleted.',
+        )
       return {
         ...summary,
         spans: traces.readSpans(storage, traceId),
@@ -89,7 +127,10 @@ export const READ_ROUTES: Handlers<'GET'> = {
         status: given.oneOf('status', SAGA_STATUSES),
       }),
   },
-  'GET /api/saga': { parameters: SAGA, run: async (context, given) => showSaga(context, readSaga(given)) },
+  'GET /api/saga': {
+    parameters: SAGA,
+    run: async (context, given) => showSaga(context, readSaga(given)),
+  },
   'GET /api/dead-letters': { parameters: [], run: listDeadLetters },
   'GET /api/dead-letters/preview': {
     parameters: SELECTION,

@@ -29,7 +29,9 @@ export function readSaga(given: Parameters): SagaRef {
 }
 
 /** Reads the parameters in `SELECTION`. */
-export function readSelection(given: Parameters): Optional<DeadLetterSelection> & { service: string } {
+export function readSelection(
+  given: Parameters,
+): Optional<DeadLetterSelection> & { service: string } {
   return {
     service: given.text('service'),
     edge: given.text('edge'),

@@ -4,7 +4,15 @@
 import { formatTimestamp, type MethodResults } from 'holdfast/internal'
 import { buildBackgroundWork, listSteps, type StepNode } from '../map/index.ts'
 import { parseJson } from './admin-client.ts'
-import type { Gathered, Page, SagaDetails, SagaQuery, SagaRef, SagaStep, SagaSummary } from './api.ts'
+import type {
+  Gathered,
+  Page,
+  SagaDetails,
+  SagaQuery,
+  SagaRef,
+  SagaStep,
+  SagaSummary,
+} from './api.ts'
 import type { Sources } from './context.ts'
 import { RequestError } from './request-error.ts'
 import { type Optional, PAGE_SIZE } from './store/filter.ts'
@@ -31,7 +39,11 @@ export async function listSagas(
   })
   const items = all.toSorted((one, other) => other.startedAtMs - one.startedAtMs).slice(0, limit)
   for (const each of items)
-    positions.set(each.service, { beforeMs: each.startedAtMs, beforeName: each.name, beforeId: each.id })
+    positions.set(each.service, {
+      beforeMs: each.startedAtMs,
+      beforeName: each.name,
+      beforeId: each.id,
+    })
   const next = Buffer.from(JSON.stringify(Object.fromEntries(positions))).toString('base64url')
   return { items, next: all.length > limit ? next : null, unavailable }
 }
@@ -50,7 +62,9 @@ export async function showSaga(
 ): Promise<SagaDetails> {
   const saga = await fleet.read(service, 'sagas.show', { name, id })
   const { status, progress } = saga
-  const node = buildBackgroundWork(system.services).sagas.find((each) => each.id === `${service}:${name}`)
+  const node = buildBackgroundWork(system.services).sagas.find(
+    (each) => each.id === `${service}:${name}`,
+  )
   const declared = listSteps(node?.steps ?? [])
   const records = progress?.steps ?? []
   const remaining = declared.filter((step) => !records.some((record) => record.name === step.name))
@@ -60,9 +74,15 @@ export async function showSaga(
     explanation: explain(saga, declared),
     steps: [
       ...records.map((record) =>
-        toStep(record.path, record, declared.find((step) => step.name === record.name)),
+        toStep(
+          record.path,
+          record,
+          declared.find((step) => step.name === record.name),
+        ),
       ),
-      ...(status === 'completed' ? [] : remaining.map((step) => toStep(step.name, undefined, step))),
+      ...(status === 'completed'
+        ? []
+        : remaining.map((step) => toStep(step.name, undefined, step))),
     ],
     canRetry: isUnfinished && (saga.failingSteps.length > 0 || saga.stuckReason !== null),
     canCancel: status === 'running' && progress?.pivot !== 'passed' && saga.cancelReason === null,
@@ -73,7 +93,11 @@ export async function showSaga(
   }
 }
 
-function toStep(path: string, record: StepRecord | undefined, step: StepNode | undefined): SagaStep {
+function toStep(
+  path: string,
+  record: StepRecord | undefined,
+  step: StepNode | undefined,
+): SagaStep {
   const failures = record?.failures
   const isLocallyUndone = step?.kind === 'local' && step.isCompensated
   const undo = step?.kind === 'call' ? step.compensation?.callee : undefined
@@ -116,5 +140,7 @@ function explain(saga: StoredSaga, declared: readonly StepNode[]): string {
   const step = declared.find(({ name }) => name === active.name)
   const until = active.dueAtMs === undefined ? '' : ` until ${formatTimestamp(active.dueAtMs)}`
   if (step?.kind === 'wait') return `It is waiting for ${step.events.join(' or ')}${until}.`
-  return step?.kind === 'sleep' ? `It is sleeping${until}.` : `The step '${active.path}' is running.`
+  return step?.kind === 'sleep'
+    ? `It is sleeping${until}.`
+    : `The step '${active.path}' is running.`
 }

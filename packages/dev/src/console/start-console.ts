@@ -60,15 +60,22 @@ export function openSources({ system, storageFile, urls, adminToken }: SourceOpt
  *
  * @throws HF_PORT_IN_USE (effect none)
  */
-export async function startConsole(sources: OpenSources, options: ConsoleOptions): Promise<RunningConsole> {
+export async function startConsole(
+  sources: OpenSources,
+  options: ConsoleOptions,
+): Promise<RunningConsole> {
   const { token, ports, ...settings } = options
   const handler = createConsoleHandler({ ...sources, ...settings }, token)
-  const listen = async ([port = 0, ...others]: readonly number[]): ReturnType<typeof sources.world.network.listen> =>
-    sources.world.network.listen({ host: '127.0.0.1', port, isPublic: true }, handler).catch(async (error: unknown) => {
-      if (others.length > 0 && isHoldfastError(error, 'HF_PORT_IN_USE')) return listen(others)
-      await sources.close()
-      throw error
-    })
+  const listen = async ([port = 0, ...others]: readonly number[]): ReturnType<
+    typeof sources.world.network.listen
+  > =>
+    sources.world.network
+      .listen({ host: '127.0.0.1', port, isPublic: true }, handler)
+      .catch(async (error: unknown) => {
+        if (others.length > 0 && isHoldfastError(error, 'HF_PORT_IN_USE')) return listen(others)
+        await sources.close()
+        throw error
+      })
   const listener = await listen(ports)
   const stopped = new AbortController()
   sources.fleet.start()

@@ -19,7 +19,8 @@ const MEDIA_TYPES: Readonly<Record<string, string>> = {
 /** Returns a file by its URL path. Only a name that the folder lists is read. @throws RequestError */
 export async function readStaticFile(path: string): Promise<{ type: string; body: Uint8Array }> {
   const { folder, names } = await listFiles().catch(() => {
-    const fix = 'Install holdfast-console in the same version as holdfast-dev, or run `npm run build` in its repository.'
+    const fix =
+      'Install holdfast-console in the same version as holdfast-dev, or run `npm run build` in its repository.'
     throw new RequestError(404, `The pages of the console are missing. ${fix}`)
   })
   const wanted = path === '/' ? '/index.html' : path
@@ -30,6 +31,8 @@ export async function readStaticFile(path: string): Promise<{ type: string; body
 }
 
 async function listFiles(): Promise<{ readonly folder: string; readonly names: string[] }> {
-  const folder = fileURLToPath(new URL('dist', import.meta.resolve('holdfast-console/package.json')))
+  const folder = fileURLToPath(
+    new URL('dist', import.meta.resolve('holdfast-console/package.json')),
+  )
   return { folder, names: await readdir(folder, { recursive: true }) }
 }

@@ -40,8 +40,14 @@ function instanceEntries(storage: Storage): TimelineEntry[] {
       ? `Release ${release} started on ${name}${previous ? `, replacing ${previous}` : ''}.`
       : `A process started: ${name}${release === null ? '' : `, with release ${release}`}.`
     const start = { atMs: startedAtMs, kind: isDeploy ? 'deploy' : 'instance', message } as const
-    const stop = { atMs: lastSeenAtMs, kind: 'instance', message: `A process shut down: ${name}.` } as const
-    return [start, ...(instance.isStopped ? [stop] : [])].map((each) => toEntry({ ...each, severity: 'info' }))
+    const stop = {
+      atMs: lastSeenAtMs,
+      kind: 'instance',
+      message: `A process shut down: ${name}.`,
+    } as const
+    return [start, ...(instance.isStopped ? [stop] : [])].map((each) =>
+      toEntry({ ...each, severity: 'info' }),
+    )
   })
 }
 
@@ -54,19 +60,27 @@ function failureEntries(storage: Storage, sinceMs: number, untilMs: number): Tim
   const rows = readTallies(storage, MINUTE_MS, sinceMs, 'with errors').filter(
     ({ series, atMs }) => isEdgeSeries(series) && atMs <= untilMs,
   )
-  const describe = (burst: readonly TallyRow[], kind: 'errors' | 'dead-letter'): TimelineEntry[] => {
+  const describe = (
+    burst: readonly TallyRow[],
+    kind: 'errors' | 'dead-letter',
+  ): TimelineEntry[] => {
     const [first, last] = [burst[0], burst.at(-1)]
     if (first === undefined || last === undefined) return []
     const { series } = first
     const endMs = last.atMs + MINUTE_MS
     const sum = sumTallies(burst.map(({ tally }) => tally))
     const period = `within ${plural((endMs - first.atMs) / MINUTE_MS, 'minute')}`
-    const codes = (toObserved(sum, 0)?.codes ?? []).slice(0, 3).map(({ code, count }) => `${code}: ${count}`)
+    const codes = (toObserved(sum, 0)?.codes ?? [])
+      .slice(0, 3)
+      .map(({ code, count }) => `${code}: ${count}`)
     const message =
       kind === 'errors'
         ? `${plural(sum['errors'] ?? 0, 'failure')} on ${series} ${period} (${codes.join(', ')}).`
         : `${plural(sum['dead'] ?? 0, 'dead letter')} on ${series} ${period}.`
-    const atMs = Math.max(sinceMs, first.tally[kind === 'errors' ? 'first:errors' : 'first:dead'] ?? first.atMs)
+    const atMs = Math.max(
+      sinceMs,
+      first.tally[kind === 'errors' ? 'first:errors' : 'first:dead'] ?? first.atMs,
+    )
     const traceId = findFailedTraceId(storage, series, first.atMs - MINUTE_MS, endMs)
     const [source = ''] = series.split('>')
     const service = source === 'public' ? null : source
@@ -74,7 +88,9 @@ function failureEntries(storage: Storage, sinceMs: number, untilMs: number): Tim
   }
   return [...Map.groupBy(rows, ({ series }) => series).values()].flatMap((all) => [
     ...toBursts(all).flatMap((burst) => describe(burst, 'errors')),
-    ...toBursts(all.filter(({ tally }) => 'dead' in tally)).flatMap((burst) => describe(burst, 'dead-letter')),
+    ...toBursts(all.filter(({ tally }) => 'dead' in tally)).flatMap((burst) =>
+      describe(burst, 'dead-letter'),
+    ),
   ])
 }
 
@@ -103,7 +119,11 @@ export async function copyAudit(
         const { atMs, actor, kind, subject, action } = entry
         const key = JSON.stringify([service, atMs, kind, subject, action, actor])
         const message = describeChange(entry)
-        addEntry(storage, { atMs, kind: 'operator', severity: 'info', service, message, actor }, key)
+        addEntry(
+          storage,
+          { atMs, kind: 'operator', severity: 'info', service, message, actor },
+          key,
+        )
       }
     })
     const error = `Only the latest ${AUDIT_ENTRIES_MAX} changes were read.`

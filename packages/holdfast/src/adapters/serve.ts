@@ -106,7 +106,13 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
   if (options.guardPgPools === true) guardPgPools()
   const admin = createAdminApi(system, config, (event) => onTelemetry(event))
   const listeners = admin?.recorder.tap(options)
-  const instruments = new Instruments({ ...options, ...listeners, environment, system: system.name, services: config.services })
+  const instruments = new Instruments({
+    ...options,
+    ...listeners,
+    environment,
+    system: system.name,
+    services: config.services,
+  })
   const onTelemetry: TelemetryListener = instruments.onTelemetry
   await instruments.open()
   const network = httpNetwork()

@@ -81,7 +81,10 @@ export class AdminApi {
     this.#options = options
     const id = uuid(world.random, startedAtMs)
     this.#instance = { id, system: system.name, release, services, startedAtMs }
-    this.recorder = new Recorder(world.clock, system.services.flatMap(({ objectives }) => objectives))
+    this.recorder = new Recorder(
+      world.clock,
+      system.services.flatMap(({ objectives }) => objectives),
+    )
   }
 
   /** Makes a service available, after it has started. */
@@ -99,7 +102,10 @@ export class AdminApi {
     try {
       if (name === 'poll') return respond(200, this.#poll(await readJson(request), token))
       if (name === 'inspect')
-        return respond(200, await Promise.all([...this.#hosts.values()].map(async (host) => host.inspect())))
+        return respond(
+          200,
+          await Promise.all([...this.#hosts.values()].map(async (host) => host.inspect())),
+        )
       if (method === undefined)
         return failure(404, 'No such method. Use the same version of holdfast and holdfast-dev.')
       if (method.isChange && !token.canWrite) return failure(403, 'The admin token is read-only.')

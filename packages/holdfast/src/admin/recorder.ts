@@ -9,7 +9,14 @@
  *       buffer therefore covers six hours.
  */
 import type { Objective } from '../model/index.ts'
-import type { FinishedSpan, LogListener, LogRecord, SpanListener, TelemetryEvent, TelemetryListener } from '../telemetry/index.ts'
+import type {
+  FinishedSpan,
+  LogListener,
+  LogRecord,
+  SpanListener,
+  TelemetryEvent,
+  TelemetryListener,
+} from '../telemetry/index.ts'
 import type { Clock } from '../world/index.ts'
 import { type Batch, RingBuffer } from './ring-buffer.ts'
 import { countEvent, type Tally } from './tally.ts'
@@ -66,7 +73,11 @@ export class Recorder {
   }
 
   /** Returns listeners that record what they receive, and then pass it on. */
-  tap({ onSpan, onLog, onTelemetry }: { readonly [Name in keyof Listeners]?: Listeners[Name] | undefined }): Listeners {
+  tap({
+    onSpan,
+    onLog,
+    onTelemetry,
+  }: { readonly [Name in keyof Listeners]?: Listeners[Name] | undefined }): Listeners {
     return {
       onSpan: (span) => {
         this.#spans.add(span)

@@ -9,7 +9,12 @@ test('a reader gets the latest items in order, and the number that it lost', () 
       const from = Math.max(cursor, added - 5)
       const next = Math.min(from + 3, added)
       const items = Array.from({ length: next - from }, (_, index) => from + index)
-      assert.deepEqual(buffer.read(cursor, 3), { items, next, lost: from - cursor, hasMore: next < added })
+      assert.deepEqual(buffer.read(cursor, 3), {
+        items,
+        next,
+        lost: from - cursor,
+        hasMore: next < added,
+      })
     }
     buffer.add(added)
   }

@@ -29,7 +29,11 @@ export function countEvent(
   objectives: readonly Objective[],
   tallyOf: (series: string, atMs: number) => Tally,
 ): void {
-  const count = (series: string, durationMs: number | undefined, code: string | undefined): Tally => {
+  const count = (
+    series: string,
+    durationMs: number | undefined,
+    code: string | undefined,
+  ): Tally => {
     const tally = tallyOf(series, atMs)
     add(tally, 'count')
     if (durationMs !== undefined)
@@ -61,7 +65,8 @@ export function countEvent(
   }
   for (const objective of objectives) {
     const verdict = judgeEvent(objective, event)
-    if (verdict !== undefined) count(`slo ${objective.name}`, undefined, verdict === 'bad' ? 'bad' : undefined)
+    if (verdict !== undefined)
+      count(`slo ${objective.name}`, undefined, verdict === 'bad' ? 'bad' : undefined)
   }
 }
 

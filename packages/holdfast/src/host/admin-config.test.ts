@@ -29,5 +29,8 @@ test('A1, A2: unsafe admin settings are rejected without showing a token', () =>
     assert.match(problemsOf(environment), expected)
     assert.doesNotMatch(problemsOf(environment), /sssss/)
   }
-  assert.equal(problemsOf({ HOLDFAST_ADMIN_HOST: '::', HOLDFAST_ADMIN_ALLOW_PLAINTEXT: 'true' }), '')
+  assert.equal(
+    problemsOf({ HOLDFAST_ADMIN_HOST: '::', HOLDFAST_ADMIN_ALLOW_PLAINTEXT: 'true' }),
+    '',
+  )
 })

@@ -72,7 +72,10 @@ export function readAdminTokens(environment: Environment, problems: string[]): A
       )
       return []
     })
-  const tokens = [...read('HOLDFAST_ADMIN_TOKEN', true), ...read('HOLDFAST_ADMIN_READ_TOKEN', false)]
+  const tokens = [
+    ...read('HOLDFAST_ADMIN_TOKEN', true),
+    ...read('HOLDFAST_ADMIN_READ_TOKEN', false),
+  ]
   if (!environment['HOLDFAST_ADMIN_TOKEN'] && !environment['HOLDFAST_ADMIN_READ_TOKEN'])
     problems.push('the admin API needs HOLDFAST_ADMIN_TOKEN or HOLDFAST_ADMIN_READ_TOKEN')
   if (new Set(tokens.map(({ secret }) => secret)).size < tokens.length)

@@ -1,7 +1,15 @@
 /**
  * Implements `holdfast console`, which serves the console for the instances of a deployed system.
  */
-import { loadSystem, nodeRandom, paint, print, printJson, randomHex, userName } from 'holdfast/internal'
+import {
+  loadSystem,
+  nodeRandom,
+  paint,
+  print,
+  printJson,
+  randomHex,
+  userName,
+} from 'holdfast/internal'
 import { openSources, startConsole } from '../../console/index.ts'
 import { onSignal } from '../signals.ts'
 import {

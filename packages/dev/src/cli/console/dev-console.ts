@@ -38,7 +38,10 @@ export interface SystemWithConsole extends RunningSystem {
 }
 
 /** Runs `serve` with the given settings. */
-export type Serve = (environment: Environment, internal: InternalServeOptions) => Promise<RunningSystem>
+export type Serve = (
+  environment: Environment,
+  internal: InternalServeOptions,
+) => Promise<RunningSystem>
 
 const DRAIN_POLL_MS = 50
 
@@ -50,18 +53,26 @@ export async function serveWithConsole(
 ): Promise<SystemWithConsole> {
   // With its own `PORT`, this is probably one of several processes, and must not take another's port.
   const defaultPorts = environment['PORT'] ? ([0] as const) : ([CONSOLE_PORT, 0] as const)
-  const ports = consolePort === undefined ? defaultPorts : ([parsePort('--console-port', consolePort)] as const)
+  const ports =
+    consolePort === undefined ? defaultPorts : ([parsePort('--console-port', consolePort)] as const)
   const adminToken = randomHex(nodeRandom, 24)
   const config = readConfig(environment, system)
   const faults = new FaultInjector(system, config, { timers: nodeTimers, random: nodeRandom })
-  const running = await serve(withAdminPort(environment, adminToken), { [WRAP_NETWORK]: faults.wrap })
+  const running = await serve(withAdminPort(environment, adminToken), {
+    [WRAP_NETWORK]: faults.wrap,
+  })
   const userHeaders = (): Record<string, string> => ({
     authorization: `Bearer ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
   })
   try {
     const token = readOrCreateToken()
     const urls = [toLocalOrigin(running.adminOrigin ?? '')]
-    const sources = openSources({ system, storageFile: storageFile(system, 'dev'), urls, adminToken })
+    const sources = openSources({
+      system,
+      storageFile: storageFile(system, 'dev'),
+      urls,
+      adminToken,
+    })
     await sources.fleet.catchUp()
     const { url, close } = await startConsole(sources, {
       ...{ token, ports, faults, actor: userName(), isReadOnly: false },
@@ -75,7 +86,10 @@ export async function serveWithConsole(
     return { ...running, consoleUrl: url, drain }
   } catch (error) {
     const reason = error instanceof HoldfastError ? `${error.detail}. ${error.fix}` : String(error)
-    print(`${paint('yellow', '! The console did not start:', process.stderr)} ${reason}`, process.stderr)
+    print(
+      `${paint('yellow', '! The console did not start:', process.stderr)} ${reason}`,
+      process.stderr,
+    )
     return running
   }
 }

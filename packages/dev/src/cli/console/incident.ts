@@ -29,10 +29,18 @@ export async function incident(folder: string, options: Options): Promise<void> 
   const system = await loadSystem(folder)
   const nowMs = nodeClock.wallMs()
   const sinceMs = parseTime('--since', options.since, nowMs)
-  const untilMs = options.until === undefined ? nowMs : Math.min(nowMs, parseTime('--until', options.until, nowMs))
+  const untilMs =
+    options.until === undefined
+      ? nowMs
+      : Math.min(nowMs, parseTime('--until', options.until, nowMs))
   if (sinceMs >= untilMs)
-    throw new HoldfastError('HF_USAGE', { detail: '--since must be in the past, and before --until' })
-  const file = urls.length > 0 ? (options.storage ?? storageFile(system, 'attached')) : findStorage(system, options)
+    throw new HoldfastError('HF_USAGE', {
+      detail: '--since must be in the past, and before --until',
+    })
+  const file =
+    urls.length > 0
+      ? (options.storage ?? storageFile(system, 'attached'))
+      : findStorage(system, options)
   const sources = openSources({ system, storageFile: file, urls, adminToken })
   try {
     const report = await writeIncidentReport(sources, { sinceMs, untilMs })
@@ -44,11 +52,17 @@ export async function incident(folder: string, options: Options): Promise<void> 
 }
 
 function findStorage(system: System, { storage }: Options): string {
-  const candidates = storage === undefined ? [storageFile(system, 'dev'), storageFile(system, 'attached')] : [storage]
+  const candidates =
+    storage === undefined
+      ? [storageFile(system, 'dev'), storageFile(system, 'attached')]
+      : [storage]
   const [found, other] = candidates.filter((file) => existsSync(file))
   if (found !== undefined && other === undefined) return found
   throw new HoldfastError('HF_USAGE', {
-    detail: found === undefined ? `no console has stored data in ${candidates.join(' or ')}` : `both ${found} and ${other} have data`,
+    detail:
+      found === undefined
+        ? `no console has stored data in ${candidates.join(' or ')}`
+        : `both ${found} and ${other} have data`,
     fix: 'Name the running instances with --instance, or the file of a console with --storage.',
   })
 }

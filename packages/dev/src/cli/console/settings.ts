@@ -55,7 +55,8 @@ export function readInstanceUrls({ instance = [], allowPlaintext }: AttachOption
 /** Validates the value of an option. The error omits it, because a URL can contain a password. */
 export function parseOrigin(option: string, text: string): string {
   const url = URL.parse(text)
-  if (url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`) return url.origin
+  if (url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`)
+    return url.origin
   throw new HoldfastError('HF_USAGE', {
     detail: `${option} must be an origin without a path, such as https://orders-1.internal:9000`,
   })

@@ -86,7 +86,9 @@ export async function dev(folder: string, options: DevOptions): Promise<void> {
       })
     const hasDevIssuer = Object.keys(issuer).length > 0
     const running = options.console
-      ? await (await import('../console/dev-console.ts')).serveWithConsole(system, { ...options, environment, hasDevIssuer }, start)
+      ? await (
+          await import('../console/dev-console.ts')
+        ).serveWithConsole(system, { ...options, environment, hasDevIssuer }, start)
       : await start(environment, {})
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,

@@ -41,7 +41,13 @@ export function addEvent(storage: Storage, event: TimedEvent, instance: string):
   } else if (event.type === 'breaker') {
     const isClosed = event.to === 'closed'
     const message = `The circuit breaker of ${event.edge} ${isClosed ? 'closed' : 'opened'} on ${instance}.`
-    addEntry(storage, { atMs, kind: 'breaker', severity: isClosed ? 'info' : 'error', service, message })
+    addEntry(storage, {
+      atMs,
+      kind: 'breaker',
+      severity: isClosed ? 'info' : 'error',
+      service,
+      message,
+    })
   } else if (event.type === 'lease') {
     const name = event.name.replace(/^leader:/, '')
     const message = `The lease of the leader ${service}.${name} was ${event.change} by ${instance}.`
@@ -107,6 +113,10 @@ export function listUnknownOutcomes(
     ...filter.values,
     limit + 1,
   )
-  const calls = rows.map((row) => ({ ...row, hasTrace: row.hasTrace === 1, advice: adviceFor(row.edge) }))
+  const calls = rows.map((row) => ({
+    ...row,
+    hasTrace: row.hasTrace === 1,
+    advice: adviceFor(row.edge),
+  }))
   return toPage(calls, limit, ({ atMs, id }) => [atMs, id])
 }

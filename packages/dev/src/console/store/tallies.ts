@@ -45,7 +45,8 @@ export function stepFor(windowMs: number): number {
 export function addSlices(storage: Storage, slices: readonly CountSlice[]): void {
   for (const { atMs, series } of slices) {
     for (const [name, tally] of Object.entries(series))
-      for (const { stepMs } of STEPS) addTally(storage, [stepMs, name, floorTo(atMs, stepMs)], tally)
+      for (const { stepMs } of STEPS)
+        addTally(storage, [stepMs, name, floorTo(atMs, stepMs)], tally)
   }
 }
 
@@ -89,7 +90,9 @@ export function sumTallies(tallies: readonly Tally[]): Tally {
   const sum: Tally = {}
   for (const tally of tallies)
     for (const [name, value] of Object.entries(tally))
-      sum[name] = name.startsWith('first:') ? Math.min(sum[name] ?? value, value) : (sum[name] ?? 0) + value
+      sum[name] = name.startsWith('first:')
+        ? Math.min(sum[name] ?? value, value)
+        : (sum[name] ?? 0) + value
   return sum
 }
 
@@ -117,7 +120,8 @@ export function quantileMs(tally: Tally, fraction: number): number | null {
   let remaining = Math.ceil(fraction * buckets.reduce((sum, [, count]) => sum + count, 0))
   for (const [bucket, count] of buckets) {
     remaining -= count
-    if (remaining <= 0) return Number((DURATION_BUCKET_RATIO ** (Number(bucket) - 0.5)).toPrecision(3))
+    if (remaining <= 0)
+      return Number((DURATION_BUCKET_RATIO ** (Number(bucket) - 0.5)).toPrecision(3))
   }
   return null
 }

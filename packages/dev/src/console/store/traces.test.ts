@@ -6,7 +6,13 @@ import { Storage } from './storage.ts'
 import { addSpans, countSpans, findTrace, searchTraces } from './traces.ts'
 
 function span(traceId: string, startMs: number, rest: Partial<FinishedSpan> = {}): FinishedSpan {
-  const defaults = { spanId: '1', name: 'work', kind: 'internal', service: 'shop', status: 'ok' } as const
+  const defaults = {
+    spanId: '1',
+    name: 'work',
+    kind: 'internal',
+    service: 'shop',
+    status: 'ok',
+  } as const
   return { ...defaults, traceId, startMs, durationMs: 10, attributes: {}, links: [], ...rest }
 }
 
@@ -16,29 +22,52 @@ test('traces are found by text, attribute, duration, status and edge', () => {
   addSpans(storage, [
     span('a', 1.5, { attributes: { 'holdfast.edge': edge, code: 50, note: '100% "Red"' } }),
     span('a', 1, { name: 'POST /buy', status: 'error', durationMs: 500 }),
-    span('b', 2, { service: 'bank', status: 'error', attributes: { 'holdfast.edge': edge, code: 503 } }),
+    span('b', 2, {
+      service: 'bank',
+      status: 'error',
+      attributes: { 'holdfast.edge': edge, code: 503 },
+    }),
     span('c', 3),
   ])
   const find = (query: TraceQuery): string =>
-    searchTraces(storage, query).items.map(({ traceId }) => traceId).join('')
+    searchTraces(storage, query)
+      .items.map(({ traceId }) => traceId)
+      .join('')
 
   assert.equal(find({}), 'cba')
-  assert.deepEqual([{ text: 'post /B' }, { text: '% "red' }, { text: "' or 1 --" }].map(find), ['a', 'a', ''])
-  assert.deepEqual(['code', 'code=50', 'note=100% "Red"'].map((attribute) => find({ attribute })), ['ba', 'a', 'a'])
+  assert.deepEqual([{ text: 'post /B' }, { text: '% "red' }, { text: "' or 1 --" }].map(find), [
+    'a',
+    'a',
+    '',
+  ])
+  assert.deepEqual(
+    ['code', 'code=50', 'note=100% "Red"'].map((attribute) => find({ attribute })),
+    ['ba', 'a', 'a'],
+  )
   assert.deepEqual([{ minDurationMs: 100 }, { maxDurationMs: 100 }].map(find), ['a', 'cb'])
   assert.deepEqual([find({ status: 'ok' }), find({ status: 'error' })], ['c', 'ba'])
-  assert.deepEqual([{ edge }, { edge, status: 'error' as const }, { service: 'bank' }].map(find), ['ba', 'b', 'b'])
+  assert.deepEqual([{ edge }, { edge, status: 'error' as const }, { service: 'bank' }].map(find), [
+    'ba',
+    'b',
+    'b',
+  ])
   assert.equal(findTrace(storage, 'a')?.name, 'POST /buy')
 })
 
 test('pages neither skip nor repeat traces that start at the same time', () => {
   const storage = new Storage(':memory:')
-  addSpans(storage, ['a', 'b', 'c'].map((id) => span(id, 1_700_000_000_000.125)))
+  addSpans(
+    storage,
+    ['a', 'b', 'c'].map((id) => span(id, 1_700_000_000_000.125)),
+  )
 
   const first = searchTraces(storage, { limit: 2 })
   const second = searchTraces(storage, { limit: 2, cursor: first.next ?? '' })
 
-  assert.deepEqual([...first.items, ...second.items].map(({ traceId }) => traceId), ['c', 'b', 'a'])
+  assert.deepEqual(
+    [...first.items, ...second.items].map(({ traceId }) => traceId),
+    ['c', 'b', 'a'],
+  )
   assert.equal(second.next, null)
 })
 

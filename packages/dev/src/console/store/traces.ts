@@ -108,7 +108,12 @@ export function searchTraces(storage: Storage, query: Optional<TraceQuery>): Pag
     .and('edge = ?', edge)
     .and('is_error = ?', edge !== undefined && status === 'error' ? 1 : undefined)
     .and('service = ?', query.service)
-    .and('instr(search, ?) or substr(trace_id, 1, ?) = ?', text, text && Math.max(8, text.length), text)
+    .and(
+      'instr(search, ?) or substr(trace_id, 1, ?) = ?',
+      text,
+      text && Math.max(8, text.length),
+      text,
+    )
   if (query.attribute !== undefined) {
     const patterns = attributePatterns(query.attribute)
     spans.and(patterns.map(() => 'instr(attributes, ?)').join(' or '), ...patterns)
@@ -133,7 +138,10 @@ function attributePatterns(attribute: string): string[] {
   if (rest.length === 0) return [name]
   const value = rest.join('=').trim()
   const isLiteral = /^(?:-?[\d.]+|true|false)$/.test(value)
-  return [name + JSON.stringify(value), ...(isLiteral ? [`${name}${value},`, `${name}${value}}`] : [])]
+  return [
+    name + JSON.stringify(value),
+    ...(isLiteral ? [`${name}${value},`, `${name}${value}}`] : []),
+  ]
 }
 
 /** Returns the summary of one trace, if it is stored. */
@@ -184,6 +192,7 @@ export function findFailedTraceId(
 
 /** Returns up to 20 traces that contain steps of a saga, oldest first. */
 export function findSagaTraceIds(storage: Storage, ...saga: [string, string, string]): string[] {
-  const sql = 'select trace_id as id from span where saga = ? group by 1 order by min(start_at) limit 20'
+  const sql =
+    'select trace_id as id from span where saga = ? group by 1 order by min(start_at) limit 20'
   return storage.all<{ readonly id: string }>(sql, saga.join(' ')).map(({ id }) => id)
 }
