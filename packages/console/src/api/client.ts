@@ -1,0 +1,56 @@
+/**
+ * Sends typed requests to the console server.
+ */
+import { token } from './token.ts'
+import type { ApiError, Routes } from './types.ts'
+
+const TIMEOUT_MS = 60_000
+
+/** The name of a route, such as `GET /api/map`. */
+export type RouteName = keyof Routes
+
+/** The parameters of a route. Those that are `undefined` are left out of the request. */
+export type ParametersOf<Name extends RouteName> = {
+  [Key in keyof Routes[Name]['parameters']]: Routes[Name]['parameters'][Key] | undefined
+}
+
+/** The body of a route's successful response. */
+export type ResponseOf<Name extends RouteName> = Routes[Name]['response']
+
+/** A request either has data or an error. The status is 0 if there was no response. */
+export type Result<Data> =
+  | { readonly data: Data; readonly error?: undefined; readonly status?: undefined }
+  | { readonly data?: undefined; readonly error: string; readonly status: number }
+
+/** Sends one request. It never rejects. */
+export async function request<Name extends RouteName>(
+  name: Name,
+  parameters: ParametersOf<Name>,
+): Promise<Result<ResponseOf<Name>>> {
+  const [method = '', path = ''] = name.split(' ')
+  const isGet = method === 'GET'
+  try {
+    const response = await fetch(`.${path}${isGet ? toQueryString(parameters) : ''}`, {
+      method,
+      headers: {
+        authorization: `Bearer ${encodeURI(token.get())}`,
+        ...(isGet ? {} : { 'content-type': 'application/json' }),
+      },
+      body: isGet ? null : JSON.stringify(parameters),
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    })
+    if (response.ok) return { data: await response.json() }
+    const { error }: Partial<ApiError> = await response.json().catch(() => ({}))
+    const { status } = response
+    return { status, error: error ?? `The console server responded with status ${status}.` }
+  } catch {
+    const advice = isGet ? '' : ' The change may have been made. Check before you repeat it.'
+    return { status: 0, error: `The console server did not respond.${advice}` }
+  }
+}
+
+/** Such as `?a=1`, or an empty string if no parameter has a value. */
+export function toQueryString(parameters: object): string {
+  const entries = Object.entries(parameters).filter(([, value]) => value !== undefined)
+  return entries.length === 0 ? '' : `?${new URLSearchParams(entries).toString()}`
+}

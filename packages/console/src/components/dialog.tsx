@@ -1,0 +1,26 @@
+/**
+ * A modal dialog. The browser traps the focus, closes it on Escape and then restores the focus.
+ */
+import type { ComponentChildren } from 'preact'
+import { useId, useLayoutEffect, useRef } from 'preact/hooks'
+import { IconButton } from './icon.tsx'
+
+/** It is open for as long as it is rendered. */
+export function Dialog(props: { title: string; onClose: () => void; children: ComponentChildren }) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const titleId = useId()
+  useLayoutEffect(() => {
+    const element = dialog.current
+    element?.showModal()
+    return () => element?.close()
+  }, [])
+  return (
+    <dialog ref={dialog} aria-labelledby={titleId} onClose={props.onClose}>
+      <div class="card-header">
+        <h2 id={titleId}>{props.title}</h2>
+        <IconButton icon="close" label="Close" onClick={props.onClose} />
+      </div>
+      <div class="card-body stack">{props.children}</div>
+    </dialog>
+  )
+}

@@ -1,0 +1,39 @@
+/**
+ * Renders the states of a query: loading, failed, incomplete and loaded.
+ */
+import type { ComponentChildren } from 'preact'
+import type { Gathered } from '../api/types.ts'
+import type { Query } from '../api/use-query.ts'
+import { Icon } from './icon.tsx'
+
+/** Calls `children` with the data, once there is any. */
+export function Loaded<Data extends object>(props: {
+  query: Query<Data & Partial<Gathered>>
+  children: (data: Data) => ComponentChildren
+}) {
+  const { data, error, status } = props.query
+  if (data === undefined && error === undefined) return <p class="loading empty">Loading…</p>
+  // The shell already reports a lost connection above data that is out of date.
+  const isErrorShown = error !== undefined && (status !== 0 || data === undefined)
+  return (
+    <>
+      {isErrorShown && <Notice tone="bad">{error}</Notice>}
+      {data?.unavailable?.map((each) => (
+        <Notice key={each.service} tone="warn">
+          <strong>The data of {each.service} is missing.</strong> {each.error}
+        </Notice>
+      ))}
+      {data !== undefined && props.children(data)}
+    </>
+  )
+}
+
+/** A message about a problem. */
+export function Notice(props: { tone: 'bad' | 'warn'; children: ComponentChildren }) {
+  return (
+    <div class={`notice ${props.tone}`} role="alert">
+      <Icon name={props.tone} />
+      <div>{props.children}</div>
+    </div>
+  )
+}

@@ -1,0 +1,158 @@
+/**
+ * Dead letters grouped by cause, with a preview of each group and the buttons that redrive them.
+ */
+import { useState } from 'preact/hooks'
+import { request } from '../api/client.ts'
+import type { DeadLetter, DeadLetterGroup, DeadLetterSelection } from '../api/types.ts'
+import { useQuery } from '../api/use-query.ts'
+import { ConfirmButton } from '../components/action-button.tsx'
+import { Badge } from '../components/badge.tsx'
+import { EmptyState } from '../components/empty-state.tsx'
+import { Loaded } from '../components/loaded.tsx'
+import { Card, Facts, Page } from '../components/page.tsx'
+import { Json, TraceLink } from '../components/values.tsx'
+import { countOf, formatCount, formatDuration, formatEdge } from '../format.ts'
+
+const keyOf = ({ edge, event, cause }: DeadLetterGroup) => `${edge} ${event} ${cause}`
+
+/** The first group is open until the user chooses another. */
+export function DeadLettersPage() {
+  const query = useQuery('GET /api/dead-letters', {})
+  const [openKey, setOpenKey] = useState<string>()
+  return (
+    <Page
+      title="Dead letters"
+      description="Events that kept failing. They wait here until you fix the cause and redrive them."
+    >
+      <Loaded query={query}>
+        {({ groups }) => (
+          <>
+            {groups.length === 0 && (
+              <Card>
+                <EmptyState icon="mail" title="No dead letters">
+                  An event appears here when its subscriber has used up its attempts. Later events
+                  with the same ordering key wait behind it.
+                </EmptyState>
+              </Card>
+            )}
+            {groups.map((group, index) => {
+              const key = keyOf(group)
+              const isOpen = openKey === undefined ? index === 0 : openKey === key
+              return (
+                <Group
+                  key={key}
+                  group={group}
+                  isOpen={isOpen}
+                  onToggle={() => setOpenKey(isOpen ? '' : key)}
+                />
+              )
+            })}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Group(props: { group: DeadLetterGroup; isOpen: boolean; onToggle: () => void }) {
+  const { service, edge, event, cause, count, keys, oldestMs } = props.group
+  const selection = { service, edge, event, cause }
+  return (
+    <Card>
+      <div class="letter-group">
+        <Badge tone="bad" icon="mail">
+          {countOf(count, 'letter')}
+        </Badge>
+        <div>
+          <h2>{cause}</h2>
+          <p class="muted">
+            <span class="mono">{event}</span> · {formatEdge(edge)} · {countOf(keys, 'ordering key')}{' '}
+            · oldest {formatDuration(oldestMs)}
+          </p>
+        </div>
+        <button class="button" aria-expanded={props.isOpen} onClick={props.onToggle}>
+          {props.isOpen ? 'Hide preview' : 'Preview'}
+        </button>
+        <Redrive label="Redrive all" selection={selection} count={count} />
+      </div>
+      {props.isOpen && <Preview selection={selection} />}
+    </Card>
+  )
+}
+
+function Redrive(props: { label: string; selection: DeadLetterSelection; count: number }) {
+  const { label, selection, count } = props
+  return (
+    <ConfirmButton
+      label={label}
+      class="primary"
+      title={`Redrive ${countOf(count, 'letter')}`}
+      send={(reason) => request('POST /api/dead-letters/redrive', { ...selection, reason })}
+    >
+      Delivery on {formatEdge(selection.edge)} starts again, in the original order. An event that
+      still fails returns to this page.
+    </ConfirmButton>
+  )
+}
+
+function Preview({ selection }: { selection: DeadLetterSelection }) {
+  const query = useQuery('GET /api/dead-letters/preview', selection, 3_000)
+  const [selectedId, setSelectedId] = useState<string>()
+  return (
+    <Loaded query={query}>
+      {({ letters, count }) => {
+        const selected = letters.find(({ id }) => id === selectedId) ?? letters[0]
+        return (
+          <div class="letters">
+            <ul class="list scrolls">
+              {letters.map(({ id, key, ageMs }) => (
+                <li key={id}>
+                  <button
+                    class="row-link mono truncate"
+                    aria-current={id === selected?.id}
+                    onClick={() => setSelectedId(id)}
+                  >
+                    {key || id}
+                  </button>
+                  <span class="muted">{formatDuration(ageMs)}</span>
+                </li>
+              ))}
+              {count > letters.length && (
+                <li class="muted">and {formatCount(count - letters.length)} more</li>
+              )}
+            </ul>
+            {selected && <Letter key={selected.id} letter={selected} selection={selection} />}
+          </div>
+        )
+      }}
+    </Loaded>
+  )
+}
+
+function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLetterSelection }) {
+  const { service, edge } = selection
+  const facts = {
+    'Event ID': <span class="mono">{letter.id}</span>,
+    'Last error': <span class="text-bad">{letter.lastError}</span>,
+    Attempts: letter.attempts,
+    Blocking: countOf(letter.blockedCount, 'later event'),
+    Trace: <TraceLink traceId={letter.traceId} />,
+  }
+  return (
+    <div class="card-body stack">
+      <Facts facts={facts} />
+      {letter.payload === null ? (
+        <p class="muted">This token may not read payloads.</p>
+      ) : (
+        <Json value={letter.payload} />
+      )}
+      <div class="row">
+        <Redrive
+          label="Redrive this letter"
+          selection={{ service, edge, id: letter.id }}
+          count={1}
+        />
+      </div>
+    </div>
+  )
+}

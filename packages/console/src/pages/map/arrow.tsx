@@ -1,0 +1,80 @@
+/**
+ * An arrow of the map: all edges of one kind between two nodes. Clicking it selects the least healthy.
+ */
+import type { LiveMap, MapArrow } from '../../api/types.ts'
+import { StatusIcon, toneOf } from '../../components/badge.tsx'
+import { Icon } from '../../components/icon.tsx'
+import { formatDuration, formatPercent, formatRate } from '../../format.ts'
+import { useAddress } from '../../router.ts'
+import { byUrgency, describeLimits, edgesOf } from './edges.ts'
+import { boxStyle, headPath, linePath } from './geometry.ts'
+
+interface ArrowProps {
+  map: LiveMap
+  arrow: MapArrow
+  isSelected: boolean
+}
+
+/** The line. Dots move along it while it carries traffic. */
+export function ArrowLine({ map, arrow, isSelected }: ArrowProps) {
+  const { urlWith } = useAddress()
+  const path = linePath(arrow.points)
+  const select = () => location.assign(urlWith({ edge: byUrgency(edgesOf(map, arrow))[0]?.id }))
+  return (
+    <g class={`arrow ${arrow.kind} ${arrow.health}`} data-arrow={arrow.id} onClick={select}>
+      <path class={isSelected ? 'arrow-halo selected' : 'arrow-halo'} d={path} />
+      <path class="arrow-line" d={path} />
+      {arrow.health !== 'idle' && <path class="arrow-traffic" d={path} />}
+      <path class="arrow-head" d={headPath(arrow.points)} />
+    </g>
+  )
+}
+
+/** The name and the declared and observed numbers above the line. */
+export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
+  const { urlWith } = useAddress()
+  const edges = edgesOf(map, arrow)
+  const [first] = byUrgency(edges)
+  const isUnhealthy = arrow.health === 'failing' || arrow.health === 'degraded'
+  return (
+    <a
+      class={`arrow-label ${arrow.health}`}
+      style={boxStyle(arrow.label)}
+      href={urlWith({ edge: first?.id })}
+      aria-current={isSelected}
+    >
+      <span class="visually-hidden">
+        {arrow.source} to {arrow.target}:
+      </span>
+      <span class="arrow-title">
+        <StatusIcon status={arrow.health} />
+        <strong class="truncate">{first?.name}</strong>
+        {edges.length > 1 && <span class="muted">+{edges.length - 1}</span>}
+        {edges.some(({ fault }) => fault !== null) && (
+          <span class="status-icon text-fault">
+            <Icon name="bolt" label="fault injected" />
+          </span>
+        )}
+      </span>
+      <span class="declared truncate">{describeLimits(edges)}</span>
+      <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
+        {isUnhealthy ? describeProblem(arrow) : describeTraffic(arrow)}
+      </span>
+    </a>
+  )
+}
+
+function describeTraffic({ observed, kind }: MapArrow): string {
+  if (observed === null) return 'no traffic'
+  const latency = `${kind === 'event' ? 'lag' : 'p99'} ${formatDuration(observed.p99Ms)}`
+  return `${formatRate(observed.ratePerSecond)} · ${latency}`
+}
+
+function describeProblem({ observed, health }: MapArrow): string {
+  if (observed === null) return health
+  const detail =
+    observed.errors > 0
+      ? `${formatPercent(observed.errorRatio, 0)} errors`
+      : formatDuration(observed.p99Ms)
+  return `${health} · ${detail}`
+}

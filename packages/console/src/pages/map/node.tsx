@@ -1,0 +1,42 @@
+/**
+ * A node of the map: a service, an external service, a client or the public.
+ */
+import type { MapNode } from '../../api/types.ts'
+import { StatusIcon } from '../../components/badge.tsx'
+import { Icon } from '../../components/icon.tsx'
+import { useServiceColor } from '../../components/values.tsx'
+import { countOf, formatRate } from '../../format.ts'
+import { pageUrl } from '../../router.ts'
+import { boxStyle } from './geometry.ts'
+
+const ICONS = { service: 'server', external: 'globe', client: 'code', public: 'user' } as const
+const KINDS = { service: 'service', external: 'external', client: 'client', public: 'HTTP clients' }
+
+/** A service links to its traces. */
+export function Node({ node }: { node: MapNode }) {
+  const { name, kind, instances, observed, health } = node
+  const isDegraded = instances !== null && instances.up < instances.total
+  const where = instances === null ? KINDS[kind] : countOf(instances.up, 'instance')
+  return (
+    <a
+      class={`node node-${kind} ${health} ${useServiceColor(name)}`}
+      style={boxStyle(node.box)}
+      href={kind === 'service' ? pageUrl('traces', { service: name }) : undefined}
+      title={node.team === null ? name : `${name} (team ${node.team})`}
+    >
+      <span class="node-title">
+        <span class="node-icon">
+          <Icon name={ICONS[kind]} />
+        </span>
+        <strong class="truncate">{name}</strong>
+      </span>
+      <span class="node-facts">
+        <span class={isDegraded ? 'truncate text-bad' : 'truncate'}>
+          {isDegraded ? `${instances.up} of ${instances.total} up` : where}
+          {observed !== null && ` · ${formatRate(observed.ratePerSecond)}`}
+        </span>
+      </span>
+      {(health === 'failing' || health === 'degraded') && <StatusIcon status={health} />}
+    </a>
+  )
+}

@@ -1,0 +1,102 @@
+/**
+ * The panel below the map while no edge is selected: totals, unhealthy edges and lint findings.
+ */
+import type { LiveMap, MapEdge, MapFinding, Observed } from '../../api/types.ts'
+import { StatusBadge, StatusIcon } from '../../components/badge.tsx'
+import { EmptyState } from '../../components/empty-state.tsx'
+import { Card, Facts } from '../../components/page.tsx'
+import { formatCount, formatEdge, formatRate } from '../../format.ts'
+import { useAddress } from '../../router.ts'
+import { byUrgency } from './edges.ts'
+
+function sum(edges: readonly MapEdge[], pick: (observed: Observed) => number): number {
+  return edges.reduce((total, { observed }) => total + (observed ? pick(observed) : 0), 0)
+}
+
+/** The totals cover the map's time window. */
+export function Overview({ map }: { map: LiveMap }) {
+  const { edges, findings } = map
+  const rateOf = (kind: MapEdge['kind']) =>
+    formatRate(
+      sum(
+        edges.filter((edge) => edge.kind === kind),
+        (each) => each.ratePerSecond,
+      ),
+    )
+  const totals = {
+    Requests: rateOf('request'),
+    Calls: rateOf('call'),
+    Events: rateOf('event'),
+    Errors: formatCount(sum(edges, ({ errors }) => errors)),
+    Retries: formatCount(sum(edges, ({ retries }) => retries)),
+    Unknown: formatCount(sum(edges, ({ unknown }) => unknown)),
+  }
+  return (
+    <div class="map-overview">
+      <Card title="Traffic" class="totals">
+        <Facts facts={totals} isInline />
+      </Card>
+      <Card title="Needs attention">
+        <UnhealthyEdges edges={edges} />
+      </Card>
+      <Card title={`Findings (${findings.length})`}>
+        <Findings findings={findings} />
+      </Card>
+    </div>
+  )
+}
+
+function UnhealthyEdges({ edges }: { edges: readonly MapEdge[] }) {
+  const { urlWith } = useAddress()
+  const unhealthy = byUrgency(edges).filter(({ health }) => /failing|degraded/.test(health))
+  if (unhealthy.length === 0) {
+    const isIdle = edges.every(({ health }) => health === 'idle')
+    return (
+      <EmptyState
+        icon={isIdle ? 'neutral' : 'good'}
+        title={isIdle ? 'No traffic yet' : 'No edge is failing'}
+      >
+        {isIdle ? 'Send a request from the API explorer.' : 'Select an edge to see its details.'}
+      </EmptyState>
+    )
+  }
+  return (
+    <ul class="list scrolls">
+      {unhealthy.map(({ id, health, healthReason }) => (
+        <li key={id}>
+          <StatusBadge status={health} />
+          <div>
+            <a class="row-link" href={urlWith({ edge: id })}>
+              {formatEdge(id)}
+            </a>
+            <p class="muted">{healthReason}</p>
+          </div>
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function Findings({ findings }: { findings: readonly MapFinding[] }) {
+  if (findings.length === 0) {
+    return (
+      <EmptyState icon="good" title="No findings">
+        The declared deadlines, retries and objectives are consistent.
+      </EmptyState>
+    )
+  }
+  return (
+    <ul class="list scrolls" tabIndex={0}>
+      {findings.map(({ code, severity, location, message, fix }) => (
+        <li key={`${code} ${location}`}>
+          <StatusIcon status={severity} />
+          <div>
+            <strong>{location}</strong> <span class="mono muted">{code}</span>
+            <p>{message}</p>
+            <p class="muted">{fix}</p>
+          </div>
+        </li>
+      ))}
+    </ul>
+  )
+}

@@ -1,0 +1,56 @@
+/**
+ * The timing, attributes and links of the selected span.
+ */
+import type { Span, Trace } from '../../api/types.ts'
+import { StatusBadge } from '../../components/badge.tsx'
+import { Card, Facts } from '../../components/page.tsx'
+import { ServiceName, TraceLink } from '../../components/values.tsx'
+import { formatDuration, formatEdge } from '../../format.ts'
+import { pageUrl } from '../../router.ts'
+import { remainingMs } from './span-tree.ts'
+
+/** Each attribute links to the other traces that have the same value. */
+export function SpanDetails({ trace, span }: { trace: Trace; span: Span }) {
+  const { edge, links } = span
+  const leftMs = remainingMs(span)
+  const facts = {
+    Service: <ServiceName name={span.service} />,
+    Kind: span.kind,
+    Start: `+${formatDuration(span.startAtMs - trace.startAtMs)}`,
+    Duration: formatDuration(span.durationMs),
+    ...(leftMs !== null && { Deadline: `${formatDuration(leftMs)} left at the start` }),
+    ...(edge !== null && { Edge: <a href={pageUrl('map', { edge })}>{formatEdge(edge)}</a> }),
+    ...(links.length > 0 && {
+      Links: (
+        <span class="row wraps">
+          {links.map((link) => (
+            <TraceLink key={link.spanId} traceId={link.traceId} spanId={link.spanId} />
+          ))}
+        </span>
+      ),
+    }),
+  }
+  return (
+    <Card title={span.name} actions={<StatusBadge status={span.status} />} class="span-details">
+      <div class="card-body stack scrolls" tabIndex={0}>
+        <Facts facts={facts} />
+        <h3 class="eyebrow">Attributes</h3>
+        <dl class="attributes">
+          {Object.entries(span.attributes).map(([key, value]) => (
+            <div key={key}>
+              <dt>{key}</dt>
+              <dd>
+                <a
+                  href={pageUrl('traces', { attribute: `${key}=${value}` })}
+                  title="Find traces with this value"
+                >
+                  {String(value) || '""'}
+                </a>
+              </dd>
+            </div>
+          ))}
+        </dl>
+      </div>
+    </Card>
+  )
+}

@@ -1,0 +1,56 @@
+/**
+ * The shell around every page: sign-in, the sidebar, banners and notifications.
+ */
+import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
+import { StatusContext } from '../api/status.ts'
+import { useQuery } from '../api/use-query.ts'
+import { EmptyState } from '../components/empty-state.tsx'
+import { Page } from '../components/page.tsx'
+import { Toast } from '../components/toast.tsx'
+import { useAddress } from '../router.ts'
+import { Banners } from './banners.tsx'
+import { PAGES } from './navigation.ts'
+import { Shortcuts } from './shortcuts.tsx'
+import { Sidebar } from './sidebar.tsx'
+import { Connecting, SignIn } from './sign-in.tsx'
+
+/** The root component. */
+export function App() {
+  const { data, error, status } = useQuery('GET /api/status', {}, 1_000)
+  const { page } = useAddress()
+  const main = useRef<HTMLElement>(null)
+  // Moving the focus tells a screen reader that the page has changed.
+  useEffect(() => main.current?.focus(), [page])
+
+  if (status === 401) return <SignIn />
+  if (data === undefined) return <Connecting error={error} />
+  return (
+    <StatusContext.Provider value={data}>
+      <div class="shell">
+        <button class="skip button" onClick={() => main.current?.focus()}>
+          Skip to content
+        </button>
+        <Sidebar isConnected={error === undefined} />
+        <main ref={main} tabIndex={-1}>
+          <Banners error={error} />
+          <CurrentPage key={page} page={page} />
+          <Toast />
+        </main>
+        <Shortcuts />
+      </div>
+    </StatusContext.Provider>
+  )
+}
+
+function CurrentPage({ page }: { page: string }) {
+  const [error] = useErrorBoundary()
+  const Component = PAGES.get(page)
+  if (error === undefined && Component !== undefined) return <Component />
+  return (
+    <Page title={error === undefined ? 'Page not found' : 'This page failed'}>
+      <EmptyState icon="question" title="There is nothing to show">
+        {error === undefined ? 'Choose a page from the sidebar.' : String(error)}
+      </EmptyState>
+    </Page>
+  )
+}

@@ -1,0 +1,79 @@
+/**
+ * The list of pages. To add a page, write its component in `pages/` and add it here.
+ */
+import type { FunctionComponent } from 'preact'
+import type { Status } from '../api/types.ts'
+import type { IconName } from '../components/icon.tsx'
+import { ActivityPage } from '../pages/activity.tsx'
+import { AuditPage } from '../pages/audit.tsx'
+import { DeadLettersPage } from '../pages/dead-letters.tsx'
+import { ExplorerPage } from '../pages/explorer.tsx'
+import { InstancesPage } from '../pages/instances.tsx'
+import { LeadersPage } from '../pages/leaders.tsx'
+import { LogsPage } from '../pages/logs.tsx'
+import { MapPage } from '../pages/map.tsx'
+import { SagaPage } from '../pages/saga.tsx'
+import { SagasPage } from '../pages/sagas.tsx'
+import { SlosPage } from '../pages/slos.tsx'
+import { TracePage } from '../pages/trace.tsx'
+import { TracesPage } from '../pages/traces.tsx'
+import { UnknownOutcomesPage } from '../pages/unknown-outcomes.tsx'
+
+/** One link in the sidebar. */
+export interface NavigationItem {
+  readonly page: string
+  readonly label: string
+  readonly icon: IconName
+  /** Pressing `g` and then this key opens the page. */
+  readonly key: string
+  /** The number of things on the page that need attention. */
+  readonly count?: keyof Status['counts']
+  /** The page that shows one item of this page. */
+  readonly detail?: string
+}
+
+/** The component of each page, by its name in the address. */
+export const PAGES: ReadonlyMap<string, FunctionComponent> = new Map([
+  ['map', MapPage],
+  ['traces', TracesPage],
+  ['trace', TracePage],
+  ['logs', LogsPage],
+  ['slos', SlosPage],
+  ['activity', ActivityPage],
+  ['sagas', SagasPage],
+  ['saga', SagaPage],
+  ['dead-letters', DeadLettersPage],
+  ['unknown-outcomes', UnknownOutcomesPage],
+  ['leaders', LeadersPage],
+  ['explorer', ExplorerPage],
+  ['instances', InstancesPage],
+  ['audit', AuditPage],
+])
+
+/** The sidebar's links, by section. */
+export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
+  Observe: [
+    { page: 'map', label: 'Map', icon: 'map', key: 'm' },
+    { page: 'traces', label: 'Traces', icon: 'traces', key: 't', detail: 'trace' },
+    { page: 'logs', label: 'Logs', icon: 'logs', key: 'l' },
+    { page: 'slos', label: 'SLOs', icon: 'target', key: 'o', count: 'firingAlerts' },
+    { page: 'activity', label: 'Activity', icon: 'pulse', key: 'v' },
+  ],
+  Operate: [
+    { page: 'sagas', label: 'Sagas', icon: 'saga', key: 's', count: 'stuckSagas', detail: 'saga' },
+    { page: 'dead-letters', label: 'Dead letters', icon: 'mail', key: 'd', count: 'deadLetters' },
+    {
+      page: 'unknown-outcomes',
+      label: 'Unknown outcomes',
+      icon: 'question',
+      key: 'u',
+      count: 'unknownOutcomes',
+    },
+    { page: 'leaders', label: 'Leaders & schedules', icon: 'clock', key: 'c' },
+  ],
+  System: [
+    { page: 'explorer', label: 'API explorer', icon: 'code', key: 'e' },
+    { page: 'instances', label: 'Instances', icon: 'server', key: 'i' },
+    { page: 'audit', label: 'Audit log', icon: 'shield', key: 'a' },
+  ],
+}
