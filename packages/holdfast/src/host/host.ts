@@ -12,10 +12,12 @@
  *       response to an accepted request is never cut off.
  */
 import { verifyTenancy } from '../auth/index.ts'
+import { assert } from '../errors/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
+import { Inspector, type ServiceSnapshot } from '../metrics/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
@@ -84,6 +86,8 @@ export interface ServiceHost {
   drain(): Promise<void>
   /** Returns the resources in use. After draining, any count other than zero indicates a leak. */
   stats(): HostStats
+  /** Returns the service's current state. It never rejects, and takes at most about 2 seconds. */
+  inspect(): Promise<ServiceSnapshot>
 }
 
 /**
@@ -95,11 +99,22 @@ export interface HostStats {
   readonly permits: readonly Permits[]
 }
 
+/** The contexts by `ServiceHost.health`, which keeps them out of the public interface. */
+const contexts = new WeakMap<Health, ServiceContext>()
+
+/** Returns the context of a host that `createServiceHost` has created. */
+export function serviceContextOf({ health }: ServiceHost): ServiceContext {
+  const context = contexts.get(health)
+  assert(context !== undefined, 'a host must come from createServiceHost')
+  return context
+}
+
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
-  const onTelemetry = guardListener(options.onTelemetry, service.name)
   const database = openDatabase(connections, world)
+  const inspector = new Inspector(options, database)
+  const onTelemetry = guardListener(inspector.tap(options.onTelemetry), service.name)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -129,6 +144,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   const eventRelay = createRelay(serviceContext, broker)
   const relayHealth = (): ReturnType<typeof eventRelay.health> => eventRelay.health()
   const serviceHealth = createHealth(database, world, () => phase, relayHealth)
+  contexts.set(serviceHealth, serviceContext)
   const drain = async (): Promise<void> => {
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
@@ -145,6 +161,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
+    inspect: async () => inspector.inspect(rpcServer),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)

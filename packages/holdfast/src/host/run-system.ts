@@ -16,6 +16,7 @@ import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { HoldfastError } from '../errors/index.ts'
+import type { ServiceSnapshot } from '../metrics/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
@@ -39,6 +40,8 @@ export interface SystemOptions extends DependencySources {
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
   readonly onUnknownRoute?: UnknownRouteListener | undefined
+  /** Receives each host after all have started. @defaultValue none */
+  readonly onHostStarted?: ((host: ServiceHost) => void) | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
   /** Creates the service discovery lookup for the named service. */
@@ -60,6 +63,10 @@ export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
+  /** The origin of the admin port, if `HOLDFAST_ADMIN_PORT` is set. */
+  readonly adminOrigin?: string | undefined
+  /** Returns the current state of each service in this process. It never rejects. */
+  inspect(): Promise<readonly ServiceSnapshot[]>
   drain(): Promise<void>
 }
 
@@ -121,11 +128,12 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       resolve: createResolver(config, topology, origins),
       topology,
     })
+    for (const host of hosts.values()) options.onHostStarted?.(host)
     for (const [name, found] of origins)
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, drain }
+    return { origin, services, inspect: async () => inspectAll(hosts), drain }
   } catch (error) {
     await drain()
     throw error
@@ -233,6 +241,10 @@ async function startAll(
   })
   const failed = (await Promise.allSettled(starts)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
+}
+
+async function inspectAll(hosts: ReadonlyMap<string, ServiceHost>): Promise<ServiceSnapshot[]> {
+  return Promise.all([...hosts.values()].map(async (host) => host.inspect()))
 }
 
 /** The health port has no authentication, so it must not reach any operation. */
