@@ -6,7 +6,11 @@ import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { linksOf } from './docs/page.ts'
 
-const FOLDERS = { holdfast: 'packages/holdfast', 'holdfast-dev': 'packages/dev' }
+const FOLDERS = {
+  holdfast: 'packages/holdfast',
+  'holdfast-dev': 'packages/dev',
+  'holdfast-console': 'packages/console',
+}
 
 /** The build copies `LICENSE` and `docs` from the repository's root. */
 function isPacked(folder: string, path: string): boolean {

@@ -21,7 +21,7 @@ export function Node({ node }: { node: MapNode }) {
     <a
       class={`node node-${kind} ${health} ${useServiceColor(name)}`}
       style={boxStyle(node.box)}
-      href={kind === 'service' ? pageUrl('traces', { service: name }) : undefined}
+      href={pageUrl('traces', kind === 'service' ? { service: name } : {})}
       title={node.team === null ? name : `${name} (team ${node.team})`}
     >
       <span class="node-title">

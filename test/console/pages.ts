@@ -1,0 +1,50 @@
+/**
+ * The address of every view of the console, for the accessibility test and the screenshots.
+ */
+import type { Page } from 'playwright-core'
+import { eventually, type RunningMarket } from './running-market.ts'
+
+/** The edge that the tests and the screenshots break. */
+export const AUTHORIZE_EDGE = 'orders>payments.authorize'
+
+/** Returns addresses by name. It waits until `AUTHORIZE_EDGE` has failed and a saga is compensated. */
+export async function listViews(market: RunningMarket): Promise<Readonly<Record<string, string>>> {
+  const edge = AUTHORIZE_EDGE
+  const { traceId } = await eventually(async () =>
+    (await market.api('GET /api/traces', { edge, status: 'error' })).items.at(-1),
+  )
+  const { service, name, id } = await eventually(
+    async () => (await market.api('GET /api/sagas', { status: 'compensated' })).items[0],
+  )
+  const lists = [
+    'map',
+    'traces',
+    'logs',
+    'slos',
+    'activity',
+    'sagas',
+    'dead-letters',
+    'unknown-outcomes',
+    'leaders',
+    'explorer',
+    'instances',
+    'audit',
+  ]
+  return {
+    ...Object.fromEntries(lists.map((page) => [page, page])),
+    'map-edge': `map?${new URLSearchParams({ edge }).toString()}`,
+    'map-table': 'map?view=table',
+    trace: `trace?id=${traceId}`,
+    saga: `saga?${new URLSearchParams({ service, name, id }).toString()}`,
+    'traces-empty': 'traces?text=nothing-matches',
+  }
+}
+
+/** Loads an address such as `map?view=table` in a page that has signed in, and waits for its data. */
+export async function openView(page: Page, address: string): Promise<void> {
+  // Without the reload, the previous view could still be on the screen.
+  await page.goto(new URL(`#/${address}`, page.url()).href)
+  await page.reload()
+  await page.locator('.page-body').waitFor()
+  await page.locator('.loading').first().waitFor({ state: 'detached' })
+}
