@@ -247,3 +247,4 @@ export {
   type LeaderRound,
 } from './leader.ts'
 export { keyScopeOf } from './key-scope.ts'
+export type { Logger, LogMethod } from './logger.ts'
