@@ -22,8 +22,10 @@ export interface DeclaredMap extends Pick<LiveMap, 'width' | 'height' | 'finding
   readonly edges: readonly DeclaredEdge[]
 }
 
-const NODE = { width: 168, height: 76 }
-const LABEL = { width: 164, height: 46 }
+/** At these sizes, four columns of nodes fit on a laptop screen. */
+const NODE = { width: 140, height: 64 }
+const LABEL = { width: 138, height: 54 }
+const COLUMN_GAP = 28
 
 const cache = new WeakMap<System, DeclaredMap>()
 
@@ -59,6 +61,7 @@ function buildDeclaredMap(system: System): DeclaredMap {
   const layout = layOut(
     nodes.map(({ name }) => ({ id: name, ...NODE })),
     routed.map(({ source, target }) => ({ source, target, label: LABEL })),
+    COLUMN_GAP,
   )
   return {
     width: layout.width,

@@ -63,9 +63,13 @@ const EDGE_GAP = 12
  * Lays out a directed graph. Cycles and parallel edges are supported; callers must remove
  * self-loops.
  */
-export function layOut(nodes: readonly LayoutNode[], edges: readonly LayoutEdge[]): Layout {
+export function layOut(
+  nodes: readonly LayoutNode[],
+  edges: readonly LayoutEdge[],
+  columnGap: number = COLUMN_GAP,
+): Layout {
   if (nodes.length === 0) return { width: 0, height: 0, nodes: [], routes: [] }
-  const { boxes, paths } = runDagre(nodes, edges)
+  const { boxes, paths } = runDagre(nodes, edges, columnGap)
   const areas = [...boxes, ...paths.map(({ label }) => label)]
   const columnWidths = new Map<number, number>()
   for (const { x, width } of areas) columnWidths.set(x, Math.max(columnWidths.get(x) ?? 0, width))
@@ -112,11 +116,12 @@ interface Path {
 function runDagre(
   nodes: readonly LayoutNode[],
   edges: readonly LayoutEdge[],
+  columnGap: number,
 ): { readonly boxes: readonly Area[]; readonly paths: readonly Path[] } {
   const graph = new Graph({ multigraph: true })
   // dagre puts a column of labels between two columns of nodes, and gives each gap half of
   // `ranksep`.
-  graph.setGraph({ rankdir: 'LR', ranksep: 2 * COLUMN_GAP, nodesep: NODE_GAP, edgesep: EDGE_GAP })
+  graph.setGraph({ rankdir: 'LR', ranksep: 2 * columnGap, nodesep: NODE_GAP, edgesep: EDGE_GAP })
   // Generated keys, because a user's id could collide with dagre's internal node names.
   const keys = new Map(nodes.map(({ id }, index) => [id, `n${index}`]))
   // dagre writes its results into these objects.
