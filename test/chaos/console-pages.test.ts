@@ -17,6 +17,7 @@ import {
   TIMEOUT_MS,
 } from '../console/running-market.ts'
 import { launchBrowser } from '../support/browser.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
 
 const HOSTILE = `"><img src=x onerror=alert(1) data-hostile><script data-hostile>alert(2)</script>`
 
@@ -80,7 +81,9 @@ suite('the console in a browser', () => {
   }
 
   before(async () => {
-    market = resources.use(await startMarket('test/console/system'))
+    market = resources.use(
+      await startMarket('test/console/system', { DATABASE_URL: await freshPostgresUrl() }),
+    )
     const browser = resources.use(await launchBrowser())
     page = await browser.newPage({
       viewport: { width: 1366, height: 768 },
@@ -148,6 +151,8 @@ suite('the console in a browser', () => {
     await see('receipt sent')
     // The accessibility test needs a dead letter.
     await post('/orders', { sku: 'plum', quantity: 1 })
+    await goTo('Dead letters')
+    await see('for plum')
   })
 
   test('an injected fault turns the edge red, and its cause is at most three clicks away', async () => {
@@ -164,7 +169,19 @@ suite('the console in a browser', () => {
     await goTo('Map')
     blockedOrderId = (await post('/orders', { sku: 'apple', quantity: 1 })).orderId
 
-    await label.getByText(/^failing/).waitFor()
+    // The provider also fails at random, so an earlier order can have failed on this edge too.
+    const traceId = await eventually(async () => {
+      const { traceIds } = await market.api('GET /api/saga', {
+        service: 'orders',
+        name: 'checkout',
+        id: blockedOrderId,
+      })
+      const { edges } = await market.api('GET /api/map', {})
+      return traceIds.find((each) =>
+        edges.some(({ id, failedTraceId }) => id === AUTHORIZE_EDGE && failedTraceId === each),
+      )
+    })
+    await label.filter({ hasText: /authorize.*failing/ }).waitFor()
     const color = await page.evaluate<string>(
       `getComputedStyle(document.querySelector('.arrow.failing .arrow-line')).stroke`,
     )
@@ -172,9 +189,12 @@ suite('the console in a browser', () => {
     assert.ok(red > 2 * Math.max(green, blue), color)
 
     await label.click()
-    await page.getByRole('link', { name: 'Open a failed trace' }).click()
+    await page.locator(`a[href*="${traceId}"]`, { hasText: 'Open a failed trace' }).click()
     await page.locator('.cause', { hasText: /payments.authorize.* failed with HF_/ }).waitFor()
-    await page.locator('.span-details', { hasText: /left at the start/ }).waitFor()
+    await page
+      .locator('.span-row', { hasText: /authorize.*Deadline left: \d/ })
+      .first()
+      .waitFor()
     await page.locator('.waterfall').getByText('attempt 2').first().waitFor()
   })
 
@@ -189,6 +209,10 @@ suite('the console in a browser', () => {
     await button('Remove all faults').click()
 
     await page.locator('.saga-summary .badge', { hasText: 'Compensated' }).waitFor()
+    await page.locator('.step-row', { hasText: /Done.*inventory.reserve/ }).waitFor()
+    await page
+      .locator('.step-row', { hasText: /(Failed|Interrupted).*payments.authorize/ })
+      .waitFor()
     await page.locator('.step-row', { hasText: /Compensated.*release/ }).waitFor()
     await goTo('Audit log')
     await see('the customer called')

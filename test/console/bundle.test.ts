@@ -35,7 +35,7 @@ test('the JavaScript is under 150 KB gzipped, and nothing is inline or external'
 
   assert.ok(bytes > 0 && bytes < SCRIPT_BYTES_MAX, `${bytes} bytes`)
   assert.doesNotMatch(text('index.html'), /<style|\sstyle=|\son\w+=|<script(?![^>]*\ssrc=)|\/\//)
-  assert.doesNotMatch(text('main.css'), /https?:|@import/)
+  assert.doesNotMatch(text('main.css'), /url\(["']?(https?:)?\/\/|@import/)
 })
 
 test('no page inserts text as HTML', () => {

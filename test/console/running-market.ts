@@ -31,12 +31,21 @@ export interface RunningMarket extends AsyncDisposable {
 }
 
 /** `folder` holds the `system.ts` of the market, or of a system that extends it. */
-export async function startMarket(folder: string): Promise<RunningMarket> {
+export async function startMarket(
+  folder: string,
+  variables: Readonly<Record<string, string>> = {},
+): Promise<RunningMarket> {
   buildConsole()
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
   const cli = resolve('packages/holdfast/src/cli/main.ts')
   const dev = spawn(process.execPath, ['--conditions=holdfast-src', cli, 'dev', folder], {
-    env: { NO_COLOR: '1', PORT: '0', HOLDFAST_DIR: directory, HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' },
+    env: {
+      ...variables,
+      NO_COLOR: '1',
+      PORT: '0',
+      HOLDFAST_DIR: directory,
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+    },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   const closed = once(dev, 'close')

@@ -28,7 +28,7 @@ const receiptsService = service(receipts, database, {
     },
   },
   subscriptions: [
-    // There is no template for pears until a test adds one.
+    // There is no template for pears or plums until a test adds one.
     subscribe(orders.paid, async ({ tx, event: { orderId, sku, cents }, log }) => {
       const { rows } = await tx.query('select 1 from templates where sku = $1', [sku])
       if (rows.length > 0) return log.info('receipt sent', { orderId, sku, cents })

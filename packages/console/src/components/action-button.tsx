@@ -48,7 +48,7 @@ interface ConfirmProps {
   label: string
   /** The dialog's title, and the text of the button that makes the change. */
   title: string
-  class?: 'primary' | 'danger'
+  class?: 'primary' | 'danger' | undefined
   send: (reason: string | undefined) => Promise<Result<ChangeResult>>
   /** Says what the change will do. */
   children: ComponentChildren

@@ -85,7 +85,7 @@ function Redrive(props: { label: string; selection: DeadLetterSelection; count: 
   return (
     <ConfirmButton
       label={label}
-      class="primary"
+      class={selection.id === undefined ? 'primary' : undefined}
       title={`Redrive ${countOf(count, 'letter')}`}
       send={(reason) => request('POST /api/dead-letters/redrive', { ...selection, reason })}
     >
@@ -105,6 +105,10 @@ function Preview({ selection }: { selection: DeadLetterSelection }) {
         return (
           <div class="letters">
             <ul class="list scrolls">
+              <li class="span-heading">
+                <span>Ordering key</span>
+                <span>Age</span>
+              </li>
               {letters.map(({ id, key, ageMs }) => (
                 <li key={id}>
                   <button

@@ -15,7 +15,7 @@ import { countOf, formatCount, formatDuration, NONE } from '../format.ts'
 
 const LEADER_COLUMNS: readonly Column<Leader>[] = [
   { title: 'Lease', width: 120, cell: ({ state }) => <StatusBadge status={state} /> },
-  { title: 'Leader', width: 200, cell: ({ name }) => <strong>{name}</strong> },
+  { title: 'Leader', width: 150, cell: ({ name }) => <strong>{name}</strong> },
   { title: 'Service', width: 120, cell: ({ service }) => <ServiceName name={service} /> },
   {
     title: 'Holder',
@@ -24,11 +24,11 @@ const LEADER_COLUMNS: readonly Column<Leader>[] = [
   },
   { title: 'Fencing token', width: 116, style: 'number', cell: ({ token }) => token ?? NONE },
   { title: 'Rounds', width: 80, style: 'number', cell: ({ rounds }) => formatCount(rounds) },
-  { title: 'Every', width: 72, style: 'number', cell: ({ everyMs }) => formatDuration(everyMs) },
-  { title: 'TTL', width: 72, style: 'number', cell: ({ ttlMs }) => formatDuration(ttlMs) },
+  { title: 'Every', width: 64, style: 'number', cell: ({ everyMs }) => formatDuration(everyMs) },
+  { title: 'TTL', width: 60, style: 'number', cell: ({ ttlMs }) => formatDuration(ttlMs) },
   {
     title: 'Changed',
-    width: 110,
+    width: 100,
     style: 'number',
     cell: ({ changedAtMs }) => <RelativeTime atMs={changedAtMs} />,
   },
@@ -36,7 +36,7 @@ const LEADER_COLUMNS: readonly Column<Leader>[] = [
 
 const SCHEDULE_COLUMNS: readonly Column<Schedule>[] = [
   { title: 'Status', width: 120, cell: ({ status }) => <StatusBadge status={status} /> },
-  { title: 'Schedule', width: 200, cell: ({ name }) => <strong>{name}</strong> },
+  { title: 'Schedule', width: 150, cell: ({ name }) => <strong>{name}</strong> },
   { title: 'Service', width: 120, cell: ({ service }) => <ServiceName name={service} /> },
   { title: 'Cron', style: 'wrap', cell: (schedule) => <Cron schedule={schedule} /> },
   {

@@ -40,7 +40,8 @@ const COLUMNS: readonly Column<SagaSummary>[] = [
     title: 'Current step',
     cell: ({ activeSteps, stuckReason, lastError }) => (
       <>
-        {activeSteps.join(', ')} <span class="text-bad">{stuckReason ?? lastError}</span>
+        {activeSteps.join(', ')}{' '}
+        <span class="text-bad">{(stuckReason ?? lastError)?.replace(/^(HF_\w+):.*/s, '$1')}</span>
       </>
     ),
   },

@@ -14,10 +14,10 @@ import { formatDecimal, formatDuration, formatPercent, NONE } from '../format.ts
 const ALERT_COLUMNS: readonly Column<SloAlert>[] = [
   { title: 'Alert', cell: ({ severity }) => severity },
   {
-    title: 'Windows',
-    width: 130,
+    title: 'Long / short window',
+    width: 150,
     cell: (alert) =>
-      `${formatDuration(alert.longWindowMs)} and ${formatDuration(alert.shortWindowMs)}`,
+      `${formatDuration(alert.longWindowMs)} / ${formatDuration(alert.shortWindowMs)}`,
   },
   {
     title: 'Burn rate',
@@ -77,16 +77,18 @@ function SloCard({ slo }: { slo: Slo }) {
   const { budgetRemaining, total, bad, periodMs, coveredMs } = slo
   const facts = {
     'Budget left':
-      budgetRemaining !== null && budgetRemaining < 0
-        ? 'Overspent'
-        : formatPercent(budgetRemaining),
+      budgetRemaining !== null && budgetRemaining < 0 ? (
+        <span class="text-bad">Overspent</span>
+      ) : (
+        formatPercent(budgetRemaining)
+      ),
     Achieved: formatPercent(total === 0 ? null : 1 - bad / total, 2),
     Target: formatPercent(slo.target, 3),
-    'Data covers': `${formatDuration(Math.min(coveredMs, periodMs))} of ${formatDuration(periodMs)}`,
+    [`Data (of ${formatDuration(periodMs)})`]: formatDuration(Math.min(coveredMs, periodMs)),
   }
   const title = (
     <>
-      {slo.subject} <span class="muted">{slo.description}</span>
+      {slo.subject.replace('<', ' ← ')} <span class="muted">{slo.description}</span>
     </>
   )
   return (

@@ -15,6 +15,7 @@ import { ServiceName, Time } from '../components/values.tsx'
 import { countOf, formatCount, formatDuration } from '../format.ts'
 import { oneOf, pageUrl, useAddress } from '../router.ts'
 
+const SERVICES_SHOWN = 3
 const STATUSES = [
   ['', 'Any status'],
   ['error', 'With errors'],
@@ -87,7 +88,8 @@ function TraceTable({
     },
     {
       title: 'Services',
-      cell: ({ services }) => services.map((name) => <ServiceName key={name} name={name} />),
+      width: 310,
+      cell: ({ services }) => <Services names={services} />,
     },
     { title: 'Spans', width: 70, style: 'number', cell: ({ spanCount }) => formatCount(spanCount) },
     {
@@ -122,6 +124,18 @@ function TraceTable({
       rowKey={({ traceId }) => traceId}
       empty={empty}
     />
+  )
+}
+
+function Services({ names }: { names: readonly string[] }) {
+  const others = names.slice(SERVICES_SHOWN)
+  return (
+    <>
+      {names.slice(0, SERVICES_SHOWN).map((name) => (
+        <ServiceName key={name} name={name} />
+      ))}
+      {others.length > 0 && <span class="muted">+{others.length}</span>}
+    </>
   )
 }
 

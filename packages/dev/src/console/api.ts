@@ -427,6 +427,8 @@ export interface SagaStep {
     | 'failed'
     | 'compensating'
     | 'compensated'
+  /** It stays true after the step is compensated. A step that failed can be compensated too. */
+  readonly hasSucceeded: boolean
   readonly isPivot: boolean
   /** The operation that it calls, such as `payments.authorize`. */
   readonly callee: string | null

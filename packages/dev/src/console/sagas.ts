@@ -81,6 +81,7 @@ function toStep(path: string, record: StepRecord | undefined, step: StepNode | u
     path,
     kind: step?.kind ?? 'unknown',
     status: record?.status ?? 'pending',
+    hasSucceeded: (step?.kind === 'call' ? record?.hasSucceeded : record?.mayHaveEffect) ?? false,
     isPivot: step?.phase === 'pivot',
     callee: step?.kind === 'call' ? step.call.callee : null,
     compensation: undo ?? (isLocallyUndone ? 'local' : null),

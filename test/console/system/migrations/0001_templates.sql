@@ -1,2 +1,2 @@
 create table templates (sku text primary key);
-insert into templates values ('apple'), ('plum'), ('truffle'), ('saffron');
+insert into templates values ('apple'),  ('truffle'), ('saffron');

@@ -15,6 +15,15 @@ import { formatHeaders, parseHeaders, toCurl } from './http-text.ts'
 
 const BAD_HEADERS = { status: 0, error: 'Write each header on its own line, as "name: value".' }
 
+const KEY_LINE = /^idempotency-key:.*$/im
+
+function withNewKey(headerText: string): string {
+  return headerText.replace(
+    KEY_LINE,
+    `idempotency-key: ${crypto.getRandomValues(new Uint32Array(2)).join('')}`,
+  )
+}
+
 /** The form starts from `example`. */
 export function RequestForm({ example }: { example: ExplorerRequest }) {
   const { isReadOnly, publicOrigin } = useStatus()
@@ -47,6 +56,16 @@ export function RequestForm({ example }: { example: ExplorerRequest }) {
           value={path}
           onInput={(event) => setPath(event.currentTarget.value)}
         />
+        {KEY_LINE.test(headerText) && (
+          <button
+            type="button"
+            class="button"
+            title="A repeated idempotency key gets the stored response"
+            onClick={() => setHeaderText(withNewKey(headerText))}
+          >
+            New key
+          </button>
+        )}
         <CopyButton
           label="Copy as a curl command"
           text={toCurl(publicOrigin ?? 'http://localhost:4000', draft)}

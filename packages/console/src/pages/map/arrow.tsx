@@ -1,7 +1,7 @@
 /**
  * An arrow of the map: all edges of one kind between two nodes. Clicking it selects the least healthy.
  */
-import type { LiveMap, MapArrow } from '../../api/types.ts'
+import type { LiveMap, MapArrow, MapEdge } from '../../api/types.ts'
 import { StatusIcon, toneOf } from '../../components/badge.tsx'
 import { Icon } from '../../components/icon.tsx'
 import { formatDuration, formatPercent, formatRate } from '../../format.ts'
@@ -58,7 +58,7 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       </span>
       <span class="declared truncate">{describeLimits(edges)}</span>
       <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
-        {isUnhealthy ? describeProblem(arrow) : describeTraffic(arrow)}
+        {isUnhealthy ? describeProblem(first ?? arrow) : describeTraffic(arrow)}
       </span>
     </a>
   )
@@ -70,7 +70,7 @@ function describeTraffic({ observed, kind }: MapArrow): string {
   return `${formatRate(observed.ratePerSecond)} · ${latency}`
 }
 
-function describeProblem({ observed, health }: MapArrow): string {
+function describeProblem({ observed, health }: MapArrow | MapEdge): string {
   if (observed === null) return health
   const detail =
     observed.errors > 0

@@ -63,6 +63,9 @@ function ObservedColumn({ edge, windowMs }: { edge: MapEdge; windowMs: number })
   const series = useQuery('GET /api/series', { edge: edge.id, windowMs }, 1_000)
   const bars = series.data?.points.map(({ count, errors }) => ({ total: count, bad: errors }))
   const { observed, breaker, backlog } = edge
+  const codes = observed?.codes
+    .map(({ code, count }) => `${code} ×${formatCount(count)}`)
+    .join(', ')
   const prefix = edge.kind === 'event' ? 'Lag ' : ''
   const facts = {
     Rate: formatRate(observed?.ratePerSecond ?? 0),
@@ -85,15 +88,15 @@ function ObservedColumn({ edge, windowMs }: { edge: MapEdge; windowMs: number })
         {backlog !== null && backlog.deadLetters > 0 && (
           <a href={pageUrl('dead-letters')}>{countOf(backlog.deadLetters, 'dead letter')}</a>
         )}
-        {observed?.codes.slice(0, 2).map(({ code, count }) => (
-          <span key={code} class="mono muted">
-            {code} ×{formatCount(count)}
-          </span>
-        ))}
       </div>
-      {edge.healthReason !== null && (
-        <p class={`text-${toneOf(edge.health)}`}>{edge.healthReason}</p>
-      )}
+      <p
+        class={
+          edge.healthReason === null ? 'muted truncate' : `text-${toneOf(edge.health)} truncate`
+        }
+        title={codes}
+      >
+        {edge.healthReason ?? (codes || 'No errors in this window')}
+      </p>
       <Facts facts={facts} isInline />
       <BarChart bars={bars ?? []} from={`${formatDuration(windowMs)} ago`} />
     </div>

@@ -11,13 +11,13 @@ import { useAddress } from '../../router.ts'
 import { describeFault } from './edges.ts'
 
 const COLUMNS: readonly Column<MapEdge>[] = [
-  { title: 'Health', width: 116, cell: ({ health }) => <StatusBadge status={health} /> },
-  { title: 'Edge', style: 'wrap', cell: (edge) => <EdgeLink edge={edge} /> },
-  { title: 'Kind', width: 76, cell: ({ kind }) => kind },
+  { title: 'Health', width: 112, cell: ({ health }) => <StatusBadge status={health} /> },
+  { title: 'Edge', width: 250, style: 'wrap', cell: (edge) => <EdgeLink edge={edge} /> },
+  { title: 'Kind', width: 70, cell: ({ kind }) => kind },
   {
     title: 'Declared',
     style: 'wrap',
-    cell: ({ declared }) => <span class="declared">{declared.summary}</span>,
+    cell: ({ declared }) => <span class="muted">{declared.summary}</span>,
   },
   observedColumn('Rate', (observed) => formatRate(observed.ratePerSecond)),
   observedColumn('p50', (observed) => formatDuration(observed.p50Ms)),
@@ -31,7 +31,7 @@ function observedColumn(
   format: (observed: NonNullable<MapEdge['observed']>) => string,
 ): Column<MapEdge> {
   const cell = ({ observed }: MapEdge) => (observed === null ? NONE : format(observed))
-  return { title, width: 78, style: 'number', cell }
+  return { title, width: 70, style: 'number', cell }
 }
 
 function EdgeLink({ edge }: { edge: MapEdge }) {

@@ -21,7 +21,7 @@ export function describeLimits(edges: readonly MapEdge[]): string {
   if (edges[0]?.kind === 'event') return 'at least once'
   const deadlines = edges.flatMap(({ declared }) => declared.deadlineMs ?? [])
   const attempts = Math.max(1, ...edges.flatMap(({ declared }) => declared.maxAttempts ?? []))
-  if (deadlines.length === 0) return 'public HTTP'
+  if (deadlines.length === 0) return 'public route'
   return `≤ ${formatDuration(Math.max(...deadlines))}, ${attempts} ${attempts > 1 ? 'attempts' : 'attempt'}`
 }
 

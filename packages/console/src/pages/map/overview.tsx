@@ -2,7 +2,7 @@
  * The panel below the map while no edge is selected: totals, unhealthy edges and lint findings.
  */
 import type { LiveMap, MapEdge, MapFinding, Observed } from '../../api/types.ts'
-import { StatusBadge, StatusIcon } from '../../components/badge.tsx'
+import { StatusIcon, toneOf } from '../../components/badge.tsx'
 import { EmptyState } from '../../components/empty-state.tsx'
 import { Card, Facts } from '../../components/page.tsx'
 import { formatCount, formatEdge, formatRate } from '../../format.ts'
@@ -64,11 +64,13 @@ function UnhealthyEdges({ edges }: { edges: readonly MapEdge[] }) {
     <ul class="list scrolls">
       {unhealthy.map(({ id, health, healthReason }) => (
         <li key={id}>
-          <StatusBadge status={health} />
+          <StatusIcon status={health} />{' '}
           <div>
+            {' '}
             <a class="row-link" href={urlWith({ edge: id })}>
               {formatEdge(id)}
-            </a>
+            </a>{' '}
+            <span class={`text-${toneOf(health)}`}>is {health}</span>
             <p class="muted">{healthReason}</p>
           </div>
         </li>

@@ -19,8 +19,20 @@ interface Entry {
 
 const isUndone = ({ status }: SagaStep) => status === 'compensating' || status === 'compensated'
 
-function toStepEntry(step: SagaStep, endAtMs: number): Entry {
-  const status = isUndone(step) ? (step.endedAtMs === null ? 'interrupted' : 'done') : step.status
+/** The framework records the saga's `onCompensated` callback as a step with this path. */
+const isCallback = ({ path }: SagaStep) => path === '(onCompensated)'
+
+/** How the step itself ended, regardless of its compensation. */
+function statusOf(step: SagaStep, saga: SagaDetails): string {
+  if (step.status === 'pending') return saga.status === 'running' ? 'pending' : 'not-run'
+  if (!isUndone(step)) return step.status
+  if (step.hasSucceeded || !['call', 'local'].includes(step.kind))
+    return step.endedAtMs === null ? 'interrupted' : 'done'
+  return step.note === null ? 'interrupted' : 'failed'
+}
+
+function toStepEntry(step: SagaStep, saga: SagaDetails, endAtMs: number): Entry {
+  const status = statusOf(step, saga)
   const end = step.endedAtMs ?? (status === 'running' ? endAtMs : step.startedAtMs)
   return { step, isCompensation: false, status, startAtMs: step.startedAtMs, endAtMs: end }
 }
@@ -37,7 +49,15 @@ export function SagaTimeline({ saga }: { saga: SagaDetails }) {
   const isFinished = saga.status === 'completed' || saga.status === 'compensated'
   const endAtMs = Math.max(saga.updatedAtMs, isFinished ? 0 : nowAtMs)
   const axis = { startAtMs: saga.startedAtMs, lengthMs: Math.max(1, endAtMs - saga.startedAtMs) }
-  const undone = saga.steps.filter((step) => isUndone(step) && step.compensation !== null)
+  const steps = saga.steps.map((step) => toStepEntry(step, saga, endAtMs))
+  const compensations = [
+    ...saga.steps
+      .filter((step) => isUndone(step) && step.compensation !== null)
+      .toReversed()
+      .map((step) => toCompensationEntry(step, endAtMs)),
+    ...steps.filter(({ step }) => isCallback(step)),
+  ]
+  const toRow = (entry: Entry) => <Row key={entry.step.path} entry={entry} axis={axis} />
   return (
     <Card class="saga-timeline">
       <div class="step-row span-heading">
@@ -49,21 +69,13 @@ export function SagaTimeline({ saga }: { saga: SagaDetails }) {
           <span>{formatDuration(axis.lengthMs)}</span>
         </span>
       </div>
-      <ol>
-        {saga.steps.map((step) => (
-          <Row key={step.path} entry={toStepEntry(step, endAtMs)} axis={axis} />
-        ))}
-      </ol>
-      {undone.length > 0 && (
+      <ol>{steps.filter(({ step }) => !isCallback(step)).map(toRow)}</ol>
+      {compensations.length > 0 && (
         <>
           <div class="step-row span-heading">
             <h2>Compensations</h2>
           </div>
-          <ol>
-            {undone.toReversed().map((step) => (
-              <Row key={step.path} entry={toCompensationEntry(step, endAtMs)} axis={axis} />
-            ))}
-          </ol>
+          <ol>{compensations.map(toRow)}</ol>
         </>
       )}
     </Card>
@@ -83,7 +95,7 @@ function Row({ entry, axis }: { entry: Entry; axis: { startAtMs: number; lengthM
       <span class="step-name">
         <strong>{step.path}</strong>
         <span class="mono muted truncate">
-          {isCompensation ? step.compensation : (step.callee ?? step.kind)}
+          {isCompensation ? step.compensation : (step.callee ?? step.kind.replace('unknown', ''))}
         </span>
         {step.isPivot && <Badge>pivot</Badge>}
       </span>

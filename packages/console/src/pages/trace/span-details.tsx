@@ -12,8 +12,11 @@ import { remainingMs } from './span-tree.ts'
 /** Each attribute links to the other traces that have the same value. */
 export function SpanDetails({ trace, span }: { trace: Trace; span: Span }) {
   const { edge, links } = span
+  const { 'error.type': error, 'holdfast.outcome': outcome } = span.attributes
   const leftMs = remainingMs(span)
   const facts = {
+    ...(error !== undefined && { Error: <span class="mono text-bad">{error}</span> }),
+    ...(outcome !== undefined && { Outcome: outcome }),
     Service: <ServiceName name={span.service} />,
     Kind: span.kind,
     Start: `+${formatDuration(span.startAtMs - trace.startAtMs)}`,

@@ -36,6 +36,10 @@ export function Waterfall({ trace, selected }: { trace: Trace; selected: Span | 
       {trace.services.map((name) => (
         <ServiceName key={name} name={name} />
       ))}
+      <span>
+        <span class="span-deadline ends deadline-key" />
+        deadline
+      </span>
       <label class="row">
         <input type="checkbox" checked={isSqlShown} onChange={() => setSqlShown(!isSqlShown)} />
         Show SQL ({sqlCount})
@@ -122,18 +126,20 @@ function Row({ trace, row, isSelected, isCollapsed, onToggle }: RowProps) {
 }
 
 function Bar({ trace, span }: { trace: Trace; span: Span }) {
-  const percent = (ms: number) => `${(100 * ms) / (trace.durationMs || 1)}%`
   const offsetMs = span.startAtMs - trace.startAtMs
-  const deadlineMs = offsetMs + (remainingMs(span) ?? Infinity)
+  const roomMs = trace.durationMs - offsetMs
+  const leftMs = remainingMs(span)
+  const percent = (ms: number) => `${(100 * ms) / (trace.durationMs || 1)}%`
+  const extent = (ms: number) => ({ left: percent(offsetMs), width: percent(Math.min(ms, roomMs)) })
   return (
     <span class="span-track">
-      <span
-        class={`span-bar ${span.status}`}
-        style={{ left: percent(offsetMs), width: percent(span.durationMs) }}
-      />
-      {deadlineMs <= trace.durationMs && (
-        <span class="span-deadline" style={{ left: percent(deadlineMs) }} />
+      {leftMs !== null && (
+        <span
+          class={leftMs <= roomMs ? 'span-deadline ends' : 'span-deadline'}
+          style={extent(leftMs)}
+        />
       )}
+      <span class={`span-bar ${span.status}`} style={extent(span.durationMs)} />
     </span>
   )
 }
