@@ -105,6 +105,7 @@ function toStep(
     path,
     kind: step?.kind ?? 'unknown',
     status: record?.status ?? 'pending',
+    hasSucceeded: (step?.kind === 'call' ? record?.hasSucceeded : record?.mayHaveEffect) ?? false,
     isPivot: step?.phase === 'pivot',
     callee: step?.kind === 'call' ? step.call.callee : null,
     compensation: undo ?? (isLocallyUndone ? 'local' : null),
