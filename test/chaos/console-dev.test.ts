@@ -78,14 +78,12 @@ test('the console of holdfast dev', async (t) => {
       assert.equal((await dev.send('POST /api/operations/send', { ...example, path })).status, 400)
   })
 
-  await t.test('a partition fails a call, which is counted even if it is not sampled', async () => {
+  await t.test('a partition fails a call, and the edge leads to its trace', async () => {
     await dev.call('POST /api/faults/set', { edge: CALL, fault: { kind: 'partition' } })
-    const unsampled = await post('/buy', 'p1', {
-      traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-00`,
-    })
+    const first = await post('/buy', 'p1')
     const { traceId } = await post('/buy', 'p2')
 
-    assert.ok(unsampled.status >= 500)
+    assert.ok(first.status >= 500)
     await eventually(async () => {
       const { health, observed, failedTraceId } = await edgeOf(CALL)
       assert.deepEqual(
@@ -93,7 +91,6 @@ test('the console of holdfast dev', async (t) => {
         ['failing', 3, 2, traceId],
       )
     })
-    assert.equal((await dev.send('GET /api/trace', { traceId: unsampled.traceId })).status, 404)
     const [slo] = (await dev.call('GET /api/slos')).slos
     assert.deepEqual([slo?.total, slo?.bad], [3, 2])
   })

@@ -20,7 +20,7 @@ const prices = contract('prices', { get: query({ input: Empty, output: z.int() }
 const shop = contract('shop', {
   show: query({ input: Empty, output: z.int(), http: { route: 'GET /show' } }),
 })
-const toPrices = edge(prices, { deadline: '1s', breaker: { minCalls: 4 } })
+const toPrices = edge(prices, { deadline: '1s', ops: { get: { breaker: { minCalls: 4 } } } })
 const shopService = service(shop, noDatabase, {
   uses: [toPrices],
   authorize: { show: 'anyone' },

@@ -44,23 +44,28 @@ export interface Routes {
   'GET /api/timeline': Route<TimeWindow & { kind?: TimelineKind }, { entries: TimelineEntry[] }>
 }
 
+/** The types of one route. */
 export interface Route<Parameters, Response> {
   readonly parameters: Parameters
   readonly response: Response
 }
 
+/** The parameters of a route that has none. */
 export type NoParameters = Record<string, never>
 
+/** The body of a failure. */
 export interface ApiError {
   /** What happened and how to fix it. */
   readonly error: string
 }
 
+/** Selects a period that ends now. */
 export interface TimeWindow {
   /** How far to look back, at most 31 days. The default is 60,000, or a day for the timeline. */
   readonly windowMs?: number
 }
 
+/** Selects one page of a list. */
 export interface Paging {
   /** The `next` of the previous page. */
   readonly cursor?: string
@@ -68,6 +73,7 @@ export interface Paging {
   readonly limit?: number
 }
 
+/** One page of a list. */
 export interface Page<Item> {
   readonly items: Item[]
   /** `null` on the last page. */
@@ -80,11 +86,13 @@ export interface Gathered {
   readonly unavailable: { readonly service: string; readonly error: string }[]
 }
 
+/** The parameters that every change to a service accepts. */
 export interface Change {
   /** Recorded in the audit log. */
   readonly reason?: string
 }
 
+/** The response to a change. */
 export interface ChangeResult {
   /** A sentence for the user, such as `Redrove 3 dead letters.` */
   readonly message: string
@@ -92,6 +100,7 @@ export interface ChangeResult {
 
 // Status
 
+/** The state of the console itself. */
 export interface Status {
   readonly system: string
   readonly mode: 'dev' | 'attached'
@@ -143,6 +152,7 @@ export interface Instance {
 
 // Map
 
+/** A position on the map, in pixels. */
 export interface Point {
   readonly x: number
   readonly y: number
@@ -168,6 +178,7 @@ export interface LiveMap {
   readonly findings: MapFinding[]
 }
 
+/** A service, or something else that calls or is called. */
 export interface MapNode {
   readonly name: string
   /** The one `public` node stands for the users of the public routes. */
@@ -229,7 +240,7 @@ export interface MapEdge {
   readonly healthReason: string | null
   /** The worst state among the instances. */
   readonly breaker: 'closed' | 'half-open' | 'open' | null
-  /** Of all events from the source to the target. `null` unless it is an event. */
+  /** The undelivered events. `null` unless it is an event. */
   readonly backlog: { readonly lagMs: number; readonly deadLetters: number } | null
   /** The most recent stored trace in the window in which the edge failed. */
   readonly failedTraceId: string | null
@@ -261,6 +272,7 @@ export interface SeriesPoint {
   readonly p99Ms: number | null
 }
 
+/** A problem that `holdfast map` finds in the declarations. */
 export interface MapFinding {
   readonly code: string
   readonly severity: 'error' | 'warning' | 'note'
@@ -269,6 +281,7 @@ export interface MapFinding {
   readonly fix: string
 }
 
+/** A fault on one edge. */
 export type Fault =
   /** Delays each request by 1 to 60,000 ms. */
   | { readonly kind: 'latency'; readonly delayMs: number }
@@ -308,6 +321,7 @@ export interface TraceSummary {
   readonly services: string[]
 }
 
+/** A trace with its spans and log lines. */
 export interface Trace extends TraceSummary {
   /** By start time, at most 2,000. A parent can be missing. */
   readonly spans: Span[]
@@ -317,8 +331,10 @@ export interface Trace extends TraceSummary {
   readonly linked: TraceSummary[]
 }
 
+/** The value of a span's attribute. */
 export type AttributeValue = string | number | boolean
 
+/** One finished span. */
 export interface Span {
   readonly traceId: string
   readonly spanId: string
@@ -339,6 +355,7 @@ export interface Span {
   readonly links: readonly { readonly traceId: string; readonly spanId: string }[]
 }
 
+/** The severity of a log line. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal'
 
 /** Lines are listed newest first. */
@@ -350,6 +367,7 @@ export interface LogQuery extends Paging {
   readonly traceId?: string
 }
 
+/** One stored log line. */
 export interface LogLine {
   readonly id: number
   readonly atMs: number
@@ -366,12 +384,14 @@ export interface LogLine {
 
 // Sagas
 
+/** Identifies one saga. */
 export interface SagaRef {
   readonly service: string
   readonly name: string
   readonly id: string
 }
 
+/** `unmatched` means that events have arrived for a saga that has not started. */
 export type SagaStatus = 'running' | 'compensating' | 'completed' | 'compensated' | 'unmatched'
 
 /** Sagas are listed by start time, newest first. */
@@ -382,6 +402,7 @@ export interface SagaQuery extends Paging {
   readonly status?: SagaStatus | 'unfinished' | 'stuck' | 'paused'
 }
 
+/** One line of a list of sagas. */
 export interface SagaSummary extends SagaRef {
   readonly status: SagaStatus
   readonly key: string
@@ -396,6 +417,7 @@ export interface SagaSummary extends SagaRef {
   readonly wakeAtMs: number | null
 }
 
+/** A saga with its steps and its audit entries. */
 export interface SagaDetails extends SagaSummary {
   /** One sentence that says what the saga waits for, or how it ended. */
   readonly explanation: string
@@ -414,6 +436,7 @@ export interface SagaDetails extends SagaSummary {
   }[]
 }
 
+/** One step of a saga, or one iteration of a step in a loop. */
 export interface SagaStep {
   /** The name, with loop indexes, such as `reserve[2]`. */
   readonly path: string
@@ -450,8 +473,9 @@ export interface SagaStep {
 
 // Dead letters
 
+/** The dead letters of one event type that have the same cause. */
 export interface DeadLetterGroup {
-  /** The producer, whose outbox holds the letters. */
+  /** The service whose database holds the letters. */
   readonly service: string
   /** Such as `orders>inventory`. */
   readonly edge: string
@@ -474,12 +498,14 @@ export interface DeadLetterSelection {
   readonly id?: string
 }
 
+/** What a redrive would do. */
 export interface DeadLetterPreview {
   /** The number of letters that a redrive would deliver again. */
   readonly count: number
   readonly letters: DeadLetter[]
 }
 
+/** An event whose delivery is no longer retried. */
 export interface DeadLetter {
   readonly id: string
   readonly event: string
@@ -496,10 +522,10 @@ export interface DeadLetter {
 
 // Leaders, schedules, SLOs and unknown outcomes
 
+/** A declared leader and its lease. */
 export interface Leader {
   readonly service: string
   readonly name: string
-  /** `unknown` if etcd grants the lease and no reachable instance holds it. */
   readonly state: 'held' | 'vacant' | 'unknown'
   readonly holder: string | null
   /** The fencing token. */
@@ -512,6 +538,7 @@ export interface Leader {
   readonly changedAtMs: number | null
 }
 
+/** A schedule and its progress. */
 export interface Schedule {
   readonly service: string
   readonly name: string
@@ -525,6 +552,7 @@ export interface Schedule {
   readonly lastError: string | null
 }
 
+/** A service level objective and its error budget. */
 export interface Slo {
   readonly id: string
   readonly service: string
@@ -547,6 +575,7 @@ export interface Slo {
   readonly history: { readonly atMs: number; readonly total: number; readonly bad: number }[]
 }
 
+/** One burn-rate alert of an objective. */
 export interface SloAlert {
   readonly severity: string
   readonly longWindowMs: number
@@ -575,6 +604,7 @@ export interface UnknownOutcome {
 
 // API explorer
 
+/** A command or a query. */
 export interface Operation {
   /** Such as `orders.place`. */
   readonly id: string
@@ -603,18 +633,20 @@ export interface ExplorerRequest {
   readonly body?: string
 }
 
+/** The response of the public port. */
 export interface ExplorerResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   /** The first 256 KiB. */
   readonly body: string
   readonly durationMs: number
-  /** The trace appears within a few seconds, if it is sampled. */
+  /** Empty if no service handled the request. A sampled trace appears within a few seconds. */
   readonly traceId: string
 }
 
 // Timeline
 
+/** What a timeline entry is about. */
 export type TimelineKind =
   | 'deploy'
   | 'instance'
@@ -627,6 +659,7 @@ export type TimelineKind =
   /** A change by an operator. These entries are the audit log. */
   | 'operator'
 
+/** One thing that happened. */
 export interface TimelineEntry {
   readonly atMs: number
   readonly kind: TimelineKind

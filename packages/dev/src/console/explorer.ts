@@ -49,7 +49,7 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
       const example = found && buildExample(context, { ...found, document }, sampleOf)
       const user = requiresAuthentication ? context.userHeaders?.() : undefined
       return {
-        ...{ id, service: service.name, name, kind, requiresAuthentication },
+        id, service: service.name, name, kind, requiresAuthentication,
         description: http?.summary ?? http?.description ?? null,
         route: found?.route ?? null,
         input: toJsonSchema(operation.input, 'input') ?? null,
@@ -130,21 +130,19 @@ export function parseExplorerRequest(
   return { method, path, headers: Object.fromEntries(entries), ...(body === '' ? {} : { body }) }
 }
 
-/** Sends a request as a sampled trace, unless it has its own `traceparent`. @throws RequestError */
+/** Sends a request to the public port. @throws RequestError */
 export async function sendRequest(
   { world }: ConsoleContext,
   origin: string,
   { method, path, headers, body }: ExplorerRequest,
 ): Promise<ExplorerResponse> {
-  const { clock, timers, random, network } = world
-  const traceparent =
-    headers['traceparent'] ?? `00-${randomHex(random, 16)}-${randomHex(random, 8)}-01`
+  const { clock, timers, network } = world
   const startedMs = clock.monotonicMs()
   const timed = withDeadline(timers, TIMEOUT_MS, () => new Error('the request timed out'))
   try {
     const response = await network.send(origin, {
-      ...{ method, path, signal: timed.signal, responseBytesMax: RESPONSE_BYTES_MAX },
-      headers: { ...headers, traceparent },
+      method, path, signal: timed.signal, responseBytesMax: RESPONSE_BYTES_MAX,
+      headers,
       body: body === undefined ? undefined : new TextEncoder().encode(body),
     })
     return {
@@ -152,7 +150,7 @@ export async function sendRequest(
       headers: response.headers,
       body: new TextDecoder().decode(response.body.subarray(0, SHOWN_BYTES_MAX)),
       durationMs: clock.monotonicMs() - startedMs,
-      traceId: (response.headers['traceparent'] ?? traceparent).split('-')[1] ?? '',
+      traceId: (response.headers['traceparent'] ?? '').split('-')[1] ?? '',
     }
   } catch (error) {
     throw new RequestError(502, messageOf(error))

@@ -25,9 +25,10 @@ export function toEntry(entry: NewEntry): TimelineEntry {
 /** Stores an entry. One with the same `key` as an earlier entry only updates its message. */
 export function addEntry(storage: Storage, entry: NewEntry, key: string | null = null): void {
   const { atMs, kind, severity, service, message, actor, traceId } = toEntry(entry)
+  const values = [key, atMs, kind, severity, service, message.slice(0, 2_000), actor, traceId]
   storage.run(
     'insert into entry values (null, ?, ?, ?, ?, ?, ?, ?, ?) on conflict do update set message = excluded.message',
-    ...[key, atMs, kind, severity, service, message.slice(0, 2_000), actor, traceId],
+    ...values,
   )
 }
 

@@ -70,7 +70,7 @@ function shorten(value: AttributeValue): AttributeValue {
 function edgeOf({ kind, attributes }: FinishedSpan): string | null {
   const { 'holdfast.edge': edge, 'messaging.destination.name': event } = attributes
   if (typeof edge === 'string') return typeof event === 'string' ? eventSeries(edge, event) : edge
-  const isPublic = kind === 'server' && attributes['holdfast.caller'] === 'anonymous'
+  const isPublic = kind === 'server' && 'http.route' in attributes
   return isPublic ? `public>${String(attributes['holdfast.operation'])}` : null
 }
 
