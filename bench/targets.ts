@@ -20,7 +20,8 @@ export const targets: readonly Target[] = [
     bound: { atMost: 1.25 },
   },
   {
-    description: 'CPU per call with 10% tracing, metrics and logs, relative to Fastify with the same',
+    description:
+      'CPU per call with 10% tracing, metrics and logs, relative to Fastify with the same',
     benchmark: 'call',
     metric: 'cpuUs',
     subject: 'holdfast, telemetry',

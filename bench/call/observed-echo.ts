@@ -45,9 +45,15 @@ export async function startObservedServer(collector: string): Promise<number> {
 }
 
 /** Returns a function that makes one call. */
-export async function observedClient(port: string, collector: string): Promise<() => Promise<unknown>> {
+export async function observedClient(
+  port: string,
+  collector: string,
+): Promise<() => Promise<unknown>> {
   const { tracer, onTelemetry } = await openTelemetry(both, caller, collector)
   const resolve = (): string => `http://127.0.0.1:${port}`
-  const call = createClient({ world: nodeWorld(httpNetwork()), resolve, name: 'bench', onTelemetry }, tracer)
+  const call = createClient(
+    { world: nodeWorld(httpNetwork()), resolve, name: 'bench', onTelemetry },
+    tracer,
+  )
   return () => call(toEcho.call, request)
 }

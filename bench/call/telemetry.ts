@@ -5,7 +5,11 @@
 import { Instruments } from '../../packages/holdfast/src/adapters/telemetry/instruments.ts'
 import { createRecorder, MemorySink } from '../../packages/holdfast/src/metrics/index.ts'
 import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
-import type { LogSink, TelemetryListener, Tracer } from '../../packages/holdfast/src/telemetry/index.ts'
+import type {
+  LogSink,
+  TelemetryListener,
+  Tracer,
+} from '../../packages/holdfast/src/telemetry/index.ts'
 
 /** What a server or a client needs to report its work. */
 export interface Telemetry {
@@ -15,7 +19,11 @@ export interface Telemetry {
 }
 
 /** Sets up one service as `serve` does in production. */
-export async function openTelemetry(system: System, service: Service, collector: string): Promise<Telemetry> {
+export async function openTelemetry(
+  system: System,
+  service: Service,
+  collector: string,
+): Promise<Telemetry> {
   const instruments = new Instruments({
     environment: {
       NODE_ENV: 'production',

@@ -89,7 +89,11 @@ export const servers = {
   async 'fastify + undici, telemetry'(_port, _database, collector) {
     const { fastify } = instrument(collector)('fastify')
     // Both subjects write one line per request, from the handler.
-    const app = fastify({ keepAliveTimeout: KEEP_ALIVE_MS, logger: true, disableRequestLogging: true })
+    const app = fastify({
+      keepAliveTimeout: KEEP_ALIVE_MS,
+      logger: true,
+      disableRequestLogging: true,
+    })
     const schema = { body: requestSchema, response: { 200: responseSchema } }
     app.post('/call', { schema }, async (request) => {
       request.log.info({ id: request.body.id }, 'echo')

@@ -58,7 +58,15 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
-    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer', 'nginx', 'prometheus'] as const
+    [
+      'nats-server',
+      'redis-server',
+      'etcd-server',
+      'chromium',
+      'pgbouncer',
+      'nginx',
+      'prometheus',
+    ] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
