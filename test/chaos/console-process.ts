@@ -53,7 +53,9 @@ export async function startCommand(
     })
   }
   return {
-    origin, token, send,
+    origin,
+    token,
+    send,
     async call(route, parameters) {
       const response = await send(route, parameters)
       const text = await response.text()

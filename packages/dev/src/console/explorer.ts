@@ -49,7 +49,11 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
       const example = found && buildExample(context, { ...found, document }, sampleOf)
       const user = requiresAuthentication ? context.userHeaders?.() : undefined
       return {
-        id, service: service.name, name, kind, requiresAuthentication,
+        id,
+        service: service.name,
+        name,
+        kind,
+        requiresAuthentication,
         description: http?.summary ?? http?.description ?? null,
         route: found?.route ?? null,
         input: toJsonSchema(operation.input, 'input') ?? null,
@@ -141,7 +145,10 @@ export async function sendRequest(
   const timed = withDeadline(timers, TIMEOUT_MS, () => new Error('the request timed out'))
   try {
     const response = await network.send(origin, {
-      method, path, signal: timed.signal, responseBytesMax: RESPONSE_BYTES_MAX,
+      method,
+      path,
+      signal: timed.signal,
+      responseBytesMax: RESPONSE_BYTES_MAX,
       headers,
       body: body === undefined ? undefined : new TextEncoder().encode(body),
     })

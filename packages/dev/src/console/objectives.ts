@@ -161,7 +161,10 @@ function readSamples(
      union all
      select min(at + step, ?4), count - errors, errors from tally
      where step = ${MINUTE_MS} and series = ?1 and at >= ?3`,
-    `slo ${name}`, nowMs - windowMs, splitMs, nowMs,
+    `slo ${name}`,
+    nowMs - windowMs,
+    splitMs,
+    nowMs,
   )
   const overdue = storage.all<ObjectiveSample>(
     `select min(at + ${MINUTE_MS}, ?) as atMs, 0 as good, 0 as bad, events as overdue from overdue where objective = ?`,

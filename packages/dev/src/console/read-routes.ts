@@ -183,7 +183,9 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
   const nowAtMs = world.clock.wallMs()
   const sum = (counts: readonly number[]): number => counts.reduce((total, each) => total + each, 0)
   return {
-    actor, nowAtMs, publicOrigin,
+    actor,
+    nowAtMs,
+    publicOrigin,
     system: system.name,
     mode: faults === undefined ? 'attached' : 'dev',
     isReadOnly: isReadOnly(context),

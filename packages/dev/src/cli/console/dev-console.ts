@@ -75,7 +75,11 @@ export async function serveWithConsole(
     })
     await sources.fleet.catchUp()
     const { url, close } = await startConsole(sources, {
-      token, ports, faults, actor: userName(), isReadOnly: false,
+      token,
+      ports,
+      faults,
+      actor: userName(),
+      isReadOnly: false,
       publicOrigin: toLocalOrigin(running.origin),
       userHeaders: hasDevIssuer ? userHeaders : undefined,
     })

@@ -63,7 +63,11 @@ export function addPoll(storage: Storage, url: string, result: PollResult): void
       addEvent(storage, event, instanceName(instance.id))
     storage.run(
       'insert or replace into instance values (?, ?, ?, ?, ?, ?, ?, ?)',
-      instance.id, url, instance.release, instance.services.join(' '), instance.startedAtMs,
+      instance.id,
+      url,
+      instance.release,
+      instance.services.join(' '),
+      instance.startedAtMs,
       Math.max(nowMs, stored?.lastSeenAtMs ?? 0),
       Number(isStopped || stored?.isStopped === true),
       JSON.stringify(cursors),
