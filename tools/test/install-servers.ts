@@ -13,8 +13,8 @@ export function installServers(servers: readonly Server[]): void {
     // NATS is not on conda-forge, but its Debian package works without being installed.
     const isInCondaForge = !['nats-server', 'chromium', 'prometheus'].includes(server)
     const isInstalled =
-      // Installing the package would start a system service.
-      (server === 'prometheus' && unpackDebianPackage(server)) ||
+      // Installing these packages would start a system service.
+      ((server === 'nginx' || server === 'prometheus') && unpackDebianPackage(server)) ||
       installWithApt(server) ||
       (server === 'nats-server' && unpackDebianPackage(server)) ||
       (isInCondaForge && installFromCondaForge(server))
@@ -28,11 +28,12 @@ export function installServers(servers: readonly Server[]): void {
   }
 }
 
-function installWithApt(server: Server): boolean {
+/** Installs a Debian package. Returns false if that fails. */
+export function installWithApt(name: string): boolean {
   const sudo = process.getuid?.() === 0 ? [] : ['sudo', '--non-interactive']
   const apt = [...sudo, 'env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq']
   return (
-    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', server])
+    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', name])
   )
 }
 
@@ -78,8 +79,10 @@ if (import.meta.main) {
     ...postgresServers(),
     'nats-server',
     'redis-server',
+    'pgbouncer',
     'etcd-server',
     'chromium',
+    'nginx',
     'prometheus',
   ] as const
   installServers(servers)

@@ -15,8 +15,10 @@ export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
   | 'nats-server'
   | 'redis-server'
+  | 'pgbouncer'
   | 'etcd-server'
   | 'chromium'
+  | 'nginx'
   | 'prometheus'
 
 const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'

@@ -19,6 +19,9 @@ const TEST_GLOBS = [
   'tools/**/*.test.ts',
 ]
 
+/** Runs a whole cluster. It needs the machine to itself, so it runs only when it is named. */
+export const CLUSTER_TEST = 'test/failures/simulation-gap.test.ts'
+
 /** `unit` is `npm test`, and `integration` is `npm run test:integration`. */
 export type Suite = 'unit' | 'integration'
 
@@ -27,14 +30,7 @@ export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need =
-  | 'engines'
-  | 'postgres'
-  | 'nats-server'
-  | 'redis-server'
-  | 'etcd-server'
-  | 'chromium'
-  | 'prometheus'
+type Need = 'engines' | 'postgres' | Server
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -42,10 +38,12 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['databases.ts', /\b(postgres|freshPostgresUrl)\b/, 'postgres'],
   ['broker-rig.ts', /\b(Rig|failureOfStart)\b/, 'postgres'],
   ['postgres-server.ts', /./, 'postgres'],
+  ['pgbouncer.ts', /./, 'pgbouncer'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
+  ['nginx-server.ts', /./, 'nginx'],
   ['prometheus-server.ts', /./, 'prometheus'],
 ]
 
@@ -58,9 +56,9 @@ export function allTestFiles(): readonly string[] {
 /** The runs of a file in a suite: none, one, or one for each PostgreSQL version. */
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
-  const isChaos = file.startsWith('test/chaos/')
+  const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
-    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'prometheus'] as const
+    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer', 'nginx', 'prometheus'] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {
@@ -71,7 +69,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []
   }
   // Tests of a broker or the browser are slow and are not about the database, so one PostgreSQL version is enough for them.
-  return postgresServers()
+  const direct = postgresServers()
     .slice(0, others.length > 0 ? 1 : undefined)
     .map((server) => ({
       file,
@@ -80,6 +78,23 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       isIsolated: isChaos,
       servers: [server, ...others],
     }))
+  return [
+    ...direct,
+    ...(DATABASE_CONFORMANCE.test(file) ? direct.slice(0, 1).flatMap(variantsOf) : []),
+  ]
+}
+
+/** The files that also run through PgBouncer, and with a restricted role in a shared database. */
+const DATABASE_CONFORMANCE =
+  /^test\/conformance\/(database(-values|-concurrency)?|inbox|lease-store)\.test\.ts$/
+
+function variantsOf(job: SuiteJob): readonly SuiteJob[] {
+  return (['pgbouncer', 'restricted'] as const).map((access) => ({
+    ...job,
+    label: `${job.file} (${access})`,
+    env: { ...job.env, TEST_DATABASE_ACCESS: access },
+    servers: access === 'pgbouncer' ? [...job.servers, access] : job.servers,
+  }))
 }
 
 /** Follows the file's imports through the helper modules under `test/`. */

@@ -128,11 +128,10 @@ export function buildCluster(options: ClusterOptions): Cluster {
       scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
       options.onTelemetry?.(event)
     }
-  const shared = { replicas, discovery, createTelemetryListener, ready, started, observers: options }
+  const shared = { replicas, discovery, createTelemetryListener, ready, started }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
-    const hasProgram = databaseUsers.some((each) => 'program' in each)
-    const server = createDatabaseServer(options, prepared, { users, hasProgram })
+    const server = createDatabaseServer(options, prepared, { users, databaseUsers })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
@@ -200,10 +199,15 @@ function createDatabaseServer(
   { name, postgres }: Pick<PreparedDatabase, 'name' | 'postgres'>,
   {
     users,
-    hasProgram,
-  }: { readonly users: readonly (readonly Process[])[]; readonly hasProgram: boolean },
+    databaseUsers,
+  }: {
+    readonly users: readonly (readonly Process[])[]
+    readonly databaseUsers: readonly DatabaseUser[]
+  },
 ): DatabaseServer {
   const { seed, scheduler, faults } = clusterOptions
+  const hasProgram = databaseUsers.some((each) => 'program' in each)
+  const isSynchronous = databaseUsers.some(needsQuorum)
   const onCommit = (ordinal: number, client: Incarnation): void => {
     clusterOptions.onCommit()
     const serviceIndex = Math.floor(
@@ -222,8 +226,13 @@ function createDatabaseServer(
     clockError: chooseClockError(`db:${name}`, clusterOptions),
     onCommit,
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
-    ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
+    isSynchronous,
+    ...((hasProgram || isSynchronous) && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
+}
+
+function needsQuorum(user: DatabaseUser): boolean {
+  return 'service' in user && user.service.db.durability === 'quorum'
 }
 
 /** PostgreSQL's default `max_connections`. An unmodified program's pool applies its own limit. */
@@ -256,7 +265,6 @@ interface ServiceEnvironment {
   readonly replicas: readonly Replica[]
   readonly discovery: SimulatedDiscovery
   readonly createTelemetryListener: Cluster['createTelemetryListener']
-  readonly observers: InstrumentOptions
   readonly ready: WeakSet<Incarnation>
   readonly started: WeakMap<Incarnation, Stoppable>
 }
@@ -267,7 +275,8 @@ function createMain(
   clusterOptions: Pick<
     ClusterOptions,
     'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
-  >,
+  > &
+    InstrumentOptions,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules, access } = clusterOptions
@@ -279,7 +288,14 @@ function createMain(
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
     const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
-    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
+    return createServiceMain({
+      versionOf,
+      observers: clusterOptions,
+      broker,
+      access,
+      ...sources,
+      ...environment,
+    })
   }
   return createProgramMain({
     service: tenant.program,
@@ -294,6 +310,7 @@ function createServiceMain(
   options: ServiceEnvironment &
     Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
+      readonly observers: InstrumentOptions
     },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
@@ -313,7 +330,12 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      ...createInstruments(options.observers, incarnation, service.name, createTelemetryListener(name)),
+      ...createInstruments(
+        options.observers,
+        incarnation,
+        service.name,
+        createTelemetryListener(name),
+      ),
       access: options.access,
       broker: options.broker?.connect(incarnation),
       environment: {

@@ -2,7 +2,13 @@
  * The options and result types of a simulation.
  */
 import type { Environment, Override } from 'holdfast'
-import type { Duration, LogListener, SpanListener, System, TelemetryListener } from 'holdfast/internal'
+import type {
+  Duration,
+  LogListener,
+  SpanListener,
+  System,
+  TelemetryListener,
+} from 'holdfast/internal'
 import type { BrokerMode } from './network/broker.ts'
 import type { Checks } from './invariants/invariants.ts'
 import type { FaultTargets, FaultCoverage } from './faults/coverage.ts'
@@ -163,7 +169,10 @@ export interface SimulateOptions {
    * '200ms' }`. The `failover` fault promotes the standby and can lose the most recent acknowledged
    * commits.
    *
-   * @defaultValue none, so commits are never lost
+   * A database with `durability: 'quorum'` always has a synchronous standby. For it, the value is the
+   * longest time for which the standby is unreachable, and defaults to 8 s.
+   *
+   * @defaultValue none, so acknowledged commits are never lost
    */
   readonly standby?: Readonly<Record<string, Duration>>
   /**
@@ -220,7 +229,7 @@ export interface SimulateOptions {
    * Receives every telemetry event from the services and the workload, in order of simulated time.
    */
   readonly onTelemetry?: TelemetryListener
-  /** Receives every span of the services. It does not change the run. @defaultValue none */
+  /** Receives every span of the services. It changes `traceHash`, but no outcome. @defaultValue none */
   readonly onSpan?: SpanListener
   /** Receives every log line of the services. It does not change the run. @defaultValue none */
   readonly onLog?: LogListener

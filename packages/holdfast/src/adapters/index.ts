@@ -10,11 +10,20 @@ export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'
 export { withHeaders } from './http/with-headers.ts'
+export { inspectCertificate, inspectNats } from './inspect.ts'
 export { natsGuarantees } from './nats/guarantees.ts'
-export { connectService, missingDatabaseError, nodeWorld, outbox } from './node.ts'
+export {
+  connectService,
+  missingDatabaseError,
+  nodeWorld,
+  outbox,
+  postgresOptionsOf,
+} from './node.ts'
 export { pgliteManifest, pgliteVersion } from './pglite/locate-package.ts'
 export { connectPglite } from './pglite/pglite.ts'
 export { connectPostgres, ensureDatabase } from './postgres/pool.ts'
+export type { DatabaseCredentials } from './postgres/credentials.ts'
+export { detectPoolerMode, type PoolerMode } from './postgres/pooler-mode.ts'
 export { REDIS_STREAMS } from './redis/guarantees.ts'
 export { createServiceHost } from './service-host.ts'
 export { serve, type ServeOptions } from './serve.ts'
@@ -31,5 +40,6 @@ export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
 export { wrap } from './wrap/wrap.ts'
 export { generateNatsPermissions } from './nats/permissions.ts'
 export { generateRedisPermissions } from './redis/permissions.ts'
+export { installExtensions, librariesFor } from './pglite/extensions.ts'
 export { createClient } from './client.ts'
 export type { InstrumentListeners } from './telemetry/instruments.ts'

@@ -22,6 +22,8 @@ import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { openMetrics } from './metrics/open-metrics.ts'
 import { connectService, nodeWorld } from './node.ts'
+import { importOptional } from './optional-module.ts'
+import type { DatabaseCredentials } from './postgres/credentials.ts'
 import { openServiceNetworks } from './service-networks.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
@@ -72,6 +74,16 @@ export interface ServeOptions extends InstrumentListeners {
    */
   readonly etcd?: EtcdOptions
   /**
+   * Returns the current database credentials of a service. It is called before each new connection,
+   * so it should cache what is expensive. If it fails or is too slow, the connection fails with
+   * HF_DB_UNREACHABLE (effect none).
+   *
+   * @defaultValue `DATABASE_PASSWORD_FILE` or else the URL, which also apply if it returns `undefined`
+   */
+  readonly databaseCredentials?: (
+    service: string,
+  ) => DatabaseCredentials | undefined | Promise<DatabaseCredentials | undefined>
+  /**
    * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
    * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
    * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
@@ -99,8 +111,8 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
 async function start(system: System, options: ServeOptions): Promise<RunningSystem> {
   const { environment = process.env } = options
   const access = options.access ?? environment['HOLDFAST_ACCESS']
-  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
   const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
+  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access, NODE_ENV: nodeEnv }, system)
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
@@ -123,7 +135,7 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
   const world = nodeWorld(wrapNetwork(network))
   const resolvers = createResolvers(config, world)
   try {
-    const metrics = await openMetrics({ system, config, environment, world }, networks)
+    const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
     const adminOrigin = await openAdminPort(admin, config, networks)
     const running = await runSystem({
       system,
@@ -132,8 +144,12 @@ async function start(system: System, options: ServeOptions): Promise<RunningSyst
       config: { ...config, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
       environment,
+      nodeEnv,
       overrides: options.overrides,
-      connect: async (service) => connectService(config, service),
+      connect: async (service) =>
+        connectService(config, service, {
+          credentials: () => options.databaseCredentials?.(service.name),
+        }),
       onTelemetry: metrics.tap(onTelemetry),
       instruments,
       onHostStarted: admin?.addHost,
@@ -168,25 +184,30 @@ async function loadBroker({
   redisUrlsByService,
 }: Config): Promise<BrokerFactory | undefined> {
   if (redisUrl !== undefined) {
-    const { redis } = await import('./redis/redis.ts').catch(notInstalled('@redis/client'))
+    const { redis } = await importBroker<typeof import('./redis/redis.ts')>(
+      'redis',
+      '@redis/client',
+    )
     return (context) =>
       redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl })(context)
   }
   if (natsConfig === undefined) return undefined
   const packages = '@nats-io/transport-node @nats-io/jetstream'
-  const { nats } = await import('./nats/nats.ts').catch(notInstalled(packages))
+  const { nats } = await importBroker<typeof import('./nats/nats.ts')>('nats', packages)
   return (context) => {
     const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
     return nats({ ...natsConfig, servers })(context)
   }
 }
 
-function notInstalled(packages: string): (cause: unknown) => never {
-  return (cause) => {
+async function importBroker<Module>(name: string, packages: string): Promise<Module> {
+  const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
+  const { href } = new URL(`./${name}/${name}.${extension}`, import.meta.url)
+  return importOptional<Module>(href).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'a broker is configured, but its client is not installed',
-      fix: `npm install ${packages}`,
+      fix: `npm install ${packages}. If the program is bundled, import \`${name}\` from 'holdfast/${name}' and pass it to \`serve\` as \`broker\`.`,
       cause,
     })
-  }
+  })
 }

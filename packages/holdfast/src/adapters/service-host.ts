@@ -47,18 +47,24 @@ export function createServiceHost(
   })
   const { onTelemetry, logs } = instruments
   const tracer = instruments.tracerFor(service.name)
-  const inner = createHost({ ...options, onTelemetry, logs, tracer })
+  const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
+  const nodeEnv = read('NODE_ENV')
+  const inner = createHost({ nodeEnv, ...options, onTelemetry, logs, tracer })
   const host: ServiceHost = {
     ...inner,
     async start() {
       await instruments.open()
       await withoutActiveSpan(async () => inner.start())
     },
-    drain: async () => inner.drain().finally(async () => instruments.close()),
+    async drain() {
+      try {
+        await inner.drain()
+      } finally {
+        await instruments.close()
+      }
+    },
   }
-  const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   if (read('HOLDFAST_ALLOW_PLAINTEXT') === 'true') return host
-  const nodeEnv = read('NODE_ENV')
   let nextReportMs = -Infinity
   const handle: WireHandler = async (request) => {
     if (request.caller !== undefined || allowsPlaintext(request.remoteAddress ?? '', nodeEnv))

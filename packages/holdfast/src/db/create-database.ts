@@ -16,8 +16,10 @@ import { type World, sleep } from '../world/index.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
 import type { ConnectionPool, Statement } from './connection.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
+import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { PooledConnection } from './pooled-connection.ts'
 import { databaseError } from './sqlstate.ts'
+import { runStandalone } from './standalone-statement.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
 /** Maximum attempts per transaction. Five consecutive conflicts indicate sustained contention. */
@@ -44,12 +46,15 @@ export function openDatabase(
 }
 
 class PooledDatabase implements Database {
+  readonly '~schema' = DEFAULT_SCHEMA
   readonly exclusive: boolean
+  readonly isServer: boolean
   readonly #connections: ConnectionPool
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
 
   constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>) {
     this.exclusive = connections.exclusive
+    this.isServer = connections.isServer === true
     this.#connections = connections
     this.#world = world
   }
@@ -70,6 +75,11 @@ class PooledDatabase implements Database {
   ): Promise<readonly Rows<unknown>[]> {
     const timeoutMs = options?.timeoutMs ?? QUERY_TIMEOUT_MS_DEFAULT
     return this.#withRetries(timeoutMs, (pooled) => attemptStatements(pooled, statements))
+  }
+
+  async runStandalone(text: string, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
+    assertOutsideTransaction('the database')
+    await runStandalone(await this.#acquire(Deadline.in(this.#world.clock, timeoutMs)), text)
   }
 
   async transaction<T>(

@@ -11,8 +11,14 @@
 import type { Rows, SqlExecutor, TransactionIsolation } from '../model/index.ts'
 import type { Statement } from './connection.ts'
 
-/** Runs statements in an open transaction. */
+/**
+ * Runs Holdfast's statements in an open transaction. The application gets `application` instead.
+ */
 export interface Transaction extends SqlExecutor {
+  /** The schema of Holdfast's tables, which a script must name itself (`qualify`). */
+  readonly schema: string
+  /** Runs the application's statements, which are sent exactly as they are written. */
+  readonly application: SqlExecutor
   /**
    * Runs several statements in order and returns the rows of each. They share one round trip if the
    * connection supports pipelining.
@@ -54,14 +60,26 @@ export interface TransactionOptions {
   readonly isolation?: TransactionIsolation
 }
 
+/** The options of statements outside a transaction. */
+export interface StatementOptions {
+  readonly timeoutMs?: number
+  /**
+   * True if nothing depends on the write surviving a crash, and it does not wait for standbys. It
+   * then needs no quorum. @defaultValue false
+   */
+  readonly isLosable?: boolean
+}
+
 /** Provides access to the database that one service owns. */
 export interface Database {
   readonly exclusive: boolean
+  /** See `ConnectionPool.isServer`. */
+  readonly isServer?: boolean
   /** Runs one statement in its own transaction. `timeoutMs` defaults to 5 s. */
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
-    options?: { readonly timeoutMs?: number },
+    options?: StatementOptions,
   ): Promise<Rows<Row>>
   /**
    * Runs several statements in order and returns the rows of each. `timeoutMs` defaults to 5 s.
@@ -72,8 +90,14 @@ export interface Database {
    */
   queryAll(
     statements: readonly Statement[],
-    options?: { readonly timeoutMs?: number },
+    options?: StatementOptions,
   ): Promise<readonly Rows<unknown>[]>
+  /**
+   * Runs a statement that PostgreSQL refuses in a transaction, such as CREATE INDEX CONCURRENTLY.
+   * It is never retried, because a failure can leave a part of its work behind. Only
+   * migrations need it.
+   */
+  runStandalone?(text: string, options: { readonly timeoutMs: number }): Promise<void>
   /**
    * Runs `work` in a transaction, which commits if `work` returns and rolls back if it throws.
    * After a conflict, `work` is retried from the start if the deadline allows.
@@ -85,5 +109,7 @@ export interface Database {
   listen?(channel: string, onNotification: () => void): (() => void) | undefined
   /** See `ConnectionPool.openDedicated`. Returns `undefined` if the pool does not support it. */
   openDedicated?(): Database | undefined
+  /** Present if writes need a quorum. Commits an empty transaction. @throws HF_DB_NO_QUORUM */
+  verifyQuorum?(): Promise<void>
   close(): Promise<void>
 }

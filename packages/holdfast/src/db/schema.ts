@@ -1,5 +1,6 @@
 /**
- * The tables that Holdfast keeps in a service's database, in the schema `hf`.
+ * The tables that Holdfast keeps in a service's database, in the schema `hf` or the one that
+ * `framework-schema.ts` names.
  *
  * They share the service's database because their rows must commit in the same transaction as the
  * handler's writes. They are migrated in the same way as the service's tables, and before them.
@@ -13,10 +14,10 @@ import { SCHEDULE_TABLE } from './tables/schedule.ts'
 import { SCHEDULE_AUDIT_TABLE } from './tables/schedule-audit.ts'
 import { IDEMPOTENCY_SCOPE_TABLE } from './tables/idempotency-scope.ts'
 import { LEADER_TABLES } from './tables/leader.ts'
+import { RECOVERY_TABLES } from './tables/recovery.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
-create schema if not exists hf;
 create table if not exists hf.migration (
   scope      text        not null,
   number     int         not null,
@@ -152,5 +153,6 @@ create trigger publish after insert or delete or truncate or update of edge, eve
   { number: 4, name: 'cancelable_event', sql: CANCELABLE_EVENT_TABLE },
   { number: 5, name: 'leader', sql: LEADER_TABLES },
   { number: 6, name: 'idempotency_scope', sql: IDEMPOTENCY_SCOPE_TABLE },
-  { number: 7, name: 'schedule_audit', sql: SCHEDULE_AUDIT_TABLE },
+  { number: 7, name: 'recovery', sql: RECOVERY_TABLES },
+  { number: 8, name: 'schedule_audit', sql: SCHEDULE_AUDIT_TABLE },
 ]

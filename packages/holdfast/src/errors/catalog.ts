@@ -242,6 +242,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the database was restored to an earlier state',
     fix: 'Leaders continue without intervention. Check whether the work that they did after the backup may be repeated.',
   },
+  HF_DB_RESTORE_INCOMPLETE: {
+    effect: 'none',
+    status: 503,
+    title: 'the database is only partly restored',
+    fix: 'Wait until the restore has finished. If it failed, restore the whole database again into an empty one, with `pg_restore --single-transaction`.',
+  },
   HF_LEASE_LOST: {
     effect: 'none',
     status: 409,
@@ -259,6 +265,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 503,
     title: 'the database is read-only',
     fix: 'Wait for the failover to finish, or connect to the primary.',
+  },
+  HF_DB_NO_QUORUM: {
+    effect: 'none',
+    status: 503,
+    title: 'the database has no quorum',
+    fix: 'Start the synchronous standbys, and check that synchronous_standby_names lists them. `holdfast doctor` shows their state.',
   },
   HF_DB_FULL: {
     effect: 'none',
@@ -296,6 +308,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the embedded database is in use by another process',
     fix: 'Stop the other process, or set HOLDFAST_DIR to a different directory.',
   },
+  HF_DB_SHARED: {
+    effect: 'none',
+    status: 500,
+    title: "two services would share Holdfast's tables",
+    fix: 'Give each service its own database, or its own schema and role.',
+  },
   HF_MIGRATION_CHANGED: {
     effect: 'none',
     status: 500,
@@ -305,7 +323,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_MIGRATION_FAILED: {
     effect: 'none',
     status: 500,
-    title: 'a migration failed and was rolled back',
+    title: 'a migration failed',
     fix: 'Correct the migration file. None of its changes were applied.',
   },
   HF_MIGRATION_INVALID: {

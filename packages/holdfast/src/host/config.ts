@@ -29,12 +29,18 @@ export interface Config {
   readonly public: Required<PublicOptions>
   /** The public port. With 0, the operating system chooses all ports. */
   readonly port: number
+  /** The internal port of each service in this process, by service name. */
+  readonly servicePorts: ReadonlyMap<string, number>
+  /** How long requests are still served after readiness starts to fail, in ms. */
+  readonly shutdownDelayMs: number
   readonly directory: string
   readonly poolSize: number
   /** The database server for all services, or `undefined` to use embedded databases. */
   readonly databaseUrl: string | undefined
   /** The database URLs of individual services, by service name. */
   readonly databaseUrls: ReadonlyMap<string, string>
+  /** The files that hold the services' database passwords, by service name. */
+  readonly databasePasswordFiles: ReadonlyMap<string, string>
   /** The endpoints that were set with `HOLDFAST_URL_<NAME>`, by service name. */
   readonly endpoints: ReadonlyMap<string, EndpointConfig>
   /** The authentication header for each external service, by service name. */
@@ -71,6 +77,8 @@ export function readConfig(environment: Environment, system: System): Config {
   const problems: string[] = []
   const names = [...system.services, ...system.external].map((each) => each.name)
   const services = readServices(environment, system, problems)
+  const portLimits = { fallback: 4_000, min: 0, max: 65_535 - names.length }
+  const port = readInteger(environment, 'PORT', portLimits, problems)
   const config: Config = {
     host: environment['HOST'] || '127.0.0.1',
     internalHost: readInternalHost(environment, problems),
@@ -84,12 +92,9 @@ export function readConfig(environment: Environment, system: System): Config {
         problems,
       ),
     },
-    port: readInteger(
-      environment,
-      'PORT',
-      { fallback: 4_000, min: 0, max: 65_535 - names.length },
-      problems,
-    ),
+    port,
+    servicePorts: readServicePorts(environment, system, { services, port }, problems),
+    shutdownDelayMs: readShutdownDelay(environment, problems),
     directory: environment['HOLDFAST_DIR'] || '.holdfast',
     poolSize: readInteger(
       environment,
@@ -101,6 +106,7 @@ export function readConfig(environment: Environment, system: System): Config {
     databaseUrls: readByName(names, (name) =>
       readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
     ),
+    databasePasswordFiles: readByName(names, (name) => readPasswordFile(environment, name)),
     endpoints: readByName(names, (name) =>
       readEndpointConfig(environment, `HOLDFAST_URL_${toEnvName(name)}`, problems),
     ),
@@ -172,6 +178,39 @@ function readInternalPorts(
   }
 }
 
+/** The default ports follow `PORT` in the order of the names, so reordering a system keeps them. */
+function readServicePorts(
+  environment: Environment,
+  system: System,
+  { services, port }: Pick<Config, 'services' | 'port'>,
+  problems: string[],
+): ReadonlyMap<string, number> {
+  const prefix = 'HOLDFAST_INTERNAL_PORT_'
+  const known = system.services.map(({ name }) => prefix + toEnvName(name))
+  for (const name of Object.keys(environment)) {
+    if (name.startsWith(prefix) && !known.includes(name))
+      problems.push(`${name} names no service. Valid variables: ${known.join(', ')}`)
+  }
+  const ports = new Map<string, number>()
+  for (const [index, name] of services.toSorted().entries()) {
+    const variable = prefix + toEnvName(name)
+    const limits = { fallback: port === 0 ? 0 : port + 1 + index, min: 1, max: 65_535 }
+    const own = readInteger(environment, variable, limits, problems)
+    const [other] = [...ports].find(([, each]) => each === own && own !== 0) ?? []
+    if (other !== undefined)
+      problems.push(`'${other}' and '${name}' both have the internal port ${own}: set ${variable}`)
+    ports.set(name, own)
+  }
+  return ports
+}
+
+/** Only production has a load balancer to wait for. */
+function readShutdownDelay(environment: Environment, problems: string[]): number {
+  const fallback = environment['NODE_ENV'] === 'production' ? 5_000 : 0
+  const limits = { fallback, min: 0, max: 300_000 }
+  return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
+}
+
 function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {
   const text = environment['HOLDFAST_TRUSTED_PROXIES']
   if (text === undefined || text === '') return []
@@ -216,12 +255,17 @@ function readDatabaseUrl(
 ): string | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
-  const url = URL.canParse(text) ? new URL(text) : undefined
-  if (url?.protocol === 'postgres:' || url?.protocol === 'postgresql:') return text
+  // `pg` accepts forms that are not valid URLs, so the adapter checks the rest.
+  if (/^(?:(?:postgres|pg|tcp)[\w+]*:\/\/|socket:|\/)/i.test(text)) return text
   problems.push(
     `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
   )
   return undefined
+}
+
+function readPasswordFile(environment: Environment, service: string): string | undefined {
+  const own = environment[`DATABASE_PASSWORD_FILE_${toEnvName(service)}`]
+  return own || environment['DATABASE_PASSWORD_FILE'] || undefined
 }
 
 function readNats(environment: Environment, problems: string[]): Config['nats'] {

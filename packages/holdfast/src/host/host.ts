@@ -20,17 +20,20 @@ import type { AccessMode, PublicOptions, ServiceContext } from '../context/index
 import { Inspector, type ServiceSnapshot } from '../metrics/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
+import { checkForRestore } from './restore-check.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
 import { edgeOperations, type Service, type System } from '../model/index.ts'
 import { guardListener, type TelemetryListener } from '../telemetry/index.ts'
 import {
+  claimSchema,
   type ConnectionPool,
   migrate,
   type MigrateResult,
   type Migration,
-  openDatabase,
+  openDurableDatabase,
+  verifyDurability,
 } from '../db/index.ts'
 import type { IncomingRequest, WireHandler, World } from '../world/index.ts'
 import { type Health, createHealth, type Phase } from './health.ts'
@@ -55,6 +58,8 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: ServiceContext['etcd']
+  /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
+  readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener
   /** Starts the service's spans. @defaultValue none */
   readonly tracer?: ServiceContext['tracer']
@@ -116,7 +121,7 @@ export function serviceContextOf({ health }: ServiceHost): ServiceContext {
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
-  const database = openDatabase(connections, world)
+  const database = openDurableDatabase(connections, world, service.db)
   const inspector = new Inspector(options, database)
   const onTelemetry = guardListener(inspector.tap(options.onTelemetry), service.name)
   const dependencies = new ServiceDependencies(service, world.timers, options)
@@ -166,8 +171,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   let drainPromise: Promise<void> | undefined
   return {
     health: serviceHealth,
-    stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    inspect: async () => inspector.inspect(rpcServer),
+    ...createReaders(rpcServer, inspector),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
@@ -175,7 +179,10 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
+      await verifyDurability(database, service.db, options.nodeEnv)
+      await claimSchema(database, service.name)
       const migrated = await migrate(database, migrations)
+      await checkForRestore(serviceContext)
       await verifyTenancy(service, database)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
@@ -201,6 +208,16 @@ async function verifyRelease(
   // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
   for (const worker of workers) await worker.verify?.()
   await verifyKeyScopes(service, database)
+}
+
+function createReaders(
+  server: Server,
+  inspector: Inspector,
+): Pick<ServiceHost, 'stats' | 'inspect'> {
+  return {
+    stats: () => ({ inFlight: server.inFlight(), permits: server.permits() }),
+    inspect: async () => inspector.inspect(server),
+  }
 }
 
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
@@ -229,9 +246,11 @@ function describeStop(unclosed: readonly string[]): string {
   return `nothing in flight${suffix}`
 }
 
-function describeMigrations({ applied, newer }: MigrateResult): string {
+function describeMigrations({ applied, adopted, newer }: MigrateResult): string {
   const serviceMigrations = applied.filter(({ scope }) => scope === 'service')
-  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}`
+  const byOtherTool =
+    adopted.length === 0 ? '' : `; already applied by another tool: ${adopted.length}`
+  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}${byOtherTool}`
   if (newer.length === 0) return summary
   const newerFiles = newer.map(({ scope, fileName }) => `${scope}/${fileName}`)
   return `${summary}; by a newer release: ${newerFiles.join(', ')}`

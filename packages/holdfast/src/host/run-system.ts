@@ -11,6 +11,7 @@
  *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
  *   Y3. Draining closes the public port first and then the services, so accepted requests finish.
  *   Y4. The configurations of all services are checked together, before anything is started.
+ *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
  */
 import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
@@ -20,12 +21,13 @@ import type { ServiceSnapshot } from '../metrics/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
-import type { Listener, Network, WireHandler, World } from '../world/index.ts'
+import type { Address, Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
-import { readMigrations } from './migrations.ts'
+import { assertSeparateFolders, migrationsFor } from './migrations.ts'
+import { ShutdownDelay } from './shutdown-delay.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
@@ -37,6 +39,7 @@ export interface SystemOptions extends DependencySources {
   readonly config: Config
   /** Makes the public port list its routes, at `/` and in a 404. @defaultValue false */
   readonly isDevelopment?: boolean
+  readonly nodeEnv?: string | undefined
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
   /** Provides the tracers and the log. @defaultValue none */
@@ -69,6 +72,10 @@ export interface RunningSystem {
   readonly adminOrigin?: string | undefined
   /** Returns the current state of each service in this process. It never rejects. */
   inspect(): Promise<readonly ServiceSnapshot[]>
+  /**
+   * Fails readiness, keeps serving for `HOLDFAST_SHUTDOWN_DELAY_MS`, and then finishes the accepted
+   * requests and stops.
+   */
   drain(): Promise<void>
 }
 
@@ -81,27 +88,26 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const { system, world, config, isDevelopment = false } = options
   const localServices = system.services.filter(({ name }) => config.services.includes(name))
   checkOverrides(system, options.overrides)
+  assertSeparateFolders(system, localServices)
   await checkConfigurations(localServices, world.timers, options)
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
   const listeners: Listener[] = []
   const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
-  const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
+  const shutdownDelay = new ShutdownDelay(world.timers, hosts)
   const listen = async (
-    offset: number,
+    address: Address,
     handler: WireHandler,
     network = world.network,
   ): Promise<string> => {
-    const isPublic = offset === 0
-    const host = isPublic ? config.host : config.internalHost
-    const address = { host, port: port(offset), isPublic }
     const listener = await network.listen(address, handler)
     listeners.push(listener)
     return listener.origin
   }
-  const drain = async (): Promise<void> => {
-    await Promise.allSettled(registrations.map(async (each) => each.stop()))
+  const drain = async (delayMs: number): Promise<void> => {
+    const stopped = registrations.map(async (each) => each.stop())
+    await Promise.allSettled([shutdownDelay.wait(delayMs), ...stopped])
     topology.stop()
     await drainAll(hosts, listeners)
   }
@@ -110,17 +116,18 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       isDevelopment,
       onUnknownRoute: options.onUnknownRoute,
     })
-    const origin = await listen(0, gateway)
+    const publicAddress = { host: config.host, port: config.port, isPublic: true }
+    const origin = await listen(publicAddress, shutdownDelay.closingConnections(gateway))
     if (config.healthPort !== undefined) {
       const address = { host: config.internalHost, port: config.healthPort, isPublic: true }
       listeners.push(await world.network.listen(address, onlyHealthChecks(gateway)))
     }
-    for (const [index, { name }] of system.services.entries()) {
-      if (!config.services.includes(name)) continue
+    for (const [name, port] of config.servicePorts) {
+      const address = { host: config.internalHost, port, isPublic: false }
       // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
       origins.set(
         name,
-        await listen(index + 1, forwardToHost(hosts, name), options.networks?.get(name)),
+        await listen(address, forwardToHost(hosts, name), options.networks?.get(name)),
       )
     }
     await topology.start()
@@ -135,9 +142,9 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, inspect: async () => inspectAll(hosts), drain }
+    return { origin, services, inspect: async () => inspectAll(hosts), drain: () => drain(config.shutdownDelayMs) }
   } catch (error) {
-    await drain()
+    await drain(0)
     throw error
   }
 }
@@ -213,14 +220,18 @@ async function startAll(
     instruments,
     broker,
     environment,
+    nodeEnv,
     overrides,
   }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
   const starts = localServices.map(async (service) => {
-    const migrations = await readMigrations(service)
     const connections = await connect(service)
+    const migrations = await migrationsFor(service, connections).catch(async (error: unknown) => {
+      await connections.close()
+      throw error
+    })
     const network = networks?.get(service.name)
     const host = createServiceHost({
       service,
@@ -239,6 +250,7 @@ async function startAll(
       logs: instruments?.logs,
       broker,
       environment,
+      nodeEnv,
       overrides,
     })
     hosts.set(service.name, host)

@@ -72,7 +72,7 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
    * The service level objectives of commands and queries (`docs/slos.md`).
    *
    * @example
-   * objectives: { place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } } }
+   * const objectives = { place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } } }
    */
   readonly objectives?: { readonly [K in keyof Callable<NoInfer<C>>]?: OperationObjectives }
 }
@@ -151,6 +151,8 @@ export function service<C extends Contract, Tx>(
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertOneOf(where, 'durability', db.durability ?? 'server', ['server', 'quorum'])
+  assertOneOf(where, 'migratedBy', db.migratedBy ?? 'holdfast', ['holdfast', 'external'])
   assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers

@@ -1,13 +1,29 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { toDate } from '../world/index.ts'
 import { redactFields, redactText } from './redact.ts'
 
 test('secrets and payloads are redacted at any depth, and similar names are kept', () => {
   const nested = { headers: { Authorization: 'a', 'x-api-key': 'b', 'Set-Cookie': 'c' } }
-  const fields = { list: [nested], access_token: 'd', input: 1, event: {}, state: 'open', tokens: 3 }
+  const fields = {
+    list: [nested],
+    access_token: 'd',
+    input: 1,
+    event: {},
+    state: 'open',
+    tokens: 3,
+  }
 
   assert.deepEqual(redactFields(fields), {
-    list: [{ headers: { Authorization: '[redacted]', 'x-api-key': '[redacted]', 'Set-Cookie': '[redacted]' } }],
+    list: [
+      {
+        headers: {
+          Authorization: '[redacted]',
+          'x-api-key': '[redacted]',
+          'Set-Cookie': '[redacted]',
+        },
+      },
+    ],
     access_token: '[redacted]',
     input: '[redacted]',
     event: '[redacted]',
@@ -42,7 +58,7 @@ test('any value becomes bounded JSON', () => {
   const odd = {
     big: 1n,
     bytes: new Uint8Array(3),
-    date: new Date(0),
+    date: toDate(0),
     get broken() {
       throw new Error('no')
     },

@@ -74,6 +74,7 @@ export async function dev(folder: string, options: DevOptions): Promise<void> {
       ...certificates.variables,
       ...stubs.variables,
       ...issuer,
+      HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     }
     const start: Serve = async (variables, internal) =>
       serve(system, {

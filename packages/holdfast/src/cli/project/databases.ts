@@ -6,7 +6,12 @@ import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
+import {
+  claimSchema,
+  type ConnectionPool,
+  type Database,
+  openDurableDatabase,
+} from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
@@ -28,14 +33,12 @@ export async function withEachDatabase<T>(
     if (only !== undefined && service !== only) continue
     // oxlint-disable no-await-in-loop -- a command must not open a database before it needs it.
     const connections = await connect(config, service, creates)
-    const database = openDatabase(connections, {
-      clock: nodeClock,
-      timers: nodeTimers,
-      random: nodeRandom,
-    })
+    const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+    const database = openDurableDatabase(connections, world, service.db)
     try {
       if (!creates && !(await hasHoldfastSchema(database)))
         throw missingDatabaseError(service, 'this database')
+      await claimSchema(database, service.name)
       results.push(await work(service, database))
     } finally {
       await database.close()
@@ -43,6 +46,21 @@ export async function withEachDatabase<T>(
     // oxlint-enable no-await-in-loop
   }
   return results
+}
+
+/**
+ * Returns the options for `withEachDatabase` that the value of `--service` stands for.
+ *
+ * @throws HF_USAGE if the service is unknown or not in `HOLDFAST_SERVICES`.
+ */
+export function selectService(system: System, name: string | undefined): { only?: Service } {
+  if (name === undefined) return {}
+  const { services } = readConfig(process.env, system)
+  const only = system.services.find((each) => each.name === name && services.includes(name))
+  if (only !== undefined) return { only }
+  throw new HoldfastError('HF_USAGE', {
+    detail: `--service must be one of: ${services.join(', ')}`,
+  })
 }
 
 async function hasHoldfastSchema(database: Database): Promise<boolean> {
