@@ -14,6 +14,8 @@ import { repaired, store } from './console-system.ts'
 const WRITE = 'w'.repeat(32)
 const READ = 'r'.repeat(32)
 
+const saga = (id: string) => ({ service: 'shop', name: 'ship', id })
+
 test('holdfast console with two instances', async (t) => {
   const folder = await project(t, { 'system.ts': SYSTEM, 'cert.pem': cert, 'key.pem': key })
   const [certFile = '', keyFile = ''] = ['cert.pem', 'key.pem'].map((name) =>
@@ -70,7 +72,6 @@ test('holdfast console with two instances', async (t) => {
     }
     assert.ok((await fetch(`${(index % 2 === 0 ? secure : plain).origin}/start`, init)).ok)
   }
-  const saga = (id: string) => ({ service: 'shop', name: 'ship', id })
 
   await t.test('adds up the instances, and shows the one that is unreachable', async () => {
     await eventually(async () => {

@@ -71,7 +71,7 @@ async function runIncident({ isAttached, badRelease = 'v2', spans = 0 }: Options
     listener = await world.network.listen({ host: 'admin', port: 1 }, api.handle)
     for (let step = 0; step < 20; step += 1) {
       for (let request = 0; request < 10; request += 1)
-        await world.run(sendPublic({ path: '/show' }))
+        await world.run(sendPublic({ path: '/show', remoteAddress: `203.0.113.${request}` }))
       for (const event of telemetry.slice(reported)) onTelemetry(event)
       reported = telemetry.length
       await world.advance(30_000)

@@ -526,7 +526,7 @@ export interface DeadLetter {
 export interface Leader {
   readonly service: string
   readonly name: string
-  readonly state: 'held' | 'vacant' | 'unknown'
+  readonly state: 'held' | 'vacant'
   readonly holder: string | null
   /** The fencing token. */
   readonly token: string | null

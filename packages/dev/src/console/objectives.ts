@@ -72,17 +72,15 @@ export function listSlos(sources: Sources): Slo[] {
       return { atMs, ...sumBetween(samples, atMs, atMs + MINUTE_MS) }
     })
     return {
-      ...{
-        id,
-        service,
-        target,
-        periodMs,
-        total: good + bad,
-        bad,
-        budgetRemaining,
-        alerts,
-        history,
-      },
+      id,
+      service,
+      target,
+      periodMs,
+      total: good + bad,
+      bad,
+      budgetRemaining,
+      alerts,
+      history,
       subject: id.slice(0, id.lastIndexOf(':')),
       description: describeObjective(objective),
       coveredMs: coveredMs(counting, nowMs - periodMs),

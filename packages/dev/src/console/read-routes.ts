@@ -181,7 +181,6 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
   const { system, storage, fleet, faults, actor, publicOrigin, world } = context
   const databases = databasesOf(await fleet.snapshots())
   const nowAtMs = world.clock.wallMs()
-  const sum = (counts: readonly number[]): number => counts.reduce((total, each) => total + each, 0)
   return {
     actor,
     nowAtMs,
@@ -207,6 +206,10 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
       faults: faults?.size ?? 0,
     },
   }
+}
+
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, each) => total + each, 0)
 }
 
 function adviseOn({ services }: System, edge: string): string {

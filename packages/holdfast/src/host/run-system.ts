@@ -142,7 +142,12 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, inspect: async () => inspectAll(hosts), drain: () => drain(config.shutdownDelayMs) }
+    return {
+      origin,
+      services,
+      inspect: async () => inspectAll(hosts),
+      drain: () => drain(config.shutdownDelayMs),
+    }
   } catch (error) {
     await drain(0)
     throw error

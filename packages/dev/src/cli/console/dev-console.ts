@@ -74,7 +74,7 @@ export async function serveWithConsole(
       adminToken,
     })
     await sources.fleet.catchUp()
-    const { url, close } = await startConsole(sources, {
+    const started = await startConsole(sources, {
       token,
       ports,
       faults,
@@ -85,9 +85,13 @@ export async function serveWithConsole(
     })
     const drain = async (): Promise<void> => {
       faults.clear()
-      await readUntil(running.drain(), sources).finally(close)
+      try {
+        await readUntil(running.drain(), sources)
+      } finally {
+        await started.close()
+      }
     }
-    return { ...running, consoleUrl: url, drain }
+    return { ...running, consoleUrl: started.url, drain }
   } catch (error) {
     const reason = error instanceof HoldfastError ? `${error.detail}. ${error.fix}` : String(error)
     print(
