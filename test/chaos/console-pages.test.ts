@@ -254,6 +254,8 @@ suite('the console in a browser', () => {
     for (const [name, address] of Object.entries(await listViews(market))) {
       await openView(page, address)
       assert.equal(await page.getByText('This page failed').count(), 0, name)
+      // Pausing updates keeps the page the same while axe-core reads it.
+      await page.keyboard.press('p')
       await assertAccessible(name)
     }
   })

@@ -76,7 +76,14 @@ async function checkRequests(): Promise<void> {
   })
   const exited = once(dev, 'exit')
   try {
-    for await (const text of dev.stdout.setEncoding('utf8')) if (/ready in/i.test(text)) break
+    let output = ''
+    for await (const text of dev.stdout.setEncoding('utf8')) {
+      output += text
+      if (output.includes('Press Ctrl-C')) break
+    }
+    const [consoleOrigin] = /http\S+(?=\/#token=)/.exec(output) ?? assert.fail(output)
+    assert.match(run(`curl -sf ${consoleOrigin}/`), /Holdfast console/)
+    run(`curl -sf -o /dev/null ${consoleOrigin}/main.js`)
     const variables = commands.filter((each) => /^\w+='/.test(each)).join('; ')
     for (const each of commands.filter((line) => line.startsWith('curl'))) {
       const [command = '', expected] = each.split(/\s+# /)
@@ -89,7 +96,7 @@ async function checkRequests(): Promise<void> {
 }
 
 function checkRuntimeAlone(): void {
-  run('npm uninstall holdfast-dev && rm -rf .holdfast')
+  run('npm uninstall holdfast-dev holdfast-console && rm -rf .holdfast')
   run('npx holdfast migrate')
   assert.match(run('! npx holdfast sim 2>&1'), /install.*holdfast-dev/i)
   const bytes = globSync(join(folder, 'node_modules/holdfast/**'))
