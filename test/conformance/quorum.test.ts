@@ -215,7 +215,6 @@ test('the relay drops an event that the database no longer has when it waits for
     exclusive: false,
     queryAll: (statements) => database.queryAll(statements, LONG),
     transaction: (options, work) => database.transaction(options, work),
-    runStandalone: (text, options) => database.runStandalone(text, options),
     close: () => database.close(),
     // The new primary has reused the row's number for another event.
     async query(text, params) {

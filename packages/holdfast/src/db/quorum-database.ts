@@ -98,7 +98,7 @@ function withGate(
     // It cannot be guarded, but the transaction that records a migration afterward is.
     async runStandalone(text, options) {
       gate.assertOpen()
-      await reads.runStandalone(text, options)
+      await reads.runStandalone?.(text, options)
     },
     listen: (channel, onNotification) => reads.listen?.(channel, onNotification),
     openDedicated() {
