@@ -49,7 +49,11 @@ export class AttachedInstance {
   }
 
   /** Calls a method of the admin API. @throws AdminError */
-  async call<Result>(method: string, parameters: object, timeoutMs = TIMEOUT_MS): Promise<Result> {
+  async call<Result>(
+    method: string,
+    parameters: object,
+    timeoutMs: number = TIMEOUT_MS,
+  ): Promise<Result> {
     const { world, token, signal } = this.#attachment
     return callAdmin(world, { url: this.url, token, method, parameters, timeoutMs, signal })
   }

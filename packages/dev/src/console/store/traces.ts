@@ -178,7 +178,7 @@ export function findFailedTraceId(
   storage: Storage,
   edge: string,
   sinceMs: number,
-  untilMs = Infinity,
+  untilMs: number = Infinity,
 ): string | null {
   const [row] = storage.all<{ readonly id: string }>(
     `select trace_id as id from span where edge = ? and is_error = 1 and start_at between ? and ?
