@@ -558,7 +558,7 @@ export interface Slo {
   readonly service: string
   /** The operation or subscription. */
   readonly subject: string
-  /** Such as `99.9% of requests succeed`. */
+  /** Such as `99.9% of orders.place requests succeed over 30d`. */
   readonly description: string
   /** From 0 to 1. */
   readonly target: number

@@ -3,10 +3,11 @@
  * summary, the cause and the actions to its authors.
  */
 import { escapeText, formatDuration, formatPercent, plural } from 'holdfast/internal'
+import { describeObjective } from '../slo/index.ts'
 import type { Span, TimelineEntry } from './api.ts'
 import type { Sources } from './context.ts'
 import { findGaps, formatTime, type Period } from './incident-gaps.ts'
-import { describeObjective, measureOverdueEvents, objectivesOf } from './objectives.ts'
+import { measureOverdueEvents, objectivesOf } from './objectives.ts'
 import { searchLogs } from './store/logs.ts'
 import type { Storage } from './store/storage.ts'
 import { MINUTE_MS, readTallies, sumTallies, toObserved } from './store/tallies.ts'

@@ -2,8 +2,13 @@
  * Evaluates the service level objectives on the stored counts, now and in the past. The counts cover
  * all traffic, regardless of trace sampling.
  */
-import { formatDuration, type Objective } from 'holdfast/internal'
-import { burnRules, evaluateObjective, type ObjectiveSample } from '../slo/index.ts'
+import type { Objective } from 'holdfast/internal'
+import {
+  burnRules,
+  describeObjective,
+  evaluateObjective,
+  type ObjectiveSample,
+} from '../slo/index.ts'
 import type { Slo, TimelineEntry } from './api.ts'
 import type { Sources } from './context.ts'
 import { databasesOf } from './live-map.ts'
@@ -87,14 +92,6 @@ export function listSlos(sources: Sources): Slo[] {
       status: state === 'idle' ? 'no-data' : state,
     }
   })
-}
-
-/** Describes an objective, such as `99.9% of requests succeed`. */
-export function describeObjective(objective: Objective): string {
-  const share = `${Number((objective.target * 100).toPrecision(8))}%`
-  if (objective.kind === 'availability') return `${share} of requests succeed`
-  const subject = objective.kind === 'lag' ? 'events are handled' : 'requests succeed'
-  return `${share} of ${subject} within ${formatDuration(objective.withinMs)}`
 }
 
 /** Replays the alerts minute by minute, and returns an entry for each that started or cleared. */
