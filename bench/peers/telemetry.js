@@ -15,6 +15,7 @@ export function instrument(collector) {
     OTEL_LOGS_EXPORTER: 'none',
   })
   const require = createRequire(import.meta.url)
+  // oxlint-disable-next-line import/no-unassigned-import -- loading it starts the SDK.
   require('@opentelemetry/auto-instrumentations-node/register')
   return require
 }

@@ -179,13 +179,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
-      await verifyDurability(database, service.db, options.nodeEnv)
-      await claimSchema(database, service.name)
-      const migrated = await migrate(database, migrations)
-      await checkForRestore(serviceContext)
-      await verifyTenancy(service, database)
-      // No other process can have this database open, so any previous lease holder is dead.
-      if (database.exclusive) await expireAllLeases(database)
+      const migrated = await prepareDatabase(serviceContext, options)
       await verifyRelease(serviceContext, workers)
       await activateSubscriptions(serviceContext)
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
@@ -198,6 +192,22 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     },
     drain: () => (drainPromise ??= drain()),
   }
+}
+
+/** Checks and migrates the database. */
+async function prepareDatabase(
+  serviceContext: ServiceContext,
+  { migrations, nodeEnv }: HostOptions,
+): Promise<MigrateResult> {
+  const { service, database } = serviceContext
+  await verifyDurability(database, service.db, nodeEnv)
+  await claimSchema(database, service.name)
+  const migrated = await migrate(database, migrations)
+  await checkForRestore(serviceContext)
+  await verifyTenancy(service, database)
+  // No other process can have this database open, so any previous lease holder is dead.
+  if (database.exclusive) await expireAllLeases(database)
+  return migrated
 }
 
 /** Refuses a release that cannot continue the work of earlier ones. */
