@@ -51,6 +51,8 @@ export interface StepInfo {
   readonly location?: string | undefined
   /** True if a statement's transaction has run one of the application's statements so far. */
   readonly isInApplicationTransaction?: boolean
+  /** True if a statement names one of Holdfast's tables, which its shortened text may not show. */
+  readonly usesFrameworkTables?: boolean
 }
 
 /** Hashes the trace of a run and optionally keeps its entries. */

@@ -489,6 +489,7 @@ export class DatabaseServer {
       () => ({
         ...findStatementOrigin(statement),
         isInApplicationTransaction: session.mayHaveChanged,
+        usesFrameworkTables: /\bhf\./.test(statement.text),
       }),
     )
   }

@@ -46,6 +46,11 @@ function describeViolation(violation: Violation | undefined): string {
 /** Matches the source location at the end of an error that was thrown by the user's code. */
 const SOURCE_LOCATION = / \([^()\s]+:\d+\)$/
 
+/** An invariant reports its failure with `Error` or an assertion. Any other error is a bug at its line. */
+function isCodingError(detail: string): boolean {
+  return SOURCE_LOCATION.test(detail) && !/^(?:Assertion)?Error\b/.test(detail)
+}
+
 /**
  * Returns true if the failure needs no fault and is not about data, such as an error thrown by a
  * handler.
@@ -84,7 +89,7 @@ function describeCause(shrunk: ShrinkResult): string {
   const logged = findLoggedError(shrunk.result.steps ?? [], violation?.detail ?? '')
   if (logged !== undefined)
     return `Look at ${logged.operation}: it logged ${logged.error.split(' <- ', 1)[0]}.`
-  if (isPlainError(shrunk) || SOURCE_LOCATION.test(violation?.detail ?? ''))
+  if (isPlainError(shrunk) || isCodingError(violation?.detail ?? ''))
     return 'Look at the error described above.'
   return diagnoseSaga(shrunk.faults, shrunk.result.steps ?? []) ?? diagnose(shrunk)
 }

@@ -13,8 +13,9 @@ export function describeRequest({ path, headers, body }: OutgoingRequest): StepI
 
 /** Returns the error code of a response, and whether the response is a stored one. */
 export function describeResponse({ status, headers, body }: WireResponse): StepInfo {
+  const problem = status < 400 ? undefined : parse(body)
   return {
-    code: status < 400 ? undefined : readString(parse(body), 'code'),
+    code: readString(problem, 'code') ?? readString(problem, 'refusal'),
     isReplayed: headers[header.replayed] === 'true',
   }
 }

@@ -219,6 +219,7 @@ const FRAMEWORK_STATEMENT =
 function isApplicationStatement({ detail, info }: TraceStep): boolean {
   if (/^commit\b/i.test(detail)) return info?.isInApplicationTransaction !== false
   if (info?.operation !== undefined) return true
+  if (info?.usesFrameworkTables === true) return false
   return info?.isInApplicationTransaction !== false && !FRAMEWORK_STATEMENT.test(detail)
 }
 

@@ -178,7 +178,7 @@ class Drawing {
   #addRule(atUs: number, kind: string, text: string): void {
     const rule = `<line x1="${LEFT_PX}" x2="100%" y1="${this.#y}" y2="${this.#y}"/>`
     const label = this.#text({ text: truncate(text, LENGTH_MAX.violation), x: LEFT_PX })
-    this.#labels.push(group(atUs, kind, tooltip(text) + rule + label))
+    this.#labels.push(group(atUs, kind, (kind === 'gap' ? '' : tooltip(text)) + rule + label))
   }
 
   /** Renders a label above the current row's line, and widens the diagram to contain it (D2). */
