@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { type RunningSystem, serve } from 'holdfast/node'
+import pg from 'pg'
 import { cert, key } from '../support/certificate.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { project } from '../support/sim-project.ts'
@@ -15,6 +16,12 @@ const WRITE = 'w'.repeat(32)
 const READ = 'r'.repeat(32)
 
 const saga = (id: string) => ({ service: 'shop', name: 'ship', id })
+
+async function runSql(url: string, text: string): Promise<void> {
+  const client = new pg.Client(url)
+  await client.connect()
+  await client.query(text).finally(async () => client.end())
+}
 
 test('holdfast console with two instances', async (t) => {
   const folder = await project(t, { 'system.ts': SYSTEM, 'cert.pem': cert, 'key.pem': key })
@@ -43,7 +50,7 @@ test('holdfast console with two instances', async (t) => {
   const urls = [
     secure.adminOrigin?.replace('127.0.0.1', 'localhost'),
     plain.adminOrigin,
-    'http://127.0.0.1:1',
+    plain.adminOrigin?.replace('http:', 'https:'),
   ]
   const args = [
     'console',
@@ -80,6 +87,8 @@ test('holdfast console with two instances', async (t) => {
       assert.equal(edges.find(({ id }) => id === 'public>shop.start')?.observed?.count, 4)
       assert.equal((await attached.call('GET /api/leaders')).leaders[0]?.state, 'held')
     })
+    const { instances } = await attached.call('GET /api/status')
+    assert.ok(instances[2]?.error?.includes(`Use ${plain.adminOrigin},`), `${instances[2]?.error}`)
     const fault = { edge: 'shop>stock.take', fault: { kind: 'partition' } }
     assert.equal((await attached.send('POST /api/faults/set', fault)).status, 404)
   })
@@ -94,6 +103,7 @@ test('holdfast console with two instances', async (t) => {
     assert.equal((await admin('', 'poll', {})).status, 401)
     assert.equal((await admin(READ, 'sagas.cancel', saga('good'))).status, 403)
     assert.equal((await admin(READ, 'deadLetters.redrive', letters)).status, 403)
+    assert.equal((await admin(READ, 'deadLetters.skip', { ...letters, id: 'x', reason: 'x' })).status, 403)
     assert.equal((await admin(WRITE, 'deadLetters.redrive', { ...letters, key: 'x' })).status, 400)
     for (const [method, body] of [
       ['deadLetters.preview', letters],
@@ -128,6 +138,24 @@ test('holdfast console with two instances', async (t) => {
     )
   })
 
+  await t.test('shows the logged cause of a dead letter, and skips it only with a reason', async () => {
+    const hidden = 'HF_HANDLER_FAILED: see the service log for details'
+    await runSql(environment.DATABASE_URL_SHOP, `update hf.outbox set last_error = '${hidden}' where due_at = 'infinity'`)
+    await eventually(async () => {
+      const { groups } = await attached.call('GET /api/dead-letters')
+      assert.match(groups[0]?.rootCause ?? '', /no box \(chaos\/console-system\.ts:\d+\)/)
+    })
+    const where = { service: 'shop', edge: 'shop>stock' }
+    const { letters } = await attached.call('GET /api/dead-letters/preview', where)
+    const letter = { ...where, id: letters[0]?.id ?? '' }
+    const skip = async (reason: string) => (await attached.send('POST /api/dead-letters/skip', { ...letter, reason })).status
+
+    assert.equal((await admin(WRITE, 'deadLetters.skip', letter)).status, 400)
+    assert.equal((await admin(WRITE, 'deadLetters.skip', { ...where, reason: 'all' })).status, 400)
+    assert.deepEqual([await skip(' '), await skip('bad payload'), await skip('again')], [400, 200, 409])
+    assert.deepEqual((await attached.call('GET /api/dead-letters')).groups, [])
+  })
+
   await t.test('lists sagas in pages, and retries one', async () => {
     const first = await attached.call('GET /api/sagas', { limit: 3 })
     const second = await attached.call('GET /api/sagas', { limit: 3, cursor: first.next ?? '' })
@@ -157,12 +185,28 @@ test('holdfast console with two instances', async (t) => {
       assert.deepEqual(new Set(entries.map(({ actor }) => actor)), new Set(['ada (token ops)']))
       assert.deepEqual(
         new Set(entries.map(({ message }) => /'(\w+)'/.exec(message)?.[1])),
-        new Set(['redrive', 'retry', 'cancel', 'run']),
+        new Set(['redrive', 'skip', 'retry', 'cancel', 'run']),
       )
       const deploys = await attached.call('GET /api/timeline', { kind: 'deploy' })
       assert.match(deploys.entries[0]?.message ?? '', /^Release v2 .* replacing v1/)
     },
   )
+
+  await t.test('a service whose database is down is failing, even without traffic', async () => {
+    const name = new URL(environment.DATABASE_URL_STOCK).pathname.slice(1)
+    const allow = `alter database "${name}" allow_connections`
+    await runSql(environment.DATABASE_URL_SHOP, `${allow} false`)
+    try {
+      await runSql(environment.DATABASE_URL_SHOP, `select pg_terminate_backend(pid) from pg_stat_activity where datname = '${name}'`)
+
+      await eventually(async () => {
+        const node = (await attached.call('GET /api/map')).nodes.find((each) => each.name === 'stock')
+        assert.deepEqual([node?.health, node?.outage], ['failing', 'database down'])
+      })
+    } finally {
+      await runSql(environment.DATABASE_URL_SHOP, `${allow} true`)
+    }
+  })
 
   await t.test('--read-only rejects changes even with a read-write token', async () => {
     await using viewer = await startCommand(folder.url('.'), [...args, '--read-only'], variables)

@@ -4,7 +4,9 @@
 import assert from 'node:assert/strict'
 import { get } from 'node:http'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import type { ExplorerResponse, MapEdge } from '../../packages/dev/src/console/api.ts'
+import { Storage } from '../../packages/dev/src/console/store/storage.ts'
 import { project } from '../support/sim-project.ts'
 import { eventually, startCommand, SYSTEM } from './console-process.ts'
 
@@ -131,13 +133,17 @@ test('the console of holdfast dev', async (t) => {
   await t.test('holdfast incident reports the history after the process has ended', async () => {
     await dev[Symbol.asyncDispose]()
 
+    // An attached console has created its file later, but has read nothing.
+    new Storage(fileURLToPath(folder.url('.holdfast/console/store-attached.sqlite'))).close()
+
     const { code, output } = await folder.holdfast('incident', '--since', '2h')
 
     assert.equal(code, 0, output)
     assert.match(
       output,
-      /Injected a partition into shop>stock\.take[^]*failures on shop>stock\.take/,
+      /Injected a partition into shop>stock\.take[^]*failures? on shop>stock\.take/,
     )
+    assert.match(output, /Using .*store-dev\.sqlite, which has the newer data/)
     assert.match(output, /leader stock\.sweep was acquired/)
     assert.match(output, /### Trace \w{32}/)
     assert.match(output, /There is no data from .* for shop, stock/)

@@ -188,6 +188,7 @@ suite('the console in a browser', () => {
     const [red = 0, green = 0, blue = 0] = (color.match(/\d+/g) ?? []).map(Number)
     assert.ok(red > 2 * Math.max(green, blue), color)
 
+    await page.locator('.arrow-label', { hasText: /failing · (\d+% in \d+ (s|min)|breaker open)/ }).first().waitFor()
     await label.click()
     await page.locator(`a[href*="${traceId}"]`, { hasText: 'Open a failed trace' }).click()
     await page.locator('.cause', { hasText: /payments.authorize.* failed with HF_/ }).waitFor()
@@ -258,6 +259,50 @@ suite('the console in a browser', () => {
       await page.keyboard.press('p')
       await assertAccessible(name)
     }
+  })
+
+  test("a handler's error and its line are in the banner and the log row", async () => {
+    await openView(page, 'explorer?operation=receipts.addTemplate')
+    await page.getByLabel('Body').fill(JSON.stringify({ sku: 'bug' }))
+    await button('Send').click()
+    await page.getByRole('link', { name: 'Open the trace' }).click()
+
+    const hasText = /TypeError: the template has no title \(system\/system\.ts:\d+\)/
+    await page.locator('.cause', { hasText }).waitFor()
+    await page.locator('.log-table .root-cause', { hasText }).waitFor()
+    await page.keyboard.press('p')
+    await assertAccessible('a root cause')
+  })
+
+  test('a dead letter is skipped after a confirmation with a reason', async () => {
+    await openView(page, 'dead-letters')
+    await button('Skip this letter…').click()
+    await button('Skip the letter permanently').click()
+    await page.locator('dialog input:invalid').fill('plums are not sold')
+    await button('Skip the letter permanently').click()
+
+    await see('No dead letters')
+    await goTo('Audit log')
+    await see(/'skip'.*plums are not sold/)
+  })
+
+  test('an empty list does not claim that there is nothing if a service is missing', async () => {
+    const json = { groups: [], unavailable: [{ service: 'orders', error: 'It is down.' }] }
+    await page.route('**/api/dead-letters*', (route) => route.fulfill({ json }))
+    await goTo('Dead letters')
+
+    await see('This list is incomplete')
+    assert.equal(await page.getByText('No dead letters').count(), 0)
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+  })
+
+  test('stuck sagas and burning SLOs need attention', async () => {
+    const { counts } = await market.api('GET /api/status', {})
+    await withStatus({ counts: { ...counts, stuckSagas: 2, firingAlerts: 1 } }, async () => {
+      await goTo('Map')
+      await page.getByRole('link', { name: '2 stuck sagas' }).last().waitFor()
+      await page.locator('.map-overview').getByRole('link', { name: '1 burning SLO' }).waitFor()
+    })
   })
 
   test('read-only mode disables changes', async () => {

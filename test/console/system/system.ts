@@ -22,6 +22,7 @@ const receiptsService = service(receipts, database, {
   authorize: { addTemplate: 'anyone' },
   handlers: {
     addTemplate: async ({ tx, input, log }) => {
+      if (input.sku === 'bug') throw new TypeError('the template has no title')
       await tx.query('insert into templates values ($1)', [input.sku])
       log.info(`added a template for ${input.sku}`, { sku: input.sku })
       return input

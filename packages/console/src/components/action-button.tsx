@@ -49,6 +49,8 @@ interface ConfirmProps {
   /** The dialog's title, and the text of the button that makes the change. */
   title: string
   class?: 'primary' | 'danger' | undefined
+  /** Use it for a change that cannot be undone. */
+  isReasonRequired?: boolean
   send: (reason: string | undefined) => Promise<Result<ChangeResult>>
   /** Says what the change will do. */
   children: ComponentChildren
@@ -90,9 +92,10 @@ function ConfirmDialog(props: ConfirmProps & { onClose: () => void }) {
       <form class="stack" onSubmit={(event) => void submit(event)}>
         <p>{props.children}</p>
         <label class="field">
-          Reason for the audit log (optional)
+          Reason for the audit log{props.isReasonRequired ? '' : ' (optional)'}
           <input
             autofocus
+            required={props.isReasonRequired ?? false}
             maxLength={200}
             value={reason}
             onInput={(event) => setReason(event.currentTarget.value)}

@@ -4,6 +4,7 @@
 import type { ComponentChildren } from 'preact'
 import type { Gathered } from '../api/types.ts'
 import type { Query } from '../api/use-query.ts'
+import { IncompleteContext } from './empty-state.tsx'
 import { Icon } from './icon.tsx'
 
 /** Calls `children` with the data, once there is any. */
@@ -23,7 +24,9 @@ export function Loaded<Data extends object>(props: {
           <strong>The data of {each.service} is missing.</strong> {each.error}
         </Notice>
       ))}
-      {data !== undefined && props.children(data)}
+      <IncompleteContext.Provider value={(data?.unavailable?.length ?? 0) > 0}>
+{data !== undefined && props.children(data)}
+</IncompleteContext.Provider>
     </>
   )
 }

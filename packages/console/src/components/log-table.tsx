@@ -49,7 +49,8 @@ export function LogTable(props: { lines: readonly LogLine[]; empty: ComponentChi
 
 function Message({ line }: { line: LogLine }) {
   const [isOpen, setOpen] = useState(false)
-  const fields = Object.entries(line.fields).map(([key, value]) => `${key}=${formatValue(value)}`)
+  // The root cause stands for the errors and their stacks until the line is opened.
+  const fields = Object.entries(line.fields).filter(([, value]) => line.rootCause === null || !('stack' in Object(value))).map(([key, value]) => `${key}=${formatValue(value)}`)
   return (
     <>
       <button
@@ -60,6 +61,7 @@ function Message({ line }: { line: LogLine }) {
         {line.message || '(no message)'}
         {!isOpen && <span class="mono muted">{fields.join('  ')}</span>}
       </button>
+      {line.rootCause !== null && <span class="root-cause mono text-bad">{line.rootCause}</span>}
       {isOpen && <Json value={line.fields} />}
     </>
   )

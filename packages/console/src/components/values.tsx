@@ -80,3 +80,9 @@ export function Json({ value }: { value: unknown }) {
     </pre>
   )
 }
+
+/** Text in which backticks mark code. */
+export function TextWithCode({ text }: { text: string }) {
+  const parts = text.split(/`([^`]+)`/)
+  return <>{parts.map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
+}

@@ -1,5 +1,5 @@
 /**
- * Dead letters grouped by cause, with a preview of each group and the buttons that redrive them.
+ * Dead letters grouped by cause, with a preview of each group and the buttons that redrive or skip them.
  */
 import { useState } from 'preact/hooks'
 import { request } from '../api/client.ts'
@@ -22,7 +22,7 @@ export function DeadLettersPage() {
   return (
     <Page
       title="Dead letters"
-      description="Events that kept failing. They wait here until you fix the cause and redrive them."
+      description="Events that kept failing. They wait here until you redrive or skip them."
     >
       <Loaded query={query}>
         {({ groups }) => (
@@ -55,7 +55,7 @@ export function DeadLettersPage() {
 }
 
 function Group(props: { group: DeadLetterGroup; isOpen: boolean; onToggle: () => void }) {
-  const { service, edge, event, cause, count, keys, oldestMs } = props.group
+  const { service, edge, event, cause, rootCause, count, keys, oldestMs } = props.group
   const selection = { service, edge, event, cause }
   return (
     <Card>
@@ -64,10 +64,11 @@ function Group(props: { group: DeadLetterGroup; isOpen: boolean; onToggle: () =>
           {countOf(count, 'letter')}
         </Badge>
         <div>
-          <h2>{cause}</h2>
+          <h2>{rootCause ?? cause.replace(/(: …)?[:;] see the service log.*/, ' (its log line is not stored)')}</h2>
           <p class="muted">
             <span class="mono">{event}</span> · {formatEdge(edge)} · {countOf(keys, 'ordering key')}{' '}
             · oldest {formatDuration(oldestMs)}
+            {rootCause !== null && count > 1 && ' · the heading is the cause of the oldest letter'}
           </p>
         </div>
         <button class="button" aria-expanded={props.isOpen} onClick={props.onToggle}>
@@ -137,6 +138,7 @@ function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLett
   const { service, edge } = selection
   const facts = {
     'Event ID': <span class="mono">{letter.id}</span>,
+    ...(letter.rootCause !== null && { Cause: <span class="text-bad">{letter.rootCause}</span> }),
     'Last error': <span class="text-bad">{letter.lastError}</span>,
     Attempts: letter.attempts,
     Blocking: countOf(letter.blockedCount, 'later event'),
@@ -156,6 +158,16 @@ function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLett
           selection={{ service, edge, id: letter.id }}
           count={1}
         />
+        <ConfirmButton
+          label="Skip this letter"
+          title="Skip the letter permanently"
+          class="danger"
+          isReasonRequired
+          send={(reason = '') => request('POST /api/dead-letters/skip', { service, edge, id: letter.id, reason })}
+        >
+          The event <span class="mono">{letter.id}</span> will never be delivered on {formatEdge(edge)}. This cannot be undone.
+          {letter.blockedCount > 0 && ` Delivery continues with ${countOf(letter.blockedCount, 'later event')}.`}
+        </ConfirmButton>
       </div>
     </div>
   )

@@ -9,7 +9,7 @@ import { EmptyState } from '../components/empty-state.tsx'
 import { Loaded } from '../components/loaded.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
 import { type Column, Table } from '../components/table.tsx'
-import { formatDecimal, formatDuration, formatPercent, NONE } from '../format.ts'
+import { countOf, formatDecimal, formatDuration, formatPercent, NONE } from '../format.ts'
 
 const ALERT_COLUMNS: readonly Column<SloAlert>[] = [
   { title: 'Alert', cell: ({ severity }) => severity },
@@ -99,6 +99,16 @@ function SloCard({ slo }: { slo: Slo }) {
           <span style={{ width: `${100 * Math.max(0, budgetRemaining ?? 0)}%` }} />
         </span>
         <BarChart bars={slo.history} from="1 h ago" />
+        {slo.overdue > 0 && (
+          <p class="muted">
+            The failures include {countOf(slo.overdue, 'late event')} still undelivered. Dead letters count until they are redriven or skipped.
+          </p>
+        )}
+        {slo.alerts.some(({ isFiring, burnRate, threshold }) => !isFiring && (burnRate ?? 0) > threshold) && (
+          <p class="muted">
+            An alert fires only after {slo.minBadEvents} failures, and while its short window is above the threshold too.
+          </p>
+        )}
       </div>
       <Table
         label={`Alerts of ${slo.id}`}

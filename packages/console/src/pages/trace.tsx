@@ -11,7 +11,7 @@ import { CopyButton, Time, TraceLink } from '../components/values.tsx'
 import { countOf, formatCount, formatDuration } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
 import { SpanDetails } from './trace/span-details.tsx'
-import { findCause } from './trace/span-tree.ts'
+import { findCause, findRootCause } from './trace/span-tree.ts'
 import { Waterfall } from './trace/waterfall.tsx'
 
 /** The address holds the trace's `id`, the selected `span`, and the `edge` whose failure to look for. */
@@ -58,7 +58,7 @@ function TraceView({ trace }: { trace: Trace }) {
   const selected = spans.find(({ spanId }) => spanId === parameters['span']) ?? cause ?? spans[0]
   return (
     <>
-      {cause !== undefined && <Cause span={cause} />}
+      {cause !== undefined && <Cause span={cause} rootCause={findRootCause(spans, logs, cause)} />}
       {trace.spanCount > spans.length && (
         <Notice tone="warn">Only the first {formatCount(spans.length)} spans are shown.</Notice>
       )}
@@ -87,7 +87,7 @@ function TraceView({ trace }: { trace: Trace }) {
   )
 }
 
-function Cause({ span }: { span: Span }) {
+function Cause({ span, rootCause }: { span: Span; rootCause: string | null }) {
   const { urlWith } = useAddress()
   const outcome = span.attributes['holdfast.outcome']
   return (
@@ -97,6 +97,7 @@ function Cause({ span }: { span: Span }) {
         <a href={urlWith({ span: span.spanId })}>{span.name}</a> in {span.service} failed with{' '}
         <code>{String(span.attributes['error.type'] ?? 'an error')}</code> after{' '}
         {formatDuration(span.durationMs)}.{outcome === 'unknown' && ' It may have taken effect.'}
+        {rootCause !== null && <span class="root-cause mono">{rootCause}</span>}
       </span>
     </div>
   )

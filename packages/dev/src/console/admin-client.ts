@@ -57,12 +57,20 @@ async function send({ timers, network }: World, request: AdminRequest): Promise<
   } catch (error) {
     const detail = isHoldfastError(error) ? error.detail : messageOf(error)
     throw new AdminError(
-      timed.aborted ? `No response within ${timeoutMs / 1_000} s.` : `Not reachable: ${detail}`,
+      timed.aborted ? `No response within ${timeoutMs / 1_000} s.` : describeUnreachable(url, detail),
       isHoldfastError(error, 'HF_CALL_NOT_SENT') ? 'not sent' : 'no response',
     )
   } finally {
     timed.release()
   }
+}
+
+function describeUnreachable(url: string, detail: string): string {
+  // OpenSSL reports these when it reads a plain HTTP response as a TLS record.
+  const isPlain = /wrong.version.number|packet.length.too.long/i.test(detail)
+  return isPlain
+    ? `The port does not use TLS. Use ${url.replace(/^https:/, 'http:')}, or set HOLDFAST_ADMIN_TLS_CERT and HOLDFAST_ADMIN_TLS_KEY on the instance.`
+    : `Not reachable: ${detail}`
 }
 
 /** Returns `undefined` if the text is not JSON. */

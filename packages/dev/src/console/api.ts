@@ -29,6 +29,8 @@ export interface Routes {
   /** Previews a redrive: returns the first 50 letters that the selection matches. */
   'GET /api/dead-letters/preview': Route<DeadLetterSelection, DeadLetterPreview>
   'POST /api/dead-letters/redrive': Route<DeadLetterSelection & Change, ChangeResult>
+  /** Discards one letter permanently. */
+  'POST /api/dead-letters/skip': Route<{ service: string; edge: string; id: string; reason: string }, ChangeResult>
   'GET /api/leaders': Route<NoParameters, { leaders: Leader[] } & Gathered>
   'GET /api/schedules': Route<NoParameters, { schedules: Schedule[] } & Gathered>
   'POST /api/schedule/trigger': Route<{ service: string; name: string } & Change, ChangeResult>
@@ -188,6 +190,8 @@ export interface MapNode {
   /** `null` unless it is a service. */
   readonly instances: { readonly up: number; readonly total: number } | null
   readonly health: Health
+  /** Why a service cannot work, whatever its traffic shows, such as `database down`. */
+  readonly outage: string | null
   /** The requests that it served. */
   readonly observed: Observed | null
 }
@@ -238,6 +242,8 @@ export interface MapEdge {
   readonly health: Health
   /** Why it is not healthy. */
   readonly healthReason: string | null
+  /** The same in a few words, such as `breaker open`. */
+  readonly healthSummary: string | null
   /** The worst state among the instances. */
   readonly breaker: 'closed' | 'half-open' | 'open' | null
   /** The undelivered events. `null` unless it is an event. */
@@ -378,6 +384,8 @@ export interface LogLine {
   readonly spanId: string | null
   /** False if the trace was not sampled or is no longer stored. */
   readonly hasTrace: boolean
+  /** The root cause of the error in its fields, with the line in the user's code if it is known. */
+  readonly rootCause: string | null
   /** All other fields, such as `operation` and `caller`. */
   readonly fields: Readonly<Record<string, unknown>>
 }
@@ -483,6 +491,8 @@ export interface DeadLetterGroup {
   readonly event: string
   /** The error, with `…` in place of numbers and IDs. */
   readonly cause: string
+  /** What the subscriber logged for the oldest letter, if `cause` only refers to the log. */
+  readonly rootCause: string | null
   readonly count: number
   /** The number of distinct ordering keys. */
   readonly keys: number
@@ -512,6 +522,8 @@ export interface DeadLetter {
   readonly key: string
   readonly attempts: number
   readonly lastError: string
+  /** What the subscriber logged, if that line is stored. */
+  readonly rootCause: string | null
   readonly ageMs: number
   /** `null` if the admin token may not read payloads. */
   readonly payload: unknown
@@ -568,6 +580,10 @@ export interface Slo {
   readonly status: 'no-data' | 'ok' | 'burning' | 'exhausted'
   readonly total: number
   readonly bad: number
+  /** The undelivered events that are late. They are bad in the totals, each alert and the last minute. */
+  readonly overdue: number
+  /** No alert fires for fewer bad events than this in its long window. */
+  readonly minBadEvents: number
   /** The share of the error budget that is left. It is negative if overspent. */
   readonly budgetRemaining: number | null
   readonly alerts: SloAlert[]

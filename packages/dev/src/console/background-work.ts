@@ -2,16 +2,19 @@
  * The console's view of dead letters, leaders and schedules.
  */
 import { parseDateMs } from 'holdfast/internal'
-import type { DeadLetterPreview, DeadLetterSelection, Leader, Routes } from './api.ts'
+import type { DeadLetterGroup, DeadLetterPreview, DeadLetterSelection, Leader, Routes } from './api.ts'
 import type { Sources } from './context.ts'
+import { RequestError } from './request-error.ts'
 import { lastLeaderChangeAtMs } from './store/entries.ts'
 import type { Optional } from './store/filter.ts'
+import { findEventRootCause } from './store/logs.ts'
+
+/** Each of these groups costs a request to an instance. */
+const EXPLAINED_GROUPS_MAX = 20
 
 /** Returns the dead letters of all services by cause, most frequent first. */
-export async function listDeadLetters({
-  system,
-  fleet,
-}: Sources): Promise<Routes['GET /api/dead-letters']['response']> {
+export async function listDeadLetters(sources: Sources): Promise<Routes['GET /api/dead-letters']['response']> {
+  const { system, fleet } = sources
   // With a broker, the consumer stores the dead letters.
   const services = system.services.filter(({ name }) =>
     system.eventEdges.some(({ source, target }) => name === source || name === target),
@@ -19,21 +22,41 @@ export async function listDeadLetters({
   const { items, unavailable } = await fleet.gather(services, async (service) =>
     (await fleet.read(service, 'deadLetters.causes')).map((cause) => ({ service, ...cause })),
   )
-  return { groups: items.toSorted((one, other) => other.count - one.count), unavailable }
+  const groups = items
+    .toSorted((one, other) => other.count - one.count)
+    .map(async (group, index): Promise<DeadLetterGroup> => {
+      const isExplained = index < EXPLAINED_GROUPS_MAX && group.cause.includes('see the service log')
+      const oldest = { service: group.service, edge: group.edge, id: group.oldestId }
+      return { ...group, rootCause: isExplained ? await readRootCause(sources, oldest) : null }
+    })
+  return { groups: await Promise.all(groups), unavailable }
+}
+
+async function readRootCause(sources: Sources, letter: DeadLetterSelection): Promise<string | null> {
+  try {
+    return (await previewDeadLetters(sources, letter)).letters[0]?.rootCause ?? null
+  } catch (error) {
+    // The group is still worth showing.
+    if (error instanceof RequestError) return null
+    throw error
+  }
 }
 
 /** Returns what a redrive of the selection would deliver again. */
 export async function previewDeadLetters(
-  { fleet }: Sources,
+  { fleet, storage }: Sources,
   selection: Optional<DeadLetterSelection> & { readonly service: string },
 ): Promise<DeadLetterPreview> {
   const { count, letters } = await fleet.read(selection.service, 'deadLetters.preview', selection)
   return {
     count,
-    letters: letters.map(({ traceparent, ...letter }) => ({
-      ...letter,
-      traceId: /^\w\w-(\w{32})-/.exec(traceparent)?.[1] ?? null,
-    })),
+    letters: letters.map(({ traceparent, ...letter }) => {
+      const traceId = /^\w\w-(\w{32})-/.exec(traceparent)?.[1] ?? null
+      const subscription = `${letter.edge.split('>')[1]}<${letter.event}`
+      const rootCause =
+        traceId === null ? null : findEventRootCause(storage, { traceId, subscription, id: letter.id })
+      return { ...letter, traceId, rootCause }
+    }),
   }
 }
 

@@ -42,6 +42,17 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
       return { message: `Redrove ${plural(count, 'dead letter')}.` }
     },
   },
+  'POST /api/dead-letters/skip': {
+    parameters: ['service', 'edge', 'id', 'reason'],
+    run: async (context, given) => {
+      if (given.text('reason').trim() === '')
+        throw new RequestError(400, 'Give the reason why the event is not needed.')
+      const letter = { edge: given.text('edge'), id: given.text('id') }
+      if ((await change(context, given, 'deadLetters.skip', letter)) > 0)
+        return { message: 'Skipped the dead letter. It will not be delivered.' }
+      throw new RequestError(409, 'The event is not a dead letter. Nothing was changed.')
+    },
+  },
   'POST /api/schedule/trigger': {
     parameters: ['service', 'name', 'reason'],
     run: async (context, given) => {

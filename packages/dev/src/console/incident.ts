@@ -2,21 +2,22 @@
  * Writes the draft of a post-mortem in Markdown. It contains only what was recorded, and leaves the
  * summary, the cause and the actions to its authors.
  */
-import { escapeText, formatDuration, formatPercent, plural } from 'holdfast/internal'
+import { escapeText, formatDuration, formatPercent, plural, type Tally } from 'holdfast/internal'
 import { describeObjective } from '../slo/index.ts'
 import type { Span, TimelineEntry } from './api.ts'
 import type { Sources } from './context.ts'
 import { findGaps, formatTime, type Period } from './incident-gaps.ts'
-import { measureOverdueEvents, objectivesOf } from './objectives.ts'
+import { measureOverdueEvents, objectivesOf, readOverdueEvents } from './objectives.ts'
 import { searchLogs } from './store/logs.ts'
 import type { Storage } from './store/storage.ts'
-import { MINUTE_MS, readTallies, sumTallies, toObserved } from './store/tallies.ts'
+import { MINUTE_MS, quantileMs, readTallies, sumTallies } from './store/tallies.ts'
 import { readSpans } from './store/traces.ts'
-import { buildTimeline, copyAudit, isEdgeSeries } from './timeline.ts'
+import { buildTimeline, copyAudit, isEdgeSeries, isEventSeries } from './timeline.ts'
 
 const ENTRIES_PER_KIND_MAX = 100
 const EXAMPLES_MAX = 5
 const EXAMPLE_SPANS_MAX = 12
+const EXAMPLE_LOGS_MAX = 5
 
 /** Reads what the instances still hold, and returns the report. */
 export async function writeIncidentReport(sources: Sources, period: Period): Promise<string> {
@@ -65,39 +66,42 @@ function toRow({ atMs, kind, message, actor, traceId }: TimelineEntry): string[]
 
 function describeImpact(sources: Sources, { sinceMs, untilMs }: Period): string[] {
   const { storage } = sources
-  const observe = (series: string): ReturnType<typeof toObserved> => {
-    const rows = readTallies(storage, MINUTE_MS, sinceMs, { series }).filter(
-      ({ atMs }) => atMs <= untilMs,
-    )
-    return toObserved(sumTallies(rows.map(({ tally }) => tally)), untilMs - sinceMs)
+  const sum = (series: string): Tally => {
+    const rows = readTallies(storage, MINUTE_MS, sinceMs, { series })
+    return sumTallies(rows.filter(({ atMs }) => atMs <= untilMs).map(({ tally }) => tally))
   }
-  const failing = readTallies(storage, MINUTE_MS, sinceMs, 'with errors').map(
-    ({ series }) => series,
-  )
-  const edges = [...new Set(failing.filter(isEdgeSeries))].toSorted().flatMap((series) => {
-    const {
-      count = 0,
-      errors = 0,
-      unknown = 0,
-      errorRatio = 0,
-      p99Ms = null,
-    } = observe(series) ?? {}
+  const failing = readTallies(storage, MINUTE_MS, sinceMs, 'with errors')
+    .filter(({ series, atMs }) => isEdgeSeries(series) && atMs <= untilMs)
+    .map(({ series }) => series)
+  const requests: string[][] = []
+  const events: string[][] = []
+  for (const series of [...new Set(failing)].toSorted()) {
+    const tally = sum(series)
+    const { count = 0, errors = 0, unknown = 0, dead = 0 } = tally
+    const p99Ms = quantileMs(tally, 0.99)
     const p99 = p99Ms === null ? '' : formatDuration(p99Ms)
-    return errors === 0
-      ? []
-      : [[series, `${count}`, `${errors}`, formatPercent(1 - errorRatio), `${unknown}`, p99]]
-  })
+    if (isEventSeries(series)) events.push([series, `${count - errors}`, `${errors}`, `${dead}`, p99])
+    else requests.push([series, `${count}`, `${errors}`, formatPercent(1 - errors / count), `${unknown}`, p99])
+  }
   const objectives = objectivesOf(sources).map((objective) => {
-    const { count = 0, errors = 0, errorRatio = 0 } = observe(`slo ${objective.name}`) ?? {}
-    const rate = count === 0 ? 'no data' : (errorRatio / (1 - objective.target)).toFixed(1)
-    return [objective.name, describeObjective(objective), `${count}`, `${errors}`, rate]
+    const { count = 0, errors = 0 } = sum(`slo ${objective.name}`)
+    const overdue = readOverdueEvents(storage, objective.name, sinceMs, untilMs)
+    const [total, bad] = [count + overdue, errors + overdue]
+    const rate = total === 0 ? 'no data' : (bad / total / (1 - objective.target)).toFixed(1)
+    const note = overdue === 0 ? '' : ` (${overdue} still undelivered)`
+    return [objective.name, describeObjective(objective), `${total}`, `${bad}${note}`, rate]
   })
   return [
     'These numbers count all traffic in whole minutes, regardless of trace sampling.',
     table(
       ['Edge', 'Total', 'Failed', 'Succeeded', 'Unknown outcome', 'p99'],
-      edges,
-      'No failures were recorded.',
+      requests,
+      'No failed requests or calls were recorded.',
+    ),
+    table(
+      ['Event edge', 'Delivered events', 'Failed attempts', 'Dead letters', 'p99 lag'],
+      events,
+      'No failed event deliveries were recorded.',
     ),
     table(
       ['Objective', 'Target', 'Total', 'Bad', 'Burn rate'],
@@ -120,16 +124,27 @@ function describeExamples(storage: Storage, timeline: readonly TimelineEntry[]):
       .filter((span, index) => index === 0 || span.status === 'error')
       .slice(0, EXAMPLE_SPANS_MAX)
       .map((span) => toSpanRow(span, startMs))
-    const logs = searchLogs(storage, { traceId, level: 'warn', limit: 5 }).items.toReversed()
     return [
       `### Trace ${escape(traceId)}`,
       `It started at ${formatTime(startMs)} and has ${plural(spans.length, 'span')}. The first one and the failed ones:`,
       table(['Start', 'Service', 'Span', 'Duration', 'Result'], rows, ''),
-      ...logs.map(
-        ({ level, service, message }) => `> ${escape(`${level} ${service}: ${message}`)}`,
-      ),
+      ...quoteLogs(storage, traceId),
     ]
   })
+}
+
+/** Quotes each distinct line once. Those that have a root cause come first. */
+function quoteLogs(storage: Storage, traceId: string): string[] {
+  const lines = searchLogs(storage, { traceId, level: 'warn', limit: 500 })
+    .items.toReversed()
+    .toSorted((one, other) => Number(one.rootCause === null) - Number(other.rootCause === null))
+  const byText = Map.groupBy(lines, ({ level, service, message, rootCause, fields }) => {
+    const detail = [rootCause, fields['error'], fields['code']].find((each) => typeof each === 'string')
+    return `${level} ${service}: ${message}${detail === undefined ? '' : `: ${detail}`}`
+  })
+  return [...byText]
+    .slice(0, EXAMPLE_LOGS_MAX)
+    .map(([text, { length }]) => `> ${escape(text)}${length > 1 ? ` (${length} times)` : ''}`)
 }
 
 function toSpanRow(span: Span, startMs: number): string[] {

@@ -5,3 +5,4 @@
 export { FaultInjector } from './faults.ts'
 export { writeIncidentReport } from './incident.ts'
 export { type OpenSources, openSources, startConsole } from './start-console.ts'
+export { findNewestStorage } from './store/newest-storage.ts'

@@ -44,33 +44,35 @@ export async function buildLiveMap(context: ConsoleContext, windowMs: number): P
   const nowMs = world.clock.wallMs()
   const observe = createObserver(storage, nowMs, windowMs)
   const observeRecent = createObserver(storage, nowMs, Math.min(windowMs, RECENT_MS))
+  const judgeSeries = (series: string, edge?: Partial<MapEdge>): Verdict => {
+    const recent = observeRecent([series])
+    const periodMs = recent === null ? windowMs : Math.min(windowMs, RECENT_MS)
+    return judge(recent ?? observe([series]), periodMs, edge)
+  }
   const edges = declared.edges.map((edge): MapEdge => {
     const observed = observe([edge.id])
     const state = { breaker: breakerOf(edge, snapshots), backlog: backlogOf(edge, snapshots) }
-    const [health, healthReason = null] = judge(observeRecent([edge.id]) ?? observed, {
-      ...edge,
-      ...state,
-    })
+    const [health, healthReason = null, healthSummary = null] = judgeSeries(edge.id, { ...edge, ...state })
     const failedTraceId = findFailedTraceId(storage, edge.id, nowMs - windowMs)
     const fault = {
       canInjectFault: faults?.supports(edge.id) ?? false,
       fault: faults?.get(edge.id) ?? null,
     }
-    return { ...edge, ...state, ...fault, observed, health, healthReason, failedTraceId }
+    return { ...edge, ...state, ...fault, observed, health, healthReason, healthSummary, failedTraceId }
   })
   const nodes = declared.nodes.map((node) => {
     const incoming = edges.filter(({ target }) => target === node.name)
     if (node.kind !== 'service') {
       const observed = observe(incoming.map(({ id }) => id))
-      return { ...node, instances: null, health: worstOf(incoming), observed }
+      return { ...node, instances: null, outage: null, health: worstOf(incoming), observed }
     }
     const all = fleet.instances.filter(({ services }) => services.includes(node.name))
     const up = all.filter(({ state }) => state === 'up').length
     const observed = observe([node.name])
-    const reachability: Health = up === all.length ? 'idle' : up === 0 ? 'failing' : 'degraded'
-    const [health] = judge(observeRecent([node.name]) ?? observed)
     const instances = { up, total: all.length }
-    return { ...node, instances, observed, health: worstOf([{ health }, { health: reachability }]) }
+    const [availability, outage = null] = judgeAvailability(instances, snapshots.filter(({ service }) => service === node.name))
+    const [health] = judgeSeries(node.name)
+    return { ...node, instances, observed, outage, health: worstOf([{ health }, { health: availability }]) }
   })
   const arrows = declared.arrows.map((arrow) => ({
     ...arrow,
@@ -98,25 +100,47 @@ function createObserver(
   }
 }
 
+type Verdict = [Health, reason?: string, summary?: string]
+
+/** A service whose database is down can have no traffic, and so no errors. */
+function judgeAvailability(
+  { up, total }: { readonly up: number; readonly total: number },
+  snapshots: readonly ServiceSnapshot[],
+): [Health, outage?: string] {
+  const ready = snapshots.filter(({ phase }) => phase === 'ready')
+  const cutOff = ready.filter(({ database }) => database === undefined).length
+  if (cutOff > 0) return [cutOff === ready.length ? 'failing' : 'degraded', 'database down']
+  if (up < total) return [up === 0 ? 'failing' : 'degraded', `${up} of ${total} up`]
+  return snapshots.length > 0 && ready.length === 0 ? ['degraded', 'not ready'] : ['idle']
+}
+
 function judge(
   observed: Observed | null,
-  { breaker, backlog, declared }: Partial<MapEdge> = {},
-): [Health, reason?: string] {
+  periodMs: number,
+  { kind, breaker, backlog, declared }: Partial<MapEdge> = {},
+): Verdict {
   const { errorRatio = 0, errors = 0, count = 0, retries = 0, codes = [], p50Ms } = observed ?? {}
   const { lagMs = 0, deadLetters = 0 } = backlog ?? {}
-  const failed = `${errors} of ${count} failed, most often with ${codes[0]?.code}`
-  const lag = `The oldest event has waited for ${formatDuration(lagMs)}`
-  if (errorRatio >= FAILING_ERROR_RATIO) return ['failing', failed]
-  if (breaker === 'open') return ['failing', 'The circuit breaker is open']
-  if (deadLetters > 0) return ['failing', plural(deadLetters, 'dead letter')]
-  if (lagMs >= FAILING_LAG_MS) return ['failing', lag]
-  if (errorRatio >= DEGRADED_ERROR_RATIO) return ['degraded', failed]
-  if (breaker === 'half-open') return ['degraded', 'The circuit breaker is half-open']
-  if (lagMs >= DEGRADED_LAG_MS) return ['degraded', lag]
+  const period = formatDuration(periodMs)
+  const total = kind === 'event' ? plural(count, 'attempt') : count
+  const failed = [
+    `In the last ${period}, ${errors} of ${total} failed, most often with ${codes[0]?.code}`,
+    // Rounding up could show the threshold of the next state.
+    `${Math.floor((100 * errors) / count)}% in ${period}`,
+  ] as const
+  const lag = [`The oldest event has waited for ${formatDuration(lagMs)}`, `lag ${formatDuration(lagMs)}`] as const
+  const dead = plural(deadLetters, 'dead letter')
+  if (errorRatio >= FAILING_ERROR_RATIO) return ['failing', ...failed]
+  if (breaker === 'open') return ['failing', 'The circuit breaker is open', 'breaker open']
+  if (deadLetters > 0) return ['failing', dead, dead]
+  if (lagMs >= FAILING_LAG_MS) return ['failing', ...lag]
+  if (errorRatio >= DEGRADED_ERROR_RATIO) return ['degraded', ...failed]
+  if (breaker === 'half-open') return ['degraded', 'The circuit breaker is half-open', 'half-open']
+  if (lagMs >= DEGRADED_LAG_MS) return ['degraded', ...lag]
   if (retries > DEGRADED_RETRY_RATIO * count)
-    return ['degraded', `${plural(retries, 'repeated attempt')} for ${count} completed`]
+    return ['degraded', `In the last ${period}, ${plural(retries, 'repeated attempt')} for ${count} completed`, 'retries']
   if ((p50Ms ?? 0) > SLOW_DEADLINE_RATIO * (declared?.deadlineMs ?? Infinity))
-    return ['degraded', 'The median call uses more than half of its deadline']
+    return ['degraded', `In the last ${period}, the median call used more than half of its deadline`, 'slow']
   return [observed === null ? 'idle' : 'healthy']
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Objective } from 'holdfast/internal'
 import {
+  BAD_EVENTS_MIN,
   burnRules,
   describeObjective,
   evaluateObjective,
@@ -40,6 +41,12 @@ export async function measureOverdueEvents(sources: Sources): Promise<void> {
   }
 }
 
+/** Returns the number of overdue events at the last measurement in a period. */
+export function readOverdueEvents(storage: Storage, objective: string, sinceMs: number, untilMs: number): number {
+  const sql = 'select events from overdue where objective = ? and at between ? and ? order by at desc limit 1'
+  return storage.number(sql, objective, floorTo(sinceMs, MINUTE_MS), untilMs) ?? 0
+}
+
 /** Returns the current state of each objective. */
 export function listSlos(sources: Sources): Slo[] {
   const { storage, world } = sources
@@ -61,8 +68,9 @@ export function listSlos(sources: Sources): Slo[] {
       budgetRemaining = null,
       firing,
     } = evaluateObjective(objective, samples, nowMs)
+    const overdue = bad - sumBetween(samples, nowMs - periodMs, nowMs).bad
     const alerts = burnRules(objective).map(({ alert, severity, longMs, shortMs, badRatio }) => {
-      const sum = sumBetween(samples, nowMs - longMs, nowMs)
+      const sum = sumBetween(samples, nowMs - longMs, nowMs, overdue)
       return {
         severity,
         longWindowMs: longMs,
@@ -74,7 +82,7 @@ export function listSlos(sources: Sources): Slo[] {
     })
     const history = Array.from({ length: 60 }, (_, index) => {
       const atMs = floorTo(nowMs, MINUTE_MS) - (59 - index) * MINUTE_MS
-      return { atMs, ...sumBetween(samples, atMs, atMs + MINUTE_MS) }
+      return { atMs, ...sumBetween(samples, atMs, atMs + MINUTE_MS, index === 59 ? overdue : 0) }
     })
     return {
       id,
@@ -83,6 +91,8 @@ export function listSlos(sources: Sources): Slo[] {
       periodMs,
       total: good + bad,
       bad,
+      overdue,
+      minBadEvents: BAD_EVENTS_MIN,
       budgetRemaining,
       alerts,
       history,
@@ -175,8 +185,9 @@ function sumBetween(
   samples: readonly ObjectiveSample[],
   afterMs: number,
   untilMs: number,
+  overdue = 0,
 ): { readonly total: number; readonly bad: number } {
-  const sum = { total: 0, bad: 0 }
+  const sum = { total: overdue, bad: overdue }
   for (const { atMs, good, bad } of samples) {
     if (atMs <= afterMs || atMs > untilMs) continue
     sum.total += good + bad

@@ -7,11 +7,12 @@ import type { Sources } from './context.ts'
 import { replayAlerts } from './objectives.ts'
 import { addEntry, readEntries, toEntry } from './store/entries.ts'
 import { instanceName, listInstances } from './store/instances.ts'
+import { searchLogs } from './store/logs.ts'
 import type { Storage } from './store/storage.ts'
-import { MINUTE_MS, readTallies, sumTallies, type TallyRow, toObserved } from './store/tallies.ts'
+import { MINUTE_MS, readTallies, sumTallies, type TallyRow } from './store/tallies.ts'
 import { findFailedTraceId } from './store/traces.ts'
 
-/** Failures on one edge form one entry until this long passes without any. */
+/** Failures with one code on one edge form one entry until this long passes without any. */
 const QUIET_MS = 2 * MINUTE_MS
 
 /** Returns the entries between two times, oldest first. */
@@ -56,42 +57,60 @@ export function isEdgeSeries(series: string): boolean {
   return series.includes('>')
 }
 
+/** Returns true for the series of an event. Its errors are failed attempts, and not failed events. */
+export function isEventSeries(series: string): boolean {
+  return isEdgeSeries(series) && series.includes(':')
+}
+
+/** Each error code has its own entries, so that a new problem is not merged into an older one. */
 function failureEntries(storage: Storage, sinceMs: number, untilMs: number): TimelineEntry[] {
   const rows = readTallies(storage, MINUTE_MS, sinceMs, 'with errors').filter(
     ({ series, atMs }) => isEdgeSeries(series) && atMs <= untilMs,
   )
-  const describe = (
-    burst: readonly TallyRow[],
-    kind: 'errors' | 'dead-letter',
-  ): TimelineEntry[] => {
-    const [first, last] = [burst[0], burst.at(-1)]
-    if (first === undefined || last === undefined) return []
-    const { series } = first
-    const endMs = last.atMs + MINUTE_MS
-    const sum = sumTallies(burst.map(({ tally }) => tally))
-    const period = `within ${plural((endMs - first.atMs) / MINUTE_MS, 'minute')}`
-    const codes = (toObserved(sum, 0)?.codes ?? [])
-      .slice(0, 3)
-      .map(({ code, count }) => `${code}: ${count}`)
-    const message =
-      kind === 'errors'
-        ? `${plural(sum['errors'] ?? 0, 'failure')} on ${series} ${period} (${codes.join(', ')}).`
-        : `${plural(sum['dead'] ?? 0, 'dead letter')} on ${series} ${period}.`
-    const atMs = Math.max(
-      sinceMs,
-      first.tally[kind === 'errors' ? 'first:errors' : 'first:dead'] ?? first.atMs,
-    )
-    const traceId = findFailedTraceId(storage, series, first.atMs - MINUTE_MS, endMs)
-    const [source = ''] = series.split('>')
-    const service = source === 'public' ? null : source
-    return [toEntry({ atMs, kind, severity: 'error', service, message, traceId })]
-  }
-  return [...Map.groupBy(rows, ({ series }) => series).values()].flatMap((all) => [
-    ...toBursts(all).flatMap((burst) => describe(burst, 'errors')),
-    ...toBursts(all.filter(({ tally }) => 'dead' in tally)).flatMap((burst) =>
-      describe(burst, 'dead-letter'),
-    ),
-  ])
+  return [...Map.groupBy(rows, ({ series }) => series).values()].flatMap((all) =>
+    Object.keys(sumTallies(all.map(({ tally }) => tally)))
+      .filter((counter) => counter === 'dead' || counter.startsWith('code:'))
+      .flatMap((counter) =>
+        toBursts(all.filter(({ tally }) => counter in tally)).flatMap((burst) =>
+          describeBurst(storage, burst, counter, sinceMs),
+        ),
+      ),
+  )
+}
+
+function describeBurst(
+  storage: Storage,
+  burst: readonly TallyRow[],
+  counter: string,
+  sinceMs: number,
+): TimelineEntry[] {
+  const [first, last] = [burst[0], burst.at(-1)]
+  if (first === undefined || last === undefined) return []
+  const { series } = first
+  const endMs = last.atMs + MINUTE_MS
+  const count = sumTallies(burst.map(({ tally }) => tally))[counter] ?? 0
+  const code = counter === 'dead' ? undefined : counter.slice('code:'.length)
+  const traceId = findFailedTraceId(storage, series, first.atMs - MINUTE_MS, endMs, code)
+  const where = `on ${series} within ${plural((endMs - first.atMs) / MINUTE_MS, 'minute')}`
+  const noun = isEventSeries(series) ? 'failed delivery attempt' : 'failure'
+  const message =
+    code === undefined
+      ? `${plural(count, 'dead letter')} ${where}.`
+      : `${plural(count, noun)} ${where} (${code}).${describeExample(storage, traceId, code)}`
+  const atMs = Math.max(sinceMs, first.tally[`first:${counter}`] ?? first.atMs)
+  const [source = ''] = series.split('>')
+  const service = source === 'public' ? null : source
+  const kind = code === undefined ? 'dead-letter' : 'errors'
+  return [toEntry({ atMs, kind, severity: 'error', service, message, traceId })]
+}
+
+/** The earliest line is that of the service in which the failure began. */
+function describeExample(storage: Storage, traceId: string | null, code: string): string {
+  if (traceId === null) return ''
+  const line = searchLogs(storage, { traceId, level: 'error' }).items.findLast(
+    ({ fields, rootCause }) => rootCause !== null && fields['code'] === code,
+  )
+  return line === undefined ? '' : ` For example, ${line.service} logged ${line.rootCause}.`
 }
 
 function toBursts(rows: readonly TallyRow[]): TallyRow[][] {

@@ -8,6 +8,7 @@ import {
   listDeadLetterCauses,
   previewDeadLetters,
   redrive,
+  skip,
 } from '../messaging/index.ts'
 import {
   cancelSagaAsOperator,
@@ -53,6 +54,7 @@ export interface MethodResults {
   'deadLetters.causes': Awaited<ReturnType<typeof listDeadLetterCauses>>
   'deadLetters.preview': Awaited<ReturnType<typeof previewDeadLetters>>
   'deadLetters.redrive': number
+  'deadLetters.skip': number
   'schedules.list': Awaited<ReturnType<typeof listSchedules>>
   'schedules.trigger': Awaited<ReturnType<typeof triggerSchedule>>
   'leaders.list': readonly LeaderRow[]
@@ -129,6 +131,15 @@ export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResu
     const decision = { by: operator.actor, reason: operator.reason ?? '' }
     const blocking = listBlockingEvents(context.system)
     const count = await redrive(context.database, readSelection(parameters), decision, { blocking })
+    context.wake()
+    return count
+  }),
+  // Like the command line, it discards only one letter at a time, and needs a reason.
+  'deadLetters.skip': change(['edge', 'id'], async ({ context, parameters, operator }) => {
+    const letter = { edge: parameters.text('edge'), id: parameters.text('id') }
+    const decision = { by: operator.actor, reason: parameters.text('reason') }
+    const blocking = listBlockingEvents(context.system)
+    const count = await skip(context.database, letter, decision, { blocking })
     context.wake()
     return count
   }),

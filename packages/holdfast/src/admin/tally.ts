@@ -13,7 +13,7 @@ import type { TelemetryEvent } from '../telemetry/index.ts'
 /**
  * The counters of one series: `count`, `errors`, `unknown`, `retries`, `dead`, `code:<error code>`,
  * and `ms:<n>` for durations of at most `DURATION_BUCKET_RATIO ** n` ms. A missing counter is 0.
- * `first:errors` and `first:dead` are the times at which those counters first increased.
+ * `first:code:<error code>` and `first:dead` are the times at which those counters first increased.
  */
 export type Tally = Record<string, number>
 
@@ -41,7 +41,7 @@ export function countEvent(
     if (code === undefined) return tally
     add(tally, 'errors')
     add(tally, `code:${code}`)
-    tally['first:errors'] ??= atMs
+    tally[`first:code:${code}`] ??= atMs
     return tally
   }
   if (event.type === 'call.completed') {

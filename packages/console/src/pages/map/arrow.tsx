@@ -1,10 +1,10 @@
 /**
  * An arrow of the map: all edges of one kind between two nodes. Clicking it selects the least healthy.
  */
-import type { LiveMap, MapArrow, MapEdge } from '../../api/types.ts'
+import type { LiveMap, MapArrow } from '../../api/types.ts'
 import { StatusIcon, toneOf } from '../../components/badge.tsx'
 import { Icon } from '../../components/icon.tsx'
-import { formatDuration, formatPercent, formatRate } from '../../format.ts'
+import { formatDuration, formatRate } from '../../format.ts'
 import { useAddress } from '../../router.ts'
 import { byUrgency, describeLimits, edgesOf } from './edges.ts'
 import { boxStyle, headPath, linePath } from './geometry.ts'
@@ -42,6 +42,7 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       style={boxStyle(arrow.label)}
       href={urlWith({ edge: first?.id })}
       aria-current={isSelected}
+      title={first?.healthReason ?? undefined}
     >
       <span class="visually-hidden">
         {arrow.source} to {arrow.target}:
@@ -58,7 +59,7 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       </span>
       <span class="declared truncate">{describeLimits(edges)}</span>
       <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
-        {isUnhealthy ? describeProblem(first ?? arrow) : describeTraffic(arrow)}
+        {isUnhealthy ? `${arrow.health} · ${first?.healthSummary}` : describeTraffic(arrow)}
       </span>
     </a>
   )
@@ -68,13 +69,4 @@ function describeTraffic({ observed, kind }: MapArrow): string {
   if (observed === null) return 'no traffic'
   const latency = `${kind === 'event' ? 'lag' : 'p99'} ${formatDuration(observed.p99Ms)}`
   return `${formatRate(observed.ratePerSecond)} · ${latency}`
-}
-
-function describeProblem({ observed, health }: MapArrow | MapEdge): string {
-  if (observed === null) return health
-  const detail =
-    observed.errors > 0
-      ? `${formatPercent(observed.errorRatio, 0)} errors`
-      : formatDuration(observed.p99Ms)
-  return `${health} · ${detail}`
 }

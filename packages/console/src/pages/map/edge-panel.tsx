@@ -80,7 +80,7 @@ function ObservedColumn({ edge, windowMs }: { edge: MapEdge; windowMs: number })
   return (
     <div class="edge-observed">
       <div class="row wraps">
-        <h3 class="eyebrow">Observed</h3>
+        <h3 class="eyebrow">Observed over {formatDuration(windowMs)}</h3>
         <StatusBadge status={edge.health} />
         {breaker !== null && (
           <Badge tone={breaker === 'closed' ? 'neutral' : toneOf(breaker)}>breaker {breaker}</Badge>
@@ -93,7 +93,7 @@ function ObservedColumn({ edge, windowMs }: { edge: MapEdge; windowMs: number })
         class={
           edge.healthReason === null ? 'muted truncate' : `text-${toneOf(edge.health)} truncate`
         }
-        title={codes}
+        title={edge.healthReason ?? codes}
       >
         {edge.healthReason ?? (codes || 'No errors in this window')}
       </p>

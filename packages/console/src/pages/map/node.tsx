@@ -14,8 +14,7 @@ const KINDS = { service: 'service', external: 'external', client: 'client', publ
 
 /** A service links to its traces. */
 export function Node({ node }: { node: MapNode }) {
-  const { name, kind, instances, observed, health } = node
-  const isDegraded = instances !== null && instances.up < instances.total
+  const { name, kind, instances, observed, health, outage } = node
   const where = instances === null ? KINDS[kind] : countOf(instances.up, 'instance')
   return (
     <a
@@ -31,9 +30,9 @@ export function Node({ node }: { node: MapNode }) {
         <strong class="truncate">{name}</strong>
       </span>
       <span class="node-facts">
-        <span class={isDegraded ? 'truncate text-bad' : 'truncate'}>
-          {isDegraded ? `${instances.up} of ${instances.total} up` : where}
-          {observed !== null && ` · ${formatRate(observed.ratePerSecond)}`}
+        <span class={outage === null ? 'truncate' : 'truncate text-bad'}>
+          {outage ?? where}
+          {outage === null && observed !== null && ` · ${formatRate(observed.ratePerSecond)}`}
         </span>
       </span>
       {(health === 'failing' || health === 'degraded') && <StatusIcon status={health} />}

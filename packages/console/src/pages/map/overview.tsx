@@ -1,12 +1,14 @@
 /**
- * The panel below the map while no edge is selected: totals, unhealthy edges and lint findings.
+ * The panel below the map while no edge is selected: totals, what needs attention, and lint findings.
  */
+import { useStatus } from '../../api/status.ts'
 import type { LiveMap, MapEdge, MapFinding, Observed } from '../../api/types.ts'
 import { StatusIcon, toneOf } from '../../components/badge.tsx'
 import { EmptyState } from '../../components/empty-state.tsx'
 import { Card, Facts } from '../../components/page.tsx'
-import { formatCount, formatEdge, formatRate } from '../../format.ts'
-import { useAddress } from '../../router.ts'
+import { TextWithCode } from '../../components/values.tsx'
+import { countOf, formatCount, formatEdge, formatRate } from '../../format.ts'
+import { pageUrl, useAddress } from '../../router.ts'
 import { byUrgency } from './edges.ts'
 
 function sum(edges: readonly MapEdge[], pick: (observed: Observed) => number): number {
@@ -37,7 +39,7 @@ export function Overview({ map }: { map: LiveMap }) {
         <Facts facts={totals} isInline />
       </Card>
       <Card title="Needs attention">
-        <UnhealthyEdges edges={edges} />
+        <Problems map={map} />
       </Card>
       <Card title={`Findings (${findings.length})`}>
         <Findings findings={findings} />
@@ -46,10 +48,18 @@ export function Overview({ map }: { map: LiveMap }) {
   )
 }
 
-function UnhealthyEdges({ edges }: { edges: readonly MapEdge[] }) {
+function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
+  const { stuckSagas, firingAlerts } = useStatus().counts
   const { urlWith } = useAddress()
   const unhealthy = byUrgency(edges).filter(({ health }) => /failing|degraded/.test(health))
-  if (unhealthy.length === 0) {
+  const others = [
+    ...nodes
+      .filter(({ outage }) => outage !== null)
+      .map(({ name, health, outage }) => ({ status: health, url: pageUrl('logs', { service: name }), text: `${name}: ${outage}` })),
+    ...(stuckSagas > 0 ? [{ status: 'stuck', url: pageUrl('sagas', { status: 'stuck' }), text: countOf(stuckSagas, 'stuck saga') }] : []),
+    ...(firingAlerts > 0 ? [{ status: 'burning', url: pageUrl('slos'), text: countOf(firingAlerts, 'burning SLO') }] : []),
+  ]
+  if (unhealthy.length + others.length === 0) {
     const isIdle = edges.every(({ health }) => health === 'idle')
     return (
       <EmptyState
@@ -62,6 +72,14 @@ function UnhealthyEdges({ edges }: { edges: readonly MapEdge[] }) {
   }
   return (
     <ul class="list scrolls">
+      {others.map(({ status, url, text }) => (
+        <li key={url}>
+          <StatusIcon status={status} />
+          <div>
+            <a class="row-link" href={url}>{text}</a>
+          </div>
+        </li>
+      ))}
       {unhealthy.map(({ id, health, healthReason }) => (
         <li key={id}>
           <StatusIcon status={health} />{' '}
@@ -94,8 +112,8 @@ function Findings({ findings }: { findings: readonly MapFinding[] }) {
           <StatusIcon status={severity} />
           <div>
             <strong>{location}</strong> <span class="mono muted">{code}</span>
-            <p>{message}</p>
-            <p class="muted">{fix}</p>
+            <p><TextWithCode text={message} /></p>
+            <p class="muted"><TextWithCode text={fix} /></p>
           </div>
         </li>
       ))}

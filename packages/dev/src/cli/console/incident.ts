@@ -13,7 +13,7 @@ import {
   type System,
   writeOutputFile,
 } from 'holdfast/internal'
-import { openSources, writeIncidentReport } from '../../console/index.ts'
+import { findNewestStorage, openSources, writeIncidentReport } from '../../console/index.ts'
 import { type AttachOptions, readAdminToken, readInstanceUrls, storageFile } from './settings.ts'
 
 interface Options extends AttachOptions {
@@ -56,13 +56,15 @@ function findStorage(system: System, { storage }: Options): string {
     storage === undefined
       ? [storageFile(system, 'dev'), storageFile(system, 'attached')]
       : [storage]
-  const [found, other] = candidates.filter((file) => existsSync(file))
-  if (found !== undefined && other === undefined) return found
+  const existing = candidates.filter((file) => existsSync(file))
+  const found = findNewestStorage(existing)
+  const other = existing.find((file) => file !== found)
+  // The report can be on standard output.
+  if (other !== undefined)
+    process.stderr.write(`Using ${found}, which has the newer data. For the other, pass --storage ${other}\n`)
+  if (found !== undefined) return found
   throw new HoldfastError('HF_USAGE', {
-    detail:
-      found === undefined
-        ? `no console has stored data in ${candidates.join(' or ')}`
-        : `both ${found} and ${other} have data`,
+    detail: `no console has stored data in ${candidates.join(' or ')}`,
     fix: 'Name the running instances with --instance, or the file of a console with --storage.',
   })
 }

@@ -3,6 +3,7 @@
  */
 import type { LogRecord } from 'holdfast/internal'
 import type { LogLevel, LogLine, LogQuery, Page } from '../api.ts'
+import { describeRootCause } from '../root-cause.ts'
 import { Filter, type Optional, PAGE_SIZE, parseCursor, toPage } from './filter.ts'
 import type { Storage } from './storage.ts'
 
@@ -20,7 +21,7 @@ export function addLogs(storage: Storage, records: readonly LogRecord[]): void {
     const { timeMs, level, service, message, operation, caller } = record
     const fields = JSON.stringify({ ...record.fields, operation, caller })
     const truncated = (): string =>
-      JSON.stringify({ operation, caller, truncated: fields.slice(0, TEXT_CHARS_MAX) })
+      JSON.stringify({ operation, caller, rootCause: describeRootCause(record.fields), truncated: fields.slice(0, TEXT_CHARS_MAX) })
     storage.run(
       'insert into log values (null, ?, ?, ?, ?, ?, ?, ?)',
       timeMs,
@@ -55,7 +56,7 @@ export function searchLogs(storage: Storage, query: Optional<LogQuery>): Page<Lo
       pattern,
       query.text,
     )
-  type Row = Omit<LogLine, 'level' | 'hasTrace' | 'fields'> &
+  type Row = Omit<LogLine, 'level' | 'hasTrace' | 'fields' | 'rootCause'> &
     Record<'level' | 'hasTrace', number> & { readonly fields: string }
   const rows = storage.all<Row>(
     `select id, at as atMs, level, service, message, trace_id as traceId, span_id as spanId, fields,
@@ -68,7 +69,33 @@ export function searchLogs(storage: Storage, query: Optional<LogQuery>): Page<Lo
     ...row,
     level: LOG_LEVELS[row.level] ?? 'info',
     hasTrace: row.hasTrace === 1,
-    fields: JSON.parse(row.fields),
+    ...parseFields(row.fields),
   }))
   return toPage(lines, limit, ({ atMs, id }) => [atMs, id])
+}
+
+/** Returns the root cause of the latest failure of a subscription on an event. */
+export function findEventRootCause(
+  storage: Storage,
+  event: { readonly traceId: string; readonly subscription: string; readonly id: string },
+): string | null {
+  // A trace can have several events of one type. If it was sampled, its spans tell them apart.
+  const [row] = storage.all<{ readonly fields: string }>(
+    `select fields from log where trace_id = ?1 and level >= ?2 and fields ->> 'operation' = ?3
+       and not exists (
+         select 1 from span where span.trace_id = ?1 and rest ->> 'spanId' = log.span_id
+           and attributes ->> '$."messaging.message.id"' <> ?4)
+     order by at desc, id desc limit 1`,
+    event.traceId,
+    LOG_LEVELS.indexOf('error'),
+    event.subscription,
+    event.id,
+  )
+  return row === undefined ? null : parseFields(row.fields).rootCause
+}
+
+function parseFields(json: string): Pick<LogLine, 'fields' | 'rootCause'> {
+  const fields: LogLine['fields'] = JSON.parse(json)
+  const kept = 'truncated' in fields ? fields['rootCause'] : undefined
+  return { fields, rootCause: typeof kept === 'string' ? kept : describeRootCause(fields) }
 }

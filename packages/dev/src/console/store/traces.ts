@@ -173,19 +173,21 @@ export function readSpans(storage: Storage, traceId: string): Span[] {
   }))
 }
 
-/** Returns the latest trace in which an edge failed between two times. */
+/** Returns the latest trace in which an edge failed between two times, with `code` if it is given. */
 export function findFailedTraceId(
   storage: Storage,
   edge: string,
   sinceMs: number,
   untilMs: number = Infinity,
+  code?: string,
 ): string | null {
   const [row] = storage.all<{ readonly id: string }>(
     `select trace_id as id from span where edge = ? and is_error = 1 and start_at between ? and ?
-     order by start_at desc limit 1`,
+     and instr(attributes, ?) order by start_at desc limit 1`,
     edge,
     sinceMs,
     untilMs,
+    code === undefined ? '{' : `"error.type":${JSON.stringify(code)}`,
   )
   return row?.id ?? null
 }
