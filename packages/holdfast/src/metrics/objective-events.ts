@@ -9,7 +9,7 @@
  */
 import type { Objective, System } from '../model/index.ts'
 import type { TelemetryEvent } from '../telemetry/index.ts'
-import { classifyRequest } from './request-outcome.ts'
+import { classifyRequest, serviceTimeMs } from './request-outcome.ts'
 
 /** Lists the objectives for which `service` has events: its own, and those of its subscribers. */
 export function objectivesCountedBy(system: System, service: string): readonly Objective[] {
@@ -35,5 +35,5 @@ export function judgeEvent(
   const outcome = classifyRequest(event)
   if (outcome === 'invalid' || outcome === 'throttled') return undefined
   if (outcome === 'shed' || outcome === 'failed') return 'bad'
-  return objective.kind === 'latency' && event.durationMs > objective.withinMs ? 'bad' : 'good'
+  return objective.kind === 'latency' && serviceTimeMs(event) > objective.withinMs ? 'bad' : 'good'
 }

@@ -62,6 +62,8 @@ export interface OutboxHeaders {
    * sets it (`dead-letters.ts`).
    */
   readonly since?: string
+  /** How long the event had waited when an operator's decision last reset its age. */
+  readonly waitedMs?: number
   /** The HLC timestamp of the emission, as text. Rows written by older versions have none. */
   readonly hlc?: string
   /** The encoded principal that the event was emitted for, if any. */

@@ -19,8 +19,11 @@ export interface PublicClient {
    * subscription.
    */
   readonly id: string
-  /** True if the client requested a shorter deadline than the default. */
-  readonly hasShortDeadline: boolean
+  /**
+   * True if the client requested a shorter deadline than the default. It becomes true if the client
+   * uses over half of its deadline to send its body.
+   */
+  hasShortDeadline: boolean
 }
 
 /** Holds the context of the current operation. */

@@ -78,6 +78,8 @@ export type TelemetryEvent =
       readonly replayed: boolean
       /** Set if the request failed and a public client had asked for a short deadline. */
       readonly hasShortDeadline?: true
+      /** The part of `durationMs` in which the service waited for a public client's body. */
+      readonly uploadMs?: number
       readonly durationMs: number
       readonly traceId: string
     }

@@ -325,6 +325,10 @@ const HAD_NO_EFFECT = `($8 or split_part(last_error, ':', 1) in ('HF_HANDLER_FAI
 const AGE_FROM_NOW = `jsonb_build_object('since',
   to_char(clock_timestamp() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'))`
 
+// A decision resets `created_at`, but the reported lag must include the time before it.
+const WITH_WAIT = `headers || jsonb_build_object('waitedMs', coalesce((headers ->> 'waitedMs')::bigint, 0)
+  + greatest(0, extract(epoch from clock_timestamp() - created_at) * 1000)::bigint)`
+
 /**
  * Returns SQL that records a decision for each row of `source`, including the payload of skipped
  * rows. The tuple names the parameters that hold the action, the operator and the reason.
@@ -351,7 +355,8 @@ const buildDecisionSql = (change: string): string => `
     where ${IS_SELECTED} and key <> '' and edge || ' ' || (headers ->> 'event') = any($7::text[])),
   renewed as (
     update hf.outbox set created_at = clock_timestamp(),
-      headers = case when ${keyNotIn('select key from halted where is_new')} then headers else headers || ${AGE_FROM_NOW} end
+      headers = ${WITH_WAIT}
+        || case when ${keyNotIn('select key from halted where is_new')} then '{}' else ${AGE_FROM_NOW} end
     where edge = $1 and partition = $2 and due_at is null and not ${keyNotIn('select key from halted')}
       -- Recent rows are well within the retention and need no update.
       and created_at < clock_timestamp() - interval '1 day'),
@@ -362,7 +367,7 @@ const SKIP = buildDecisionSql('delete from hf.outbox')
 
 const REDRIVE = buildDecisionSql(`
   update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, created_at = clock_timestamp(),
-    headers = case when ${HAD_NO_EFFECT} then headers || ${AGE_FROM_NOW} else headers end`)
+    headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`)
 
 function filterParams({ edge, key, id, code, event, cause }: DeadLetterFilter): readonly unknown[] {
   return [edge ?? null, key ?? null, id ?? null, code ?? null, event ?? null, cause ?? null]

@@ -218,7 +218,7 @@ export class Dispatcher {
         type: 'event.delivered',
         ...this.#telemetryFields(each),
         attempts: each.attempts + 1,
-        lagMs: each.ageMs + sinceReadMs,
+        lagMs: (each.headers.waitedMs ?? 0) + each.ageMs + sinceReadMs,
       })
     }
     return result

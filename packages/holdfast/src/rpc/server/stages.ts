@@ -61,7 +61,7 @@ export function identity(): Interceptor {
 export function telemetry({ serviceContext }: ServerContext): Interceptor {
   return {
     onResponse: (incoming, reply, nowMs) => {
-      const { trace, span, caller, startedMs } = incoming
+      const { trace, span, caller, startedMs, upload } = incoming
       if (span?.isRecording === true) {
         // A request that was rejected before the `timeout` stage may have no deadline yet.
         const remainingMs = incoming.timed && Math.round(incoming.deadline.atMs - startedMs)
@@ -81,6 +81,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
           ...(refusal === undefined ? undefined : { refusal }),
           replayed: reply.isReplayed,
           ...(isHurried ? { hasShortDeadline: true } : undefined),
+          ...(upload && { uploadMs: (upload.untilMs ?? nowMs) - upload.sinceMs }),
           durationMs: nowMs - startedMs,
           traceId: trace.traceId,
         }
@@ -329,6 +330,7 @@ export function body(server: ServerContext): Interceptor {
     upload: Promise<unknown>,
   ): Promise<Reply | undefined> => {
     const sinceMs = clock.monotonicMs()
+    if (incoming.publicAddress !== undefined) incoming.upload = { sinceMs }
     // A rejection aborts the upload, and the resulting error is irrelevant.
     upload.catch(() => {})
     try {
@@ -337,8 +339,9 @@ export function body(server: ServerContext): Interceptor {
         : receivePublic(upload, accountOf(incoming)))
       return received === NO_SLOT ? reject() : storeRawInput(incoming, received)
     } finally {
-      if (incoming.admitted !== undefined)
-        incoming.admitted.uploadMs = clock.monotonicMs() - sinceMs
+      const untilMs = clock.monotonicMs()
+      endPublicUpload(incoming, untilMs)
+      if (incoming.admitted !== undefined) incoming.admitted.uploadMs = untilMs - sinceMs
     }
   }
   return {
@@ -348,6 +351,13 @@ export function body(server: ServerContext): Interceptor {
       return upload instanceof Promise ? wait(incoming, upload) : storeRawInput(incoming, upload)
     },
   }
+}
+
+/** A late body leaves calls as little time as a short deadline, which is not the callees' fault. */
+function endPublicUpload({ upload, client, deadline: until }: RequestContext, nowMs: number): void {
+  if (upload === undefined || client === undefined) return
+  upload.untilMs = nowMs
+  if (nowMs - upload.sinceMs > until.atMs - nowMs) client.hasShortDeadline = true
 }
 
 const NO_SLOT = Symbol('no upload slot')

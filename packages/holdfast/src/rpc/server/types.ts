@@ -100,6 +100,8 @@ export interface RequestContext {
   quotaRemaining: number | undefined
   /** The load monitor's record of the request. Set by the `in-flight slot` stage. */
   admitted: AdmittedRequest | undefined
+  /** When the `body` stage began and ceased to wait for a public client's body, if it had to. */
+  upload: { readonly sinceMs: number; untilMs?: number } | undefined
   /** The input before validation. Set by the `body` stage. */
   rawInput: unknown
   /** Set by the `body` stage if the request is a webhook with a valid signature. */
@@ -209,6 +211,7 @@ export function createRequestContext(
     continuation: undefined,
     quotaRemaining: undefined,
     admitted: undefined,
+    upload: undefined,
     rawInput: undefined,
     webhook: undefined,
     input: undefined,
