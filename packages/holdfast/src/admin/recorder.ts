@@ -84,7 +84,8 @@ export class Recorder {
         return onSpan?.(span)
       },
       onLog: (record) => {
-        this.#logs.add(record)
+        // A shortened string keeps the whole original in memory. Its copy does not.
+        this.#logs.add(structuredClone(record))
         return onLog?.(record)
       },
       onTelemetry: (event) => {

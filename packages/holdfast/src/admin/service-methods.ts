@@ -82,8 +82,8 @@ const SELECT_LEADERS = `
 export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResults[Name]> } = {
   'sagas.list': read(
     ['name', 'id', 'status', 'limit', 'beforeMs', 'beforeName', 'beforeId'],
-    async ({ context, parameters }) =>
-      listRecentSagas(context.database, {
+    async ({ context, parameters, canReadPayloads }) => {
+      const sagas = await listRecentSagas(context.database, {
         name: parameters.optionalText('name'),
         id: parameters.optionalText('id'),
         status: parameters.oneOf('status', SAGA_STATUSES),
@@ -93,7 +93,9 @@ export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResu
           name: parameters.optionalText('beforeName') ?? '',
           id: parameters.optionalText('beforeId') ?? '',
         },
-      }),
+      })
+      return canReadPayloads ? sagas : sagas.map(withoutKey)
+    },
   ),
   'sagas.show': read(['name', 'id'], async ({ context, parameters, canReadPayloads }) => {
     const saga = await showSaga(context.database, parameters.text('name'), parameters.text('id'))
@@ -109,7 +111,7 @@ export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResu
         progress.failure = { ...progress.failure, data: null }
       }
     }
-    return { ...saga, signals: [] }
+    return { ...(canReadPayloads ? saga : withoutKey(saga)), signals: [] }
   }),
   'sagas.retry': change(['name', 'id'], async ({ context, parameters, operator }) =>
     retrySaga(context.database, readSaga(parameters), operator),
@@ -122,7 +124,9 @@ export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResu
     const { count, letters } = await previewDeadLetters(context.database, readSelection(parameters))
     return {
       count,
-      letters: canReadPayloads ? letters : letters.map((each) => ({ ...each, payload: null })),
+      letters: canReadPayloads
+        ? letters
+        : letters.map((each) => ({ ...withoutKey(each), payload: null })),
     }
   }),
   'deadLetters.redrive': change(SELECTION, async ({ context, parameters, operator }) => {
@@ -153,6 +157,11 @@ function read<Result>(parameters: readonly string[], run: Method<Result>['run'])
 
 function change<Result>(parameters: readonly string[], run: Method<Result>['run']): Method<Result> {
   return { isChange: true, parameters: ['service', 'actor', 'reason', ...parameters], run }
+}
+
+/** Ordering and concurrency keys are derived from payloads, and can be an email address. */
+function withoutKey<Keyed extends { readonly key: string }>(value: Keyed): Keyed {
+  return value.key === '' ? value : { ...value, key: '[redacted]' }
 }
 
 function readSaga(parameters: Parameters): { readonly name: string; readonly id: string } {

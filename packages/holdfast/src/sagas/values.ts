@@ -12,6 +12,7 @@ import {
   unstorable,
   validate,
 } from '../serialization/index.ts'
+import { redactMessage } from '../telemetry/index.ts'
 
 const VALUE_BYTES_MAX = 256 * 1024
 const ID_CHARS_MAX = 255
@@ -144,11 +145,11 @@ export function checkIdentifier(value: unknown, what: string): string {
   return value
 }
 
-/** Describes an error in one bounded line that PostgreSQL can store. */
+/** Describes an error in one bounded line that PostgreSQL can store and a log can show. */
 export function describeError(error: unknown): string {
   if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
   return error instanceof Error
-    ? toStoredText(`${error.name}: ${error.message}`)
+    ? toStoredText(`${error.name}: ${redactMessage(error)}`)
     : `a ${typeof error}`
 }
 

@@ -72,3 +72,9 @@ test('any value becomes bounded JSON', () => {
     broken: '[unreadable]',
   })
 })
+
+test('many long texts do not add up to a huge line', () => {
+  const notes = Array.from({ length: 150 }, () => 'a note '.repeat(300))
+
+  assert.ok(JSON.stringify(redactFields({ notes })).length < 20_000)
+})

@@ -6,7 +6,8 @@
  *   R2. An error keeps only its type, code, message, stack frames and cause. Its message is
  *       withheld if it comes from the database or wraps such an error, because PostgreSQL quotes
  *       row values and query builders quote parameters.
- *   R3. The result has at most `VALUES_MAX` values, whatever the input is.
+ *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
+ *       input is.
  */
 import { isHoldfastError } from '../errors/index.ts'
 
@@ -14,6 +15,7 @@ const REDACTED = '[redacted]'
 const TRUNCATED = '[truncated]'
 
 const VALUES_MAX = 200
+const CHARS_MAX = 16_000
 const DEPTH_MAX = 6
 const TEXT_CHARS_MAX = 2_000
 const NAME_CHARS_MAX = 100
@@ -34,6 +36,8 @@ const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
   [/\beyJ[\w-]{4,}\.[\w.-]*/g, REDACTED],
   [/(:\/\/[^\s:/@]*:)[^\s/]+@/g, `$1${REDACTED}@`],
   [/(password|secret|token|api[_-]?key)=[^\s&]+/gi, `$1=${REDACTED}`],
+  // Drizzle quotes the statement and its parameters, whatever the cause of the failure is.
+  [/Failed query: [^]*/, `Failed query: ${REDACTED}`],
 ]
 
 /** Shortens a text, and removes tokens and the passwords in URLs. */
@@ -48,7 +52,7 @@ export function redactText(text: string): string {
 /** Returns a redacted copy. An error or any other value that is not a record gets a field name. */
 export function redactFields(fields: unknown): Record<string, unknown> {
   if (fields === undefined) return {}
-  const budget = { values: VALUES_MAX }
+  const budget = { values: VALUES_MAX, chars: CHARS_MAX }
   if (fields instanceof Error) return redactObject({ error: fields }, 0, budget)
   const isRecord =
     typeof fields === 'object' &&
@@ -60,12 +64,17 @@ export function redactFields(fields: unknown): Record<string, unknown> {
 
 interface Budget {
   values: number
+  chars: number
+}
+
+function isSpent({ values, chars }: Budget): boolean {
+  return values <= 0 || chars <= 0
 }
 
 function redactObject(object: object, depth: number, budget: Budget): Record<string, unknown> {
   const entries: [string, unknown][] = []
   for (const name of Object.keys(object)) {
-    if (budget.values <= 0) {
+    if (isSpent(budget)) {
       entries.push(['…', TRUNCATED])
       break
     }
@@ -77,6 +86,7 @@ function redactObject(object: object, depth: number, budget: Budget): Record<str
 
 function redactProperty(object: object, name: string, depth: number, budget: Budget): unknown {
   budget.values -= 1
+  budget.chars -= Math.min(name.length, NAME_CHARS_MAX)
   try {
     const value: unknown = Reflect.get(object, name)
     if (value === undefined) return undefined
@@ -93,7 +103,11 @@ function isSensitive(name: string, value: unknown): boolean {
 }
 
 function redactValue(value: unknown, depth: number, budget: Budget): unknown {
-  if (typeof value === 'string') return redactText(value)
+  if (typeof value === 'string') {
+    const text = redactText(value)
+    budget.chars -= text.length
+    return text
+  }
   if (typeof value === 'number') return Number.isFinite(value) ? value : String(value)
   if (typeof value === 'boolean' || value === null) return value
   if (typeof value === 'bigint') return String(value)
@@ -105,7 +119,7 @@ function redactValue(value: unknown, depth: number, budget: Budget): unknown {
   if (hasJson(value)) return redactValue(value.toJSON(), depth + 1, budget)
   if (!Array.isArray(value)) return redactObject(value, depth, budget)
   const items: unknown[] = []
-  while (items.length < value.length && budget.values > 0)
+  while (items.length < value.length && !isSpent(budget))
     items.push(redactProperty(value, String(items.length), depth, budget) ?? null)
   return items.length < value.length ? [...items, TRUNCATED] : items
 }
@@ -125,19 +139,20 @@ function describeError(error: Error): object {
   return {
     type,
     code: typeof code === 'string' ? code : undefined,
-    message: describeMessage(error),
+    message: redactMessage(error),
     stack: frames.slice(0, FRAMES_MAX).join('\n'),
     cause,
   }
 }
 
-function describeMessage(error: Error): string {
+/** Returns the message of an error without the values that it is known to quote (R2). */
+export function redactMessage(error: Error): string {
   if (isHoldfastError(error)) return error.message
   if (involvesDatabase(error)) return '[withheld, because it can contain row values]'
   // `JSON.parse` quotes its input.
   if (error instanceof SyntaxError && error.message.endsWith('is not valid JSON'))
     return 'the text is not valid JSON'
-  return error.message
+  return redactText(error.message)
 }
 
 function involvesDatabase(error: Error): boolean {

@@ -2,8 +2,9 @@
  * Writes log lines to standard output as JSON, with pino.
  *
  * Writes are synchronous and use no transport, because the last lines before a crash matter most.
+ * A line that cannot be written is dropped.
  */
-import type { Logger } from 'pino'
+import type { DestinationStream, Logger } from 'pino'
 import type { LogRecord } from '../../telemetry/index.ts'
 import { formatTimestamp } from '../../world/index.ts'
 
@@ -46,7 +47,13 @@ export class StdoutLog {
       // Errors are already redacted records.
       serializers: { err: (value: unknown) => value },
     }
-    this.#logger = pino(options, pino.destination({ dest: 1, sync: true }))
+    // A destination keeps every line that it cannot write, so a full disk would fill the memory too.
+    const connect = (): DestinationStream =>
+      pino.destination({ dest: 1, sync: true }).on('error', () => {
+        destination = connect()
+      })
+    let destination = connect()
+    this.#logger = pino(options, { write: (line) => destination.write(line) })
     for (const record of this.#pending.splice(0)) this.write(record)
   }
 }

@@ -16,7 +16,7 @@
 import { Deadline } from '../../time/index.ts'
 import { escapeText, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import type { Refusal } from '../../model/index.ts'
-import { runInContext } from '../../telemetry/index.ts'
+import { redactMessage, runInContext } from '../../telemetry/index.ts'
 import { type TimedSignal, withDeadline } from '../../world/index.ts'
 import { resultFromValidation, parseRefusal } from './parse-response.ts'
 import {
@@ -229,6 +229,7 @@ function describeError(error: unknown): string {
   for (let depth = 0; root.cause instanceof Error && depth < CAUSES_MAX; depth += 1)
     root = root.cause
   // If all addresses of a host fail, the `AggregateError` has a code but no message.
-  const suffix = root === error ? '' : `: ${root.message || String(Reflect.get(root, 'code'))}`
-  return `${error.message}${suffix}`.slice(0, MESSAGE_CHARS_MAX)
+  const suffix =
+    root === error ? '' : `: ${redactMessage(root) || String(Reflect.get(root, 'code'))}`
+  return `${redactMessage(error)}${suffix}`.slice(0, MESSAGE_CHARS_MAX)
 }
