@@ -121,7 +121,10 @@ function recorderChecks(attempts: readonly Attempt[]): Checks {
   return {
     'no acknowledged write is lost': async (context) => {
       const stored = new Set(await readAppended(context))
-      assertNone([...idsOf(attempts, 'append', 'ok').difference(stored)], 'acknowledged and lost')
+      assertNone(
+        [...idsOf(attempts, 'append', 'ok')].filter((id) => !stored.has(id)),
+        'acknowledged and lost',
+      )
     },
     'no write takes effect twice': async (context) => {
       const copies = Map.groupBy(await readAppended(context), (id) => id)
@@ -130,7 +133,10 @@ function recorderChecks(attempts: readonly Attempt[]): Checks {
     },
     'a write that failed with no effect is not stored': async (context) => {
       const stored = new Set(await readAppended(context))
-      assertNone([...idsOf(attempts, 'append', 'failed').intersection(stored)], 'failed but stored')
+      assertNone(
+        [...idsOf(attempts, 'append', 'failed')].filter((id) => stored.has(id)),
+        'failed but stored',
+      )
     },
     "no stale leader's write is accepted": async (context) => {
       for (const resource of RECORDERS) await assertFenced(context, resource)
@@ -163,7 +169,10 @@ function settledChecks({ attempts, transfers, orderIdsByKey }: History): Checks 
   return {
     'no transfer is both accepted and refused': () => {
       const refused = idsOf(attempts, 'transfer', 'refused')
-      assertNone([...idsOf(attempts, 'transfer', 'ok').intersection(refused)], 'with both outcomes')
+      assertNone(
+        [...idsOf(attempts, 'transfer', 'ok')].filter((id) => refused.has(id)),
+        'with both outcomes',
+      )
     },
     'the transfers and the final balances are linearizable': async ({ sql }) => {
       const accounts = await sql('bank', 'select id, cents from accounts')
@@ -181,8 +190,11 @@ function settledChecks({ attempts, transfers, orderIdsByKey }: History): Checks 
     'only acknowledged orders are stored': async ({ sql }) => {
       const acknowledged = new Set([...orderIdsByKey.values()].flatMap((ids) => [...ids]))
       const stored = await sql('orders', 'select order_id from orders')
-      const ids = new Set(stored.map((row) => String(row['order_id'])))
-      assertNone([...ids.difference(acknowledged)], 'stored but never acknowledged')
+      const ids = stored.map((row) => String(row['order_id']))
+      assertNone(
+        ids.filter((id) => !acknowledged.has(id)),
+        'stored but never acknowledged',
+      )
     },
     'some orders are paid and some are rejected': async ({ sql }) =>
       (await sql('orders', `select distinct status from orders where status <> 'pending'`))

@@ -21,7 +21,12 @@ export async function becomesTrue(
 ): Promise<boolean> {
   const untilMs = nowMs() + timeoutMs
   while (nowMs() < untilMs) {
-    if (await Promise.try(condition).catch(() => false)) return true
+    if (
+      await Promise.resolve()
+        .then(condition)
+        .catch(() => false)
+    )
+      return true
     await pause(intervalMs)
   }
   return false
