@@ -69,13 +69,16 @@ testOnEachEngine(
       'hf.leader',
       'hf.lease',
       'hf.migration',
+      'hf.migration_progress',
       'hf.outbox',
       'hf.quota',
+      'hf.restore',
       'hf.saga',
       'hf.saga_audit',
       'hf.saga_control',
       'hf.saga_definition',
       'hf.schedule',
+      'hf.schedule_audit',
       'hf.subscription',
       'hf.token_epoch',
       'public.orders',
@@ -130,6 +133,7 @@ testOnEachEngine(
 
     assert.deepEqual(older, {
       applied: [],
+      adopted: [],
       newer: [
         { scope: 'hf', fileName: '9999_later.sql' },
         { scope: 'service', fileName: '0002_cents.sql' },

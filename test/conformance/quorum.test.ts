@@ -36,7 +36,10 @@ await queryOnce(
 )
 const appUrl = primary.url.replace('postgres@', 'app@')
 
-function open(url = appUrl, durability: 'quorum' | 'server' = 'quorum'): Database & AsyncDisposable {
+function open(
+  url = appUrl,
+  durability: 'quorum' | 'server' = 'quorum',
+): Database & AsyncDisposable {
   const connections = connectPostgres({ url, poolSize: POOL_SIZE })
   const database = openDurableDatabase(connections, world, { durability })
   return Object.assign(database, { [Symbol.asyncDispose]: () => database.close() })
@@ -118,12 +121,13 @@ test('the same holds behind PgBouncer in transaction mode', async () => {
   await assertBoundedWithoutQuorum(pooler.through(url), 'pooled')
 })
 
+async function start(): Promise<string> {
+  await using database = open()
+  return await outcomeOf(database.verifyQuorum?.())
+}
+
 test('startup fails while the standby is down, and restarts add no waiting backends', async () => {
   await using _ = await loseStandby()
-  const start = async (): Promise<string> => {
-    await using database = open()
-    return await outcomeOf(database.verifyQuorum?.())
-  }
 
   const outcomes = [await start(), await start(), await start()]
 
@@ -166,7 +170,8 @@ test('W1: a commit that is released by emptying synchronous_standby_names is not
 /** Every path that acts on an earlier commit without having to change anything itself. */
 const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
   'a write that changes nothing': (database) => insert(database, 'local'),
-  'a duplicate': (database) => database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
+  'a duplicate': (database) =>
+    database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
   'the relay': fetchEvents,
   'a saga worker': (database) => poll(database, ['booking']),
   'a lease': (database) =>

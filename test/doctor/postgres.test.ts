@@ -43,7 +43,10 @@ test('pending migrations fail, and the command does not apply them', async () =>
 
   assert.equal(code, 1)
   assert.match(out, /fail +vault +migrations .*0001_item\.sql\n +fix: Run `holdfast migrate`/)
-  assert.deepEqual(await queryOnce(primary.url, `select from pg_namespace where nspname = 'hf'`), [])
+  assert.deepEqual(
+    await queryOnce(primary.url, `select from pg_namespace where nspname = 'hf'`),
+    [],
+  )
 })
 
 test('a healthy deployment passes every check', async () => {
@@ -67,6 +70,7 @@ test('a healthy deployment passes every check', async () => {
     'pooler pass',
     'postgres-version pass',
     'privileges pass',
+    'restore pass',
     'standbys pass',
   ])
   assert.deepEqual([code, report.ok], [0, true])
@@ -90,7 +94,10 @@ test('a role that cannot see the standbys gets unknown, which fails only with --
 })
 
 test('the connection budget counts instances, and the limit of the role', async () => {
-  assert.match(await check('connection-budget', appUrl, { instances: 8 }), /^fail: up to 104 .*server/)
+  assert.match(
+    await check('connection-budget', appUrl, { instances: 8 }),
+    /^fail: up to 104 .*server/,
+  )
   await queryOnce(primary.url, 'alter role app connection limit 12')
   assert.match(await check('connection-budget', appUrl), /^fail: up to 13 .*role allows 12/)
   await queryOnce(primary.url, 'alter role app connection limit -1')
@@ -133,6 +140,15 @@ test('an unreachable database fails without showing the password', async () => {
   assert.equal(code, 1)
   assert.match(out, /"check":"database","subject":"vault","status":"fail"/)
   assert.ok(!`${out}${errors}`.includes(PASSWORD))
+})
+
+test('a restore without its constraints fails', async () => {
+  await queryOnce(
+    primary.url,
+    `update hf.restore set identity = 'other'; alter table hf.inbox drop constraint inbox_pkey`,
+  )
+
+  assert.match(await check('restore'), /^fail: .*primary key of hf\.inbox/)
 })
 
 test('the address of a standby fails', async () => {

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { connectPostgres, ensureDatabase } from 'holdfast/node'
+import { connectPostgres, ensureDatabase, fromPg } from 'holdfast/node'
 import pg from 'pg'
 import { postgresOptionsOf } from '../../packages/holdfast/src/adapters/index.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
@@ -36,7 +36,7 @@ test('each form of URL reaches the database of the service', async (t) => {
     pipeline(client, connect(Number(port), '127.0.0.1'), client, () => {}),
   )
   await new Promise<void>((resolve) => socket.listen(join(folder.path, '.s.PGSQL.5432'), resolve))
-  t.after(() => socket.close())
+  t.after(() => void socket.close())
   await ensureDatabase(url, `${name}_orders`)
   const user = `postgres:${password}`
 
@@ -55,10 +55,11 @@ test('each form of URL reaches the database of the service', async (t) => {
     const options = postgresOptionsOf(config, ordersService, credentials)
     assert.ok(options !== undefined)
     const database = openDatabase(connectPostgres(options), world)
+    t.after(() => database.close())
     // oxlint-disable-next-line no-await-in-loop -- one form at a time.
-    const { rows } = await database
-      .query('select current_database() as name', [], { timeoutMs: 30_000 })
-      .finally(() => database.close())
+    const { rows } = await database.query('select current_database() as name', [], {
+      timeoutMs: 30_000,
+    })
     assert.deepEqual(rows, [{ name: `${name}_orders` }], DATABASE_URL)
   }
 })
@@ -168,4 +169,8 @@ test("the application's driver and server settings do not affect Holdfast's stat
   )
   assert.deepEqual(own.rows, [{ at: new Date(0), ms: 1_234_567.25, level: 'read committed' }])
   assert.deepEqual(application.rows, [{ n: 'parsed 1' }])
+  const client = new pg.Client(urls.orders)
+  await client.connect()
+  cleanup.defer(() => client.end())
+  assert.deepEqual((await fromPg(client).query('select 1 as n')).rows, [{ n: 1 }])
 })

@@ -44,6 +44,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
   ['nginx-server.ts', /./, 'nginx'],
+  ['prometheus-server.ts', /./, 'prometheus'],
 ]
 
 /** Every test file, relative to the repository's root. */
@@ -57,7 +58,15 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
-    ['nats-server', 'redis-server', 'etcd-server', 'chromium', 'pgbouncer', 'nginx'] as const
+    [
+      'nats-server',
+      'redis-server',
+      'etcd-server',
+      'chromium',
+      'pgbouncer',
+      'nginx',
+      'prometheus',
+    ] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite === 'unit') {

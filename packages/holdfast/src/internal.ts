@@ -8,12 +8,32 @@ export {
   natsGuarantees,
   NETWORK_CONSTANTS,
   formatOrigin,
+  installExtensions,
+  librariesFor,
   pgliteManifest,
   pgliteVersion,
   REDIS_STREAMS,
   serve,
   toListenError,
 } from './adapters/index.ts'
+export { type InternalServeOptions, WRAP_NETWORK } from './adapters/index.ts'
+export {
+  AUDIT_ENTRIES_MAX,
+  type AuditEntry,
+  type Batches,
+  type CountSlice,
+  type Cursors,
+  DURATION_BUCKET_RATIO,
+  eventSeries,
+  type InstanceIdentity,
+  type MethodResults,
+  Parameters,
+  type PollResult,
+  type Tally,
+  type TimedEvent,
+} from './admin/index.ts'
+export { isLoopback, readAdminTokens } from './host/index.ts'
+export { parseDateMs, randomHex } from './world/index.ts'
 export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
 export { sagaOperations } from './model/index.ts'
 export type { AnyPrincipal, Environment, PrincipalOf } from './model/index.ts'
@@ -204,3 +224,27 @@ export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
 export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
 export { leaderOperation } from './model/index.ts'
 export { keyScopeOf } from './model/index.ts'
+export type { Objective } from './model/index.ts'
+export {
+  classifyRequest,
+  COUNT_MAX,
+  judgeEvent,
+  type Label,
+  type Labels,
+  type MetricKey,
+  METRICS,
+  prometheusLabel,
+  prometheusName,
+  type ServiceSnapshot,
+} from './metrics/index.ts'
+export {
+  type FinishedSpan,
+  LocalTracer,
+  type LogListener,
+  type LogRecord,
+  type SpanListener,
+  withEventLog,
+} from './telemetry/index.ts'
+export { httpNetwork, nodeWorld } from './adapters/index.ts'
+export { userName } from './cli/index.ts'
+export { parseTimestamp } from './world/index.ts'

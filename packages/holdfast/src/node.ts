@@ -12,6 +12,7 @@ export {
   connectPglite,
   connectPostgres,
   type DatabaseCredentials,
+  createClient,
   ensureDatabase,
   fetchHandler,
   fromPg,
@@ -19,6 +20,7 @@ export {
   fromPrisma,
   guardClient,
   httpNetwork,
+  type InstrumentListeners,
   type MutualTlsNetwork,
   mutualTlsNetwork,
   type MutualTlsOptions,
@@ -35,8 +37,8 @@ export {
 } from './adapters/index.ts'
 export {
   classifyHttpError,
-  createClient,
   type AttemptContext,
+  type ClientOptions,
   type ErrorClassification,
   type ErrorClass,
   type Wrapped,
@@ -53,7 +55,19 @@ export { createServiceHost } from './adapters/index.ts'
 export type { AccessMode, PublicOptions } from './context/index.ts'
 export { type EtcdOptions, fence } from './coordination/index.ts'
 export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
-export type { TelemetryEvent, TelemetryListener } from './telemetry/index.ts'
+export type { ServiceSnapshot } from './metrics/index.ts'
+export type {
+  FinishedSpan,
+  LogLevel,
+  LogListener,
+  LogRecord,
+  SpanAttributes,
+  SpanKind,
+  SpanLink,
+  SpanListener,
+  TelemetryEvent,
+  TelemetryListener,
+} from './telemetry/index.ts'
 export type { ConnectionPool, Migration } from './db/index.ts'
 export type { BrokerFactory } from './messaging/index.ts'
 export type { IncomingRequest, Network, World } from './world/index.ts'

@@ -21,6 +21,7 @@ import type { SimulatedBroker } from './network/broker.ts'
 import { SimulatedDiscovery } from './network/discovery.ts'
 import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
+import { createInstruments, type InstrumentOptions } from './process/instruments.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
 import { withWorkloadClient } from './network/identity.ts'
@@ -53,8 +54,7 @@ export interface PreparedDatabase extends DatabasePlan {
 }
 
 /** The inputs from which a cluster is built. */
-export interface ClusterOptions {
-  readonly seed: number
+export interface ClusterOptions extends InstrumentOptions {
   readonly system: System
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
@@ -131,9 +131,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const shared = { replicas, discovery, createTelemetryListener, ready, started }
   const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
-    const hasProgram = databaseUsers.some((each) => 'program' in each)
-    const isSynchronous = databaseUsers.some(needsQuorum)
-    const server = createDatabaseServer(options, prepared, { users, hasProgram, isSynchronous })
+    const server = createDatabaseServer(options, prepared, { users, databaseUsers })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
@@ -201,15 +199,15 @@ function createDatabaseServer(
   { name, postgres }: Pick<PreparedDatabase, 'name' | 'postgres'>,
   {
     users,
-    hasProgram,
-    isSynchronous,
+    databaseUsers,
   }: {
     readonly users: readonly (readonly Process[])[]
-    readonly hasProgram: boolean
-    readonly isSynchronous: boolean
+    readonly databaseUsers: readonly DatabaseUser[]
   },
 ): DatabaseServer {
   const { seed, scheduler, faults } = clusterOptions
+  const hasProgram = databaseUsers.some((each) => 'program' in each)
+  const isSynchronous = databaseUsers.some(needsQuorum)
   const onCommit = (ordinal: number, client: Incarnation): void => {
     clusterOptions.onCommit()
     const serviceIndex = Math.floor(
@@ -277,7 +275,8 @@ function createMain(
   clusterOptions: Pick<
     ClusterOptions,
     'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
-  >,
+  > &
+    InstrumentOptions,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules, access } = clusterOptions
@@ -289,7 +288,14 @@ function createMain(
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
     const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
-    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
+    return createServiceMain({
+      versionOf,
+      observers: clusterOptions,
+      broker,
+      access,
+      ...sources,
+      ...environment,
+    })
   }
   return createProgramMain({
     service: tenant.program,
@@ -304,6 +310,7 @@ function createServiceMain(
   options: ServiceEnvironment &
     Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
+      readonly observers: InstrumentOptions
     },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
@@ -323,7 +330,12 @@ function createServiceMain(
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
-      onTelemetry: createTelemetryListener(name),
+      ...createInstruments(
+        options.observers,
+        incarnation,
+        service.name,
+        createTelemetryListener(name),
+      ),
       access: options.access,
       broker: options.broker?.connect(incarnation),
       environment: {

@@ -5,6 +5,7 @@
  * entry points.
  */
 export { campaign, type Campaign, type CampaignOptions } from './campaign.ts'
+export { type InternalServeOptions, WRAP_NETWORK } from './wrap-network.ts'
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin, toListenError } from './http/origin.ts'
@@ -39,3 +40,6 @@ export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
 export { wrap } from './wrap/wrap.ts'
 export { generateNatsPermissions } from './nats/permissions.ts'
 export { generateRedisPermissions } from './redis/permissions.ts'
+export { installExtensions, librariesFor } from './pglite/extensions.ts'
+export { createClient } from './client.ts'
+export type { InstrumentListeners } from './telemetry/instruments.ts'

@@ -15,16 +15,22 @@ import {
 } from '../host/index.ts'
 import type { Override, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import { createAdminApi, openAdminPort } from './admin-port.ts'
 import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
+import { openMetrics } from './metrics/open-metrics.ts'
 import { connectService, nodeWorld } from './node.ts'
+import { importOptional } from './optional-module.ts'
 import type { DatabaseCredentials } from './postgres/credentials.ts'
 import { openServiceNetworks } from './service-networks.ts'
+import { withoutActiveSpan } from './telemetry/application-sdk.ts'
+import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
+import { networkWrapperOf } from './wrap-network.ts'
 
 /** Options for `serve`. */
-export interface ServeOptions {
+export interface ServeOptions extends InstrumentListeners {
   /**
    * The environment variables, as listed in `docs/reference/configuration.md`. The services'
    * `dependencies` read them too.
@@ -37,7 +43,7 @@ export interface ServeOptions {
   /**
    * Receives every telemetry event as it occurs.
    *
-   * @defaultValue telemetry events are discarded
+   * @defaultValue none
    */
   readonly onTelemetry?: TelemetryListener
   /**
@@ -99,36 +105,59 @@ export interface ServeOptions {
  * process.once('SIGTERM', () => shop.drain())
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
-  const { environment = process.env, onTelemetry = () => undefined } = options
+  return withoutActiveSpan(async () => start(system, options))
+}
+
+async function start(system: System, options: ServeOptions): Promise<RunningSystem> {
+  const { environment = process.env } = options
   const access = options.access ?? environment['HOLDFAST_ACCESS']
   const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
   const config = readConfig({ ...environment, HOLDFAST_ACCESS: access, NODE_ENV: nodeEnv }, system)
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   if (options.guardPgPools === true) guardPgPools()
+  const admin = createAdminApi(system, config, (event) => onTelemetry(event))
+  const listeners = admin?.recorder.tap(options)
+  const instruments = new Instruments({
+    ...options,
+    ...listeners,
+    environment,
+    system: system.name,
+    services: config.services,
+  })
+  const onTelemetry: TelemetryListener = instruments.onTelemetry
+  await instruments.open()
   const network = httpNetwork()
   const networks = new AsyncDisposableStack()
+  networks.defer(async () => instruments.close())
   networks.defer(async () => network.close())
-  const world = nodeWorld(network)
+  const wrapNetwork = networkWrapperOf(options)
+  const world = nodeWorld(wrapNetwork(network))
   const resolvers = createResolvers(config, world)
   try {
+    const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
+    const adminOrigin = await openAdminPort(admin, config, networks)
     const running = await runSystem({
       system,
       world,
-      networks: await openServiceNetworks(config, networks, onTelemetry),
+      networks: await openServiceNetworks(config, networks, onTelemetry, wrapNetwork),
       config: { ...config, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
       environment,
+      nodeEnv,
       overrides: options.overrides,
       connect: async (service) =>
         connectService(config, service, {
           credentials: () => options.databaseCredentials?.(service.name),
         }),
-      onTelemetry,
+      onTelemetry: metrics.tap(onTelemetry),
+      instruments,
+      onHostStarted: admin?.addHost,
       onUnknownRoute: options.onUnknownRoute,
       broker: options.broker ?? (await loadBroker(config)),
       ...resolvers,
     })
+    metrics.observe(async () => running.inspect())
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
       await resolvers.close()
@@ -136,7 +165,7 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
-    return { ...running, drain: () => (draining ??= drainAndClose()) }
+    return { ...running, adminOrigin, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
     await resolvers.close()
     await networks.disposeAsync()
@@ -155,25 +184,30 @@ async function loadBroker({
   redisUrlsByService,
 }: Config): Promise<BrokerFactory | undefined> {
   if (redisUrl !== undefined) {
-    const { redis } = await import('./redis/redis.ts').catch(notInstalled('@redis/client'))
+    const { redis } = await importBroker<typeof import('./redis/redis.ts')>(
+      'redis',
+      '@redis/client',
+    )
     return (context) =>
       redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl })(context)
   }
   if (natsConfig === undefined) return undefined
   const packages = '@nats-io/transport-node @nats-io/jetstream'
-  const { nats } = await import('./nats/nats.ts').catch(notInstalled(packages))
+  const { nats } = await importBroker<typeof import('./nats/nats.ts')>('nats', packages)
   return (context) => {
     const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
     return nats({ ...natsConfig, servers })(context)
   }
 }
 
-function notInstalled(packages: string): (cause: unknown) => never {
-  return (cause) => {
+async function importBroker<Module>(name: string, packages: string): Promise<Module> {
+  const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
+  const { href } = new URL(`./${name}/${name}.${extension}`, import.meta.url)
+  return importOptional<Module>(href).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'a broker is configured, but its client is not installed',
-      fix: `npm install ${packages}`,
+      fix: `npm install ${packages}. If the program is bundled, import \`${name}\` from 'holdfast/${name}' and pass it to \`serve\` as \`broker\`.`,
       cause,
     })
-  }
+  })
 }

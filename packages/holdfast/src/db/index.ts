@@ -8,7 +8,7 @@ export type { Database, Transaction, TransactionOptions } from './database.ts'
 export { inFrameworkSchema, qualify, SERVICE_SCHEMA_SQL } from './framework-schema.ts'
 export { inspectPrivileges, type Privileges } from './privileges.ts'
 export { claimSchema } from './schema-owner.ts'
-export { migrate, type MigrateResult, migrationStatus } from './migrate.ts'
+export { migrate, type MigrateResult, type MigrationStatus, migrationStatus } from './migrate.ts'
 export { type Migration, type MigrationFile, parseMigrations } from './migration.ts'
 export { openDurableDatabase, verifyDurability } from './quorum-database.ts'
 export {
@@ -18,7 +18,14 @@ export {
   REQUIRE_QUORUM,
   STANDBY_WAIT_MS_MAX,
 } from './quorum-sql.ts'
+export { type RestoreStatus, recoverFromRestore, repairRestore, restoreStatus } from './restore.ts'
 export { purgeQuotas, takeQuota } from './rate-limit-store.ts'
-export { databaseError, findDatabaseError, isServerError, isStalePreparedStatement } from './sqlstate.ts'
+export {
+  databaseError,
+  findDatabaseError,
+  isServerError,
+  isStalePreparedStatement,
+} from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
 export { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'
+export type { PoolUsage } from './connection.ts'

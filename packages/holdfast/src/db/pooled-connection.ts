@@ -18,6 +18,7 @@ import type { Rows } from '../model/index.ts'
 import type { Timers } from '../world/index.ts'
 import type { Connection, Statement } from './connection.ts'
 import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
+import { traceStatements } from './statement-span.ts'
 
 /**
  * Maximum number of queued statements. Exceeding it usually means that a loop is missing an
@@ -76,11 +77,12 @@ export class PooledConnection {
     const { schema } = this
     const statements =
       schema === DEFAULT_SCHEMA ? written : written.map((each) => inSchema(each, schema))
-    return this.run((connection) =>
+    const results = this.run((connection) =>
       connection.runPipelined === undefined
         ? runSequentially<Row>(connection, statements)
         : connection.runPipelined<Row>(statements),
     )
+    return traceStatements(statements, results)
   }
 
   /** Resolves when all submitted statements have finished. */

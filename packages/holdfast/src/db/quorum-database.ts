@@ -77,7 +77,11 @@ export async function verifyDurability(
   await database.verifyQuorum?.()
 }
 
-function withGate(connections: ConnectionPool, world: DatabaseWorld, gate: QuorumGate): GatedDatabase {
+function withGate(
+  connections: ConnectionPool,
+  world: DatabaseWorld,
+  gate: QuorumGate,
+): GatedDatabase {
   const reads = openDatabase(connections, world)
   const writes = openDatabase(guardPool(connections, gate), world)
   const choose = (texts: readonly { text: string }[], options?: StatementOptions): Database =>
@@ -91,6 +95,11 @@ function withGate(connections: ConnectionPool, world: DatabaseWorld, gate: Quoru
     queryAll: (statements, options) => choose(statements, options).queryAll(statements, options),
     transaction: (options, work) =>
       (options.readOnly === true ? reads : writes).transaction(options, work),
+    // It cannot be guarded, but the transaction that records a migration afterward is.
+    async runStandalone(text, options) {
+      gate.assertOpen()
+      await reads.runStandalone?.(text, options)
+    },
     listen: (channel, onNotification) => reads.listen?.(channel, onNotification),
     openDedicated() {
       const dedicated = connections.openDedicated?.()

@@ -30,6 +30,7 @@ import {
   unchecked,
 } from '../model/index.ts'
 import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
+import type { Tracer } from '../telemetry/index.ts'
 import type { World } from '../world/index.ts'
 import { capture } from '../serialization/index.ts'
 import {
@@ -76,7 +77,15 @@ export interface Emitted {
  */
 export function outboxOf<C extends Contract>(
   contract: C,
-  { system, world }: { readonly system: System; readonly world: Pick<World, 'clock' | 'random'> },
+  {
+    system,
+    world,
+    tracer,
+  }: {
+    readonly system: System
+    readonly world: Pick<World, 'clock' | 'random'>
+    readonly tracer?: Tracer
+  },
 ): Outbox<C> {
   const { name, operations } = contract['~contract']
   const service = system.services.find((each) => each.name === name)
@@ -88,7 +97,15 @@ export function outboxOf<C extends Contract>(
   // A placeholder for the caller's database. The backlog gauge uses only its identity.
   const database = {}
   // Holdfast cannot know whether the caller commits, so it reports no telemetry.
-  const serviceContext = { service, system, world, database, onTelemetry: () => {}, wake: () => {} }
+  const serviceContext = {
+    service,
+    system,
+    world,
+    database,
+    tracer,
+    onTelemetry: () => {},
+    wake: () => {},
+  }
   const edges = system.eventEdges.filter(({ source }) => source === name)
   const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
   let nextNotification = Deadline.in(world.clock, 0)

@@ -12,12 +12,15 @@
  *       response to an accepted request is never cut off.
  */
 import { verifyTenancy } from '../auth/index.ts'
+import { assert } from '../errors/index.ts'
 import { activateSubscriptions } from '../outbox/index.ts'
-import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
+import { type BrokerFactory, httpPush, createRelay, withSendSpans } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors, verifyKeyScopes } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
+import { Inspector, type ServiceSnapshot } from '../metrics/index.ts'
 import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
+import { checkForRestore } from './restore-check.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -55,7 +58,13 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: ServiceContext['etcd']
+  /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
+  readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener
+  /** Starts the service's spans. @defaultValue none */
+  readonly tracer?: ServiceContext['tracer']
+  /** Receives the log lines of handlers. @defaultValue they are discarded */
+  readonly logs?: ServiceContext['logs']
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
 }
@@ -86,6 +95,8 @@ export interface ServiceHost {
   drain(): Promise<void>
   /** Returns the resources in use. After draining, any count other than zero indicates a leak. */
   stats(): HostStats
+  /** Returns the service's current state. It never rejects, and takes at most about 2 seconds. */
+  inspect(): Promise<ServiceSnapshot>
 }
 
 /**
@@ -97,11 +108,22 @@ export interface HostStats {
   readonly permits: readonly Permits[]
 }
 
+/** The contexts by `ServiceHost.health`, which keeps them out of the public interface. */
+const contexts = new WeakMap<Health, ServiceContext>()
+
+/** Returns the context of a host that `createServiceHost` has created. */
+export function serviceContextOf({ health }: ServiceHost): ServiceContext {
+  const context = contexts.get(health)
+  assert(context !== undefined, 'a host must come from createServiceHost')
+  return context
+}
+
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
   const { service, system, world, connections, migrations, resolve } = options
-  const onTelemetry = guardListener(options.onTelemetry, service.name)
   const database = openDurableDatabase(connections, world, service.db)
+  const inspector = new Inspector(options, database)
+  const onTelemetry = guardListener(inspector.tap(options.onTelemetry), service.name)
   const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -123,14 +145,17 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     etcd: options.etcd,
     onTelemetry,
+    tracer: options.tracer,
+    logs: options.logs,
     wake: (edges) => eventRelay.wake(edges),
   }
   const rpcServer = createServiceServer(serviceContext)
   const workers = createWorkers(serviceContext, rpcServer.calls)
   const broker = (options.broker ?? httpPush)(serviceContext)
-  const eventRelay = createRelay(serviceContext, broker)
+  const eventRelay = createRelay(serviceContext, withSendSpans(broker, options.tracer))
   const relayHealth = (): ReturnType<typeof eventRelay.health> => eventRelay.health()
   const serviceHealth = createHealth(database, world, () => phase, relayHealth)
+  contexts.set(serviceHealth, serviceContext)
   const drain = async (): Promise<void> => {
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
@@ -146,7 +171,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   let drainPromise: Promise<void> | undefined
   return {
     health: serviceHealth,
-    stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
+    ...createReaders(rpcServer, inspector),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
@@ -154,12 +179,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
-      await verifyDurability(database, service.db, options.environment?.['NODE_ENV'])
-      await claimSchema(database, service.name)
-      const migrated = await migrate(database, migrations)
-      await verifyTenancy(service, database)
-      // No other process can have this database open, so any previous lease holder is dead.
-      if (database.exclusive) await expireAllLeases(database)
+      const migrated = await prepareDatabase(serviceContext, options)
       await verifyRelease(serviceContext, workers)
       await activateSubscriptions(serviceContext)
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
@@ -174,6 +194,22 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   }
 }
 
+/** Checks and migrates the database. */
+async function prepareDatabase(
+  serviceContext: ServiceContext,
+  { migrations, nodeEnv }: HostOptions,
+): Promise<MigrateResult> {
+  const { service, database } = serviceContext
+  await verifyDurability(database, service.db, nodeEnv)
+  await claimSchema(database, service.name)
+  const migrated = await migrate(database, migrations)
+  await checkForRestore(serviceContext)
+  await verifyTenancy(service, database)
+  // No other process can have this database open, so any previous lease holder is dead.
+  if (database.exclusive) await expireAllLeases(database)
+  return migrated
+}
+
 /** Refuses a release that cannot continue the work of earlier ones. */
 async function verifyRelease(
   { service, database }: ServiceContext,
@@ -182,6 +218,16 @@ async function verifyRelease(
   // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
   for (const worker of workers) await worker.verify?.()
   await verifyKeyScopes(service, database)
+}
+
+function createReaders(
+  server: Server,
+  inspector: Inspector,
+): Pick<ServiceHost, 'stats' | 'inspect'> {
+  return {
+    stats: () => ({ inFlight: server.inFlight(), permits: server.permits() }),
+    inspect: async () => inspector.inspect(server),
+  }
 }
 
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
@@ -210,9 +256,11 @@ function describeStop(unclosed: readonly string[]): string {
   return `nothing in flight${suffix}`
 }
 
-function describeMigrations({ applied, newer }: MigrateResult): string {
+function describeMigrations({ applied, adopted, newer }: MigrateResult): string {
   const serviceMigrations = applied.filter(({ scope }) => scope === 'service')
-  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}`
+  const byOtherTool =
+    adopted.length === 0 ? '' : `; already applied by another tool: ${adopted.length}`
+  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}${byOtherTool}`
   if (newer.length === 0) return summary
   const newerFiles = newer.map(({ scope, fileName }) => `${scope}/${fileName}`)
   return `${summary}; by a newer release: ${newerFiles.join(', ')}`

@@ -17,15 +17,16 @@ import type { BrokerFactory } from '../messaging/index.ts'
 import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { HoldfastError } from '../errors/index.ts'
+import type { ServiceSnapshot } from '../metrics/index.ts'
 import type { Service, System } from '../model/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Address, Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
-import { readMigrations } from './migrations.ts'
+import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
 
@@ -38,9 +39,14 @@ export interface SystemOptions extends DependencySources {
   readonly config: Config
   /** Makes the public port list its routes, at `/` and in a 404. @defaultValue false */
   readonly isDevelopment?: boolean
+  readonly nodeEnv?: string | undefined
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
+  /** Provides the tracers and the log. @defaultValue none */
+  readonly instruments?: { readonly logs: LogSink; tracerFor(service: string): Tracer }
   readonly onUnknownRoute?: UnknownRouteListener | undefined
+  /** Receives each host after all have started. @defaultValue none */
+  readonly onHostStarted?: ((host: ServiceHost) => void) | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
   /** Creates the service discovery lookup for the named service. */
@@ -62,6 +68,10 @@ export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
+  /** The origin of the admin port, if `HOLDFAST_ADMIN_PORT` is set. */
+  readonly adminOrigin?: string | undefined
+  /** Returns the current state of each service in this process. It never rejects. */
+  inspect(): Promise<readonly ServiceSnapshot[]>
   /**
    * Fails readiness, keeps serving for `HOLDFAST_SHUTDOWN_DELAY_MS`, and then finishes the accepted
    * requests and stops.
@@ -78,6 +88,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const { system, world, config, isDevelopment = false } = options
   const localServices = system.services.filter(({ name }) => config.services.includes(name))
   checkOverrides(system, options.overrides)
+  assertSeparateFolders(system, localServices)
   await checkConfigurations(localServices, world.timers, options)
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
@@ -126,11 +137,17 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       resolve: createResolver(config, topology, origins),
       topology,
     })
+    for (const host of hosts.values()) options.onHostStarted?.(host)
     for (const [name, found] of origins)
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
-    return { origin, services, drain: () => drain(config.shutdownDelayMs) }
+    return {
+      origin,
+      services,
+      inspect: async () => inspectAll(hosts),
+      drain: () => drain(config.shutdownDelayMs),
+    }
   } catch (error) {
     await drain(0)
     throw error
@@ -205,16 +222,21 @@ async function startAll(
     config,
     connect,
     onTelemetry,
+    instruments,
     broker,
     environment,
+    nodeEnv,
     overrides,
   }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
   const starts = localServices.map(async (service) => {
-    const migrations = await readMigrations(service)
     const connections = await connect(service)
+    const migrations = await migrationsFor(service, connections).catch(async (error: unknown) => {
+      await connections.close()
+      throw error
+    })
     const network = networks?.get(service.name)
     const host = createServiceHost({
       service,
@@ -229,8 +251,11 @@ async function startAll(
       access: config.access,
       etcd: config.etcd,
       onTelemetry,
+      tracer: instruments?.tracerFor(service.name),
+      logs: instruments?.logs,
       broker,
       environment,
+      nodeEnv,
       overrides,
     })
     hosts.set(service.name, host)
@@ -238,6 +263,10 @@ async function startAll(
   })
   const failed = (await Promise.allSettled(starts)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
+}
+
+async function inspectAll(hosts: ReadonlyMap<string, ServiceHost>): Promise<ServiceSnapshot[]> {
+  return Promise.all([...hosts.values()].map(async (host) => host.inspect()))
 }
 
 /** The health port has no authentication, so it must not reach any operation. */

@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import {
   serve,
   readConfig,
-  type RunningSystem,
+  type LogRecord,
   plural,
   type System,
   type TelemetryListener,
@@ -26,8 +26,9 @@ import {
 } from 'holdfast/internal'
 import type { UndeclaredEdge } from '../../map/index.ts'
 import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
+import type { Serve, SystemWithConsole } from '../console/dev-console.ts'
 import { loadEnvFile } from './env-file.ts'
-import { formatEvent, formatUnknownRoute } from './format-event.ts'
+import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 import { openLogFiles } from './log-files.ts'
@@ -36,8 +37,14 @@ import { startStubs } from './stubs.ts'
 import { onSignal } from '../signals.ts'
 import { devIssuerVariables } from '../token.ts'
 
+interface DevOptions {
+  readonly json?: boolean
+  readonly console: boolean
+  readonly consolePort?: string
+}
+
 /** Runs the system until SIGINT or SIGTERM. */
-export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
+export async function dev(folder: string, options: DevOptions): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
   const envFile = loadEnvFile(folder)
   // Start watching before the system is loaded, because a module that saved a reference to the
@@ -62,18 +69,28 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     const issuer = devIssuerVariables(system, config.directory)
     const environment = {
       NODE_ENV: 'development',
+      HOLDFAST_LOG_OUTPUT: 'none',
       ...process.env,
       ...certificates.variables,
       ...stubs.variables,
       ...issuer,
       HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     }
-    const running = await serve(system, {
-      environment,
-      onTelemetry,
-      onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
-      guardPgPools: true,
-    })
+    const start: Serve = async (variables, internal) =>
+      serve(system, {
+        ...internal,
+        environment: variables,
+        onTelemetry,
+        onLog: (record) => printLog(record, options.json === true),
+        onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
+        guardPgPools: true,
+      })
+    const hasDevIssuer = Object.keys(issuer).length > 0
+    const running = options.console
+      ? await (
+          await import('../console/dev-console.ts')
+        ).serveWithConsole(system, { ...options, environment, hasDevIssuer }, start)
+      : await start(environment, {})
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,
       logs: logs.folder,
@@ -97,6 +114,13 @@ function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): Teleme
     const line = formatEvent(event, nodeClock.wallMs())
     if (line !== undefined) print(line)
   }
+}
+
+/** Prints what a handler logged. The framework's own lines are printed as telemetry events. */
+function printLog(record: LogRecord, asJson: boolean): void {
+  if (record.eventType !== undefined) return
+  if (asJson) printJson({ log: record })
+  else print(formatLog(record))
 }
 
 function reportUnknownRoute(method: string, path: string, asJson: boolean): void {
@@ -131,16 +155,17 @@ interface BannerOptions {
 
 function printBanner(
   system: System,
-  running: RunningSystem,
+  running: SystemWithConsole,
   { durationMs, logs, envFile, asJson }: BannerOptions,
 ): void {
-  const { origin, services } = running
+  const { origin, services, consoleUrl } = running
   const local = system.services.filter(({ name }) => services.some((each) => each.name === name))
   const routes = publicRoutes({ services: local, http: system.http })
   if (asJson)
     return printJson({
       ready: true,
       origin,
+      console: consoleUrl,
       services,
       routes,
       envFile,
@@ -154,6 +179,7 @@ function printBanner(
     `  ${paint('bold', system.name)}  ${plural(services.length, 'service')}, ${plural(calls, 'call edge')}, ${plural(events, 'event edge')}` +
       `   ${paint('green', 'ready')} in ${seconds} s`,
   )
+  if (consoleUrl !== undefined) print(`  ➜  console    ${consoleUrl}`)
   print(`  ➜  public     ${origin}`)
   for (const line of formatRoutes(routes, origin)) print(`${' '.repeat(18)}${line}`)
   for (const each of services) print(`     ${each.name.padEnd(10)} ${each.origin}`)

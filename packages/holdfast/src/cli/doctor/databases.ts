@@ -15,13 +15,19 @@ import {
   unknown,
   type Verdict,
 } from './check.ts'
-import { checkBudget, connectionsPerInstance, type Demand, readLimits } from './connection-budget.ts'
+import {
+  checkBudget,
+  connectionsPerInstance,
+  type Demand,
+  readLimits,
+} from './connection-budget.ts'
 import { readRow } from './read-rows.ts'
 import {
   checkClock,
   checkMigrations,
   checkPrimary,
   checkPrivileges,
+  checkRestore,
   checkTransactions,
   checkVersion,
 } from './server-checks.ts'
@@ -111,9 +117,11 @@ async function checkServer(
     run('postgres-version', () => checkVersion(database)),
     run('privileges', () => checkPrivileges(database)),
     run('standbys', () => checkStandbys(database, service.db.durability)),
-    run('migrations', () => checkMigrations(database, service)),
     run('clock-skew', () => checkClock(database, clock)),
     run('long-transactions', () => checkTransactions(database, transactionAgeMsMax)),
+    // These come last, because a running migration can make them wait for a lock.
+    run('restore', () => checkRestore(database)),
+    run('migrations', () => checkMigrations(database, service)),
   ])
   if (demand !== undefined) return { results: [...results, pooler], demand }
   const budget = await run('connection-budget', () =>

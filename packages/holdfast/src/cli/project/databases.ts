@@ -6,7 +6,12 @@ import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { claimSchema, type ConnectionPool, type Database, openDurableDatabase } from '../../db/index.ts'
+import {
+  claimSchema,
+  type ConnectionPool,
+  type Database,
+  openDurableDatabase,
+} from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
@@ -43,6 +48,21 @@ export async function withEachDatabase<T>(
   return results
 }
 
+/**
+ * Returns the options for `withEachDatabase` that the value of `--service` stands for.
+ *
+ * @throws HF_USAGE if the service is unknown or not in `HOLDFAST_SERVICES`.
+ */
+export function selectService(system: System, name: string | undefined): { only?: Service } {
+  if (name === undefined) return {}
+  const { services } = readConfig(process.env, system)
+  const only = system.services.find((each) => each.name === name && services.includes(name))
+  if (only !== undefined) return { only }
+  throw new HoldfastError('HF_USAGE', {
+    detail: `--service must be one of: ${services.join(', ')}`,
+  })
+}
+
 async function hasHoldfastSchema(database: Database): Promise<boolean> {
   const { rows } = await database.query(`select where to_regclass('hf.outbox') is not null`)
   return rows.length > 0
@@ -63,7 +83,7 @@ async function connect(
     if (!isHoldfastError(error, 'HF_DB_IN_USE')) throw error
     throw new HoldfastError('HF_DB_IN_USE', {
       detail: `${service.name}: ${error.detail}`,
-      fix: 'If `holdfast dev` is running, stop it with Ctrl-C, run this command, and start it again. No accepted work is lost. To run both at once, set DATABASE_URL to a PostgreSQL server.',
+      fix: 'If `holdfast dev` is running, open the console at the URL that it printed, which shows and changes sagas, schedules and dead letters. Or stop it with Ctrl-C, run this command, and start it again. No accepted work is lost. To run both at once, set DATABASE_URL to a PostgreSQL server.',
       cause: error,
     })
   }

@@ -1,0 +1,75 @@
+/**
+ * Reads where metrics go from the environment, without loading any OpenTelemetry package.
+ */
+import { HoldfastError } from '../../errors/index.ts'
+import type { Environment } from '../../model/index.ts'
+import type { Registrations } from '../telemetry/application-sdk.ts'
+import { Variables } from '../telemetry/settings.ts'
+
+/** Where and how often metrics are sent through OTLP. */
+export interface OtlpMetricsSettings {
+  readonly url: string
+  readonly protocol: 'http/protobuf' | 'http/json'
+  readonly headers: Record<string, string>
+  readonly timeoutMillis: number
+  readonly intervalMs: number
+}
+
+/** The destinations of metrics. */
+export interface MetricsSettings {
+  readonly prometheus: { readonly host: string; readonly port: number } | undefined
+  readonly otlp: OtlpMetricsSettings | undefined
+}
+
+const MS_MAX = 3_600_000
+
+/** Reads the settings. @throws HF_CONFIG_INVALID (effect none), with all invalid values. */
+export function readMetricsSettings(
+  environment: Environment,
+  internalHost: string,
+  registered: Registrations | undefined,
+): MetricsSettings {
+  const problems: string[] = []
+  const own = new Variables(environment, problems)
+  // The `OTEL_*` variables belong to the application's SDK. If that only traces, metrics are opt-in.
+  const isDisabled =
+    registered?.metrics !== undefined ||
+    (registered?.trace !== undefined && own.text('OTEL_METRICS_EXPORTER') === undefined) ||
+    own.text('OTEL_SDK_DISABLED')?.toLowerCase() === 'true'
+  const otel = new Variables(isDisabled ? {} : environment, problems)
+  const exporter = otel.choice('OTEL_METRICS_EXPORTER', ['otlp', 'prometheus', 'none'])
+  const standard = exporter === 'prometheus' ? otel : undefined
+  const port =
+    own.number('HOLDFAST_METRICS_PORT', 1, 65_535) ??
+    (standard && (standard.number('OTEL_EXPORTER_PROMETHEUS_PORT', 1, 65_535) ?? 9_464))
+  const host = own.text('HOLDFAST_METRICS_HOST') ?? standard?.text('OTEL_EXPORTER_PROMETHEUS_HOST')
+  if (!Number.isInteger(port ?? 0)) problems.push(`the metrics port ${port} is not an integer`)
+  if (host !== undefined && port === undefined)
+    problems.push('HOLDFAST_METRICS_HOST is set, but HOLDFAST_METRICS_PORT is not')
+  const settings = {
+    prometheus: port === undefined ? undefined : { host: host ?? internalHost, port },
+    otlp: (exporter ?? 'otlp') === 'otlp' ? readOtlp(otel, exporter === 'otlp') : undefined,
+  }
+  if (problems.length === 0) return settings
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: problems.join('; '),
+    fix: 'Correct the variables. For another exporter or protocol, register your own MeterProvider first (docs/metrics.md).',
+  })
+}
+
+function readOtlp(otel: Variables, isRequested: boolean): OtlpMetricsSettings | undefined {
+  const url = otel.url('OTEL_EXPORTER_OTLP_METRICS_ENDPOINT')
+  const base = otel.url('OTEL_EXPORTER_OTLP_ENDPOINT')
+  if (!isRequested && (url ?? base) === undefined) return undefined
+  const nameOf = (setting: string): string =>
+    otel.text(`OTEL_EXPORTER_OTLP_METRICS_${setting}`) === undefined
+      ? `OTEL_EXPORTER_OTLP_${setting}`
+      : `OTEL_EXPORTER_OTLP_METRICS_${setting}`
+  return {
+    url: url ?? `${(base ?? 'http://localhost:4318').replace(/\/$/, '')}/v1/metrics`,
+    protocol: otel.choice(nameOf('PROTOCOL'), ['http/protobuf', 'http/json']) ?? 'http/protobuf',
+    headers: otel.pairs(nameOf('HEADERS')),
+    timeoutMillis: otel.number(nameOf('TIMEOUT'), 1, MS_MAX) ?? 10_000,
+    intervalMs: otel.number('OTEL_METRIC_EXPORT_INTERVAL', 1, MS_MAX) ?? 60_000,
+  }
+}
