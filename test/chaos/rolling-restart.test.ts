@@ -35,7 +35,10 @@ class Instance implements Disposable {
 
   async start(): Promise<void> {
     const args = ['--conditions=holdfast-src', 'test/chaos/bank-process.ts']
-    this.#process = spawn(process.execPath, args, { env: this.#environment, stdio: 'inherit' })
+    this.#process = spawn(process.execPath, args, {
+      env: this.#environment,
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
     await waitFor('the instance is ready', async () => (await this.probe())?.status === 200)
   }
 
