@@ -77,6 +77,10 @@ function judge(reported: TelemetryEvent): string {
   return objectives.flatMap((each) => judgeEvent(each, reported) ?? []).join()
 }
 
+async function post(to: string, body: object): Promise<string> {
+  return (await fetch(to, { method: 'POST', headers: HEADERS, body: JSON.stringify(body) })).text()
+}
+
 async function start(t: TestContext, timeoutMs: number) {
   const events: TelemetryEvent[] = []
   const url = await freshPostgresUrl()
@@ -137,8 +141,6 @@ test("a late body does not count against the callee's budget or circuit breaker"
 
 test('a redriven dead letter and the event behind it are still late', async (t) => {
   const { running, url, ofType } = await start(t, 60_000)
-  const post = async (to: string, body: object): Promise<string> =>
-    (await fetch(to, { method: 'POST', headers: HEADERS, body: JSON.stringify(body) })).text()
   await post(`${running.origin}/notes`, { id: 'dead' })
   await post(`${running.origin}/notes`, { id: 'behind' })
   const selection = { service: 'notes', edge: 'notes>archive' }

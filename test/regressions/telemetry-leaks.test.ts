@@ -35,7 +35,11 @@ const database = sql({ migrations: new URL('../sim/audit/migrations/', import.me
 /** Drizzle quotes the parameters of any failed query, here one without a server. */
 async function failInOrm(email: string): Promise<void> {
   const orm = drizzle('postgres://127.0.0.1:1/none')
-  await orm.execute(statement`select ${email}`).finally(async () => orm.$client.end())
+  try {
+    await orm.execute(statement`select ${email}`)
+  } finally {
+    await orm.$client.end()
+  }
 }
 
 const users = contract('users', {
