@@ -10,7 +10,7 @@ import { cert, key } from '../support/certificate.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { project } from '../support/sim-project.ts'
 import { eventually, startCommand, SYSTEM } from './console-process.ts'
-import { repaired, store } from './console-system.ts'
+import { failingOnce, repaired, store } from './console-system.ts'
 
 const WRITE = 'w'.repeat(32)
 const READ = 'r'.repeat(32)
@@ -20,7 +20,11 @@ const saga = (id: string) => ({ service: 'shop', name: 'ship', id })
 async function runSql(url: string, text: string): Promise<void> {
   const client = new pg.Client(url)
   await client.connect()
-  await client.query(text).finally(async () => client.end())
+  try {
+    await client.query(text)
+  } finally {
+    await client.end()
+  }
 }
 
 test('holdfast console with two instances', async (t) => {
@@ -71,6 +75,7 @@ test('holdfast console with two instances', async (t) => {
   const states = async (): Promise<string[]> =>
     (await attached.call('GET /api/status')).instances.map(({ state }) => state)
   const ids = ['good', 'bad-label-1', 'bad-label-2', 'bad-box-1']
+  failingOnce.add('bad-box-1')
   for (const [index, id] of ids.entries()) {
     const init = {
       method: 'POST',
@@ -103,7 +108,10 @@ test('holdfast console with two instances', async (t) => {
     assert.equal((await admin('', 'poll', {})).status, 401)
     assert.equal((await admin(READ, 'sagas.cancel', saga('good'))).status, 403)
     assert.equal((await admin(READ, 'deadLetters.redrive', letters)).status, 403)
-    assert.equal((await admin(READ, 'deadLetters.skip', { ...letters, id: 'x', reason: 'x' })).status, 403)
+    assert.equal(
+      (await admin(READ, 'deadLetters.skip', { ...letters, id: 'x', reason: 'x' })).status,
+      403,
+    )
     assert.equal((await admin(WRITE, 'deadLetters.redrive', { ...letters, key: 'x' })).status, 400)
     for (const [method, body] of [
       ['deadLetters.preview', letters],
@@ -138,23 +146,39 @@ test('holdfast console with two instances', async (t) => {
     )
   })
 
-  await t.test('shows the logged cause of a dead letter, and skips it only with a reason', async () => {
-    const hidden = 'HF_HANDLER_FAILED: see the service log for details'
-    await runSql(environment.DATABASE_URL_SHOP, `update hf.outbox set last_error = '${hidden}' where due_at = 'infinity'`)
-    await eventually(async () => {
-      const { groups } = await attached.call('GET /api/dead-letters')
-      assert.match(groups[0]?.rootCause ?? '', /no box \(chaos\/console-system\.ts:\d+\)/)
-    })
-    const where = { service: 'shop', edge: 'shop>stock' }
-    const { letters } = await attached.call('GET /api/dead-letters/preview', where)
-    const letter = { ...where, id: letters[0]?.id ?? '' }
-    const skip = async (reason: string) => (await attached.send('POST /api/dead-letters/skip', { ...letter, reason })).status
+  await t.test(
+    'shows the logged cause of a dead letter, and skips it only with a reason',
+    async () => {
+      const hidden = 'HF_HANDLER_FAILED: see the service log for details'
+      await runSql(
+        environment.DATABASE_URL_SHOP,
+        `update hf.outbox set last_error = '${hidden}' where due_at = 'infinity'`,
+      )
+      await eventually(async () => {
+        const { groups } = await attached.call('GET /api/dead-letters')
+        assert.match(
+          groups[0]?.rootCause ?? '',
+          /^TypeError: the box has no size \(chaos\/console-system\.ts:\d+\)/,
+        )
+      })
+      const where = { service: 'shop', edge: 'shop>stock' }
+      const { letters } = await attached.call('GET /api/dead-letters/preview', where)
+      const letter = { ...where, id: letters[0]?.id ?? '' }
+      const skip = async (reason: string) =>
+        (await attached.send('POST /api/dead-letters/skip', { ...letter, reason })).status
 
-    assert.equal((await admin(WRITE, 'deadLetters.skip', letter)).status, 400)
-    assert.equal((await admin(WRITE, 'deadLetters.skip', { ...where, reason: 'all' })).status, 400)
-    assert.deepEqual([await skip(' '), await skip('bad payload'), await skip('again')], [400, 200, 409])
-    assert.deepEqual((await attached.call('GET /api/dead-letters')).groups, [])
-  })
+      assert.equal((await admin(WRITE, 'deadLetters.skip', letter)).status, 400)
+      assert.equal(
+        (await admin(WRITE, 'deadLetters.skip', { ...where, reason: 'all' })).status,
+        400,
+      )
+      assert.deepEqual(
+        [await skip(' '), await skip('bad payload'), await skip('again')],
+        [400, 200, 409],
+      )
+      assert.deepEqual((await attached.call('GET /api/dead-letters')).groups, [])
+    },
+  )
 
   await t.test('lists sagas in pages, and retries one', async () => {
     const first = await attached.call('GET /api/sagas', { limit: 3 })
@@ -197,10 +221,15 @@ test('holdfast console with two instances', async (t) => {
     const allow = `alter database "${name}" allow_connections`
     await runSql(environment.DATABASE_URL_SHOP, `${allow} false`)
     try {
-      await runSql(environment.DATABASE_URL_SHOP, `select pg_terminate_backend(pid) from pg_stat_activity where datname = '${name}'`)
+      await runSql(
+        environment.DATABASE_URL_SHOP,
+        `select pg_terminate_backend(pid) from pg_stat_activity where datname = '${name}'`,
+      )
 
       await eventually(async () => {
-        const node = (await attached.call('GET /api/map')).nodes.find((each) => each.name === 'stock')
+        const node = (await attached.call('GET /api/map')).nodes.find(
+          (each) => each.name === 'stock',
+        )
         assert.deepEqual([node?.health, node?.outage], ['failing', 'database down'])
       })
     } finally {

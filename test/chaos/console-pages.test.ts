@@ -188,7 +188,10 @@ suite('the console in a browser', () => {
     const [red = 0, green = 0, blue = 0] = (color.match(/\d+/g) ?? []).map(Number)
     assert.ok(red > 2 * Math.max(green, blue), color)
 
-    await page.locator('.arrow-label', { hasText: /failing · (\d+% in \d+ (s|min)|breaker open)/ }).first().waitFor()
+    await page
+      .locator('.arrow-label', { hasText: /failing · (\d+% in \d+ (s|min)|breaker open)/ })
+      .first()
+      .waitFor()
     await label.click()
     await page.locator(`a[href*="${traceId}"]`, { hasText: 'Open a failed trace' }).click()
     await page.locator('.cause', { hasText: /payments.authorize.* failed with HF_/ }).waitFor()

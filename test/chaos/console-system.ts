@@ -35,6 +35,9 @@ const toStock = edge(stock, { only: 'all', deadline: '30s' })
 /** The IDs for which the saga's step or the subscriber succeeds although they start with `bad`. */
 export const repaired = new Set<string>()
 
+/** The IDs for which the subscriber's first attempt throws an error that is logged. */
+export const failingOnce = new Set<string>()
+
 const isBroken = (id: string): boolean => id.startsWith('bad') && !repaired.has(id)
 
 const ship = saga(shop, database, {
@@ -71,6 +74,7 @@ const stockService = service(stock, database, {
   handlers: { take: () => {}, count: () => 1 },
   subscriptions: [
     subscribe(shop.started, ({ event: { id } }) => {
+      if (failingOnce.delete(id)) throw new TypeError('the box has no size')
       // Only this code makes a dead letter at once.
       if (isBroken(id))
         throw new HoldfastError('HF_EVENT_EXPIRED', { detail: `no ${id.split('-')[1]}` })

@@ -7,7 +7,18 @@ import type { Span } from '../../packages/dev/src/console/api.ts'
 function failed(spanId: string, kind: string, startAtMs: number, rest: Partial<Span> = {}): Span {
   const attributes = { 'messaging.message.id': 'm1', 'error.type': 'HF_DB_STATEMENT_FAILED' }
   const place = { traceId: 't', parentSpanId: 'emit', service: 'lab', edge: 'lab>runs:done' }
-  return { ...place, spanId, name: spanId, kind, startAtMs, durationMs: 10, status: 'error', attributes, links: [], ...rest }
+  return {
+    ...place,
+    spanId,
+    name: spanId,
+    kind,
+    startAtMs,
+    durationMs: 10,
+    status: 'error',
+    attributes,
+    links: [],
+    ...rest,
+  }
 }
 
 const send = failed('send', 'producer', 100)
@@ -24,7 +35,9 @@ test('a send is not blamed on another subscriber, another event or a later attem
   const others = [
     failed('subscriber', 'consumer', 102, { edge: 'lab>mail:done' }),
     failed('event', 'consumer', 102, { attributes: { 'messaging.message.id': 'm2' } }),
-    failed('later', 'consumer', 500, { attributes: { 'messaging.message.id': 'm1', 'error.type': 'Error' } }),
+    failed('later', 'consumer', 500, {
+      attributes: { 'messaging.message.id': 'm1', 'error.type': 'Error' },
+    }),
   ]
 
   assert.equal(findCause([send, ...others]), send)

@@ -25,8 +25,8 @@ export function Loaded<Data extends object>(props: {
         </Notice>
       ))}
       <IncompleteContext.Provider value={(data?.unavailable?.length ?? 0) > 0}>
-{data !== undefined && props.children(data)}
-</IncompleteContext.Provider>
+        {data !== undefined && props.children(data)}
+      </IncompleteContext.Provider>
     </>
   )
 }

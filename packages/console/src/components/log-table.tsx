@@ -50,7 +50,9 @@ export function LogTable(props: { lines: readonly LogLine[]; empty: ComponentChi
 function Message({ line }: { line: LogLine }) {
   const [isOpen, setOpen] = useState(false)
   // The root cause stands for the errors and their stacks until the line is opened.
-  const fields = Object.entries(line.fields).filter(([, value]) => line.rootCause === null || !('stack' in Object(value))).map(([key, value]) => `${key}=${formatValue(value)}`)
+  const fields = Object.entries(line.fields)
+    .filter(([, value]) => line.rootCause === null || !('stack' in Object(value)))
+    .map(([key, value]) => `${key}=${formatValue(value)}`)
   return (
     <>
       <button

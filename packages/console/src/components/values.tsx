@@ -84,5 +84,7 @@ export function Json({ value }: { value: unknown }) {
 /** Text in which backticks mark code. */
 export function TextWithCode({ text }: { text: string }) {
   const parts = text.split(/`([^`]+)`/)
-  return <>{parts.map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
+  return (
+    <>{parts.map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
+  )
 }

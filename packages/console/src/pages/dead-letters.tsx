@@ -64,7 +64,10 @@ function Group(props: { group: DeadLetterGroup; isOpen: boolean; onToggle: () =>
           {countOf(count, 'letter')}
         </Badge>
         <div>
-          <h2>{rootCause ?? cause.replace(/(: …)?[:;] see the service log.*/, ' (its log line is not stored)')}</h2>
+          <h2>
+            {rootCause ??
+              cause.replace(/(: …)?[:;] see the service log.*/, ' (its log line is not stored)')}
+          </h2>
           <p class="muted">
             <span class="mono">{event}</span> · {formatEdge(edge)} · {countOf(keys, 'ordering key')}{' '}
             · oldest {formatDuration(oldestMs)}
@@ -163,10 +166,14 @@ function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLett
           title="Skip the letter permanently"
           class="danger"
           isReasonRequired
-          send={(reason = '') => request('POST /api/dead-letters/skip', { service, edge, id: letter.id, reason })}
+          send={(reason = '') =>
+            request('POST /api/dead-letters/skip', { service, edge, id: letter.id, reason })
+          }
         >
-          The event <span class="mono">{letter.id}</span> will never be delivered on {formatEdge(edge)}. This cannot be undone.
-          {letter.blockedCount > 0 && ` Delivery continues with ${countOf(letter.blockedCount, 'later event')}.`}
+          The event <span class="mono">{letter.id}</span> will never be delivered on{' '}
+          {formatEdge(edge)}. This cannot be undone.
+          {letter.blockedCount > 0 &&
+            ` Delivery continues with ${countOf(letter.blockedCount, 'later event')}.`}
         </ConfirmButton>
       </div>
     </div>

@@ -101,12 +101,16 @@ function SloCard({ slo }: { slo: Slo }) {
         <BarChart bars={slo.history} from="1 h ago" />
         {slo.overdue > 0 && (
           <p class="muted">
-            The failures include {countOf(slo.overdue, 'late event')} still undelivered. Dead letters count until they are redriven or skipped.
+            The failures include {countOf(slo.overdue, 'late event')} still undelivered. Dead
+            letters count until they are redriven or skipped.
           </p>
         )}
-        {slo.alerts.some(({ isFiring, burnRate, threshold }) => !isFiring && (burnRate ?? 0) > threshold) && (
+        {slo.alerts.some(
+          ({ isFiring, burnRate, threshold }) => !isFiring && (burnRate ?? 0) > threshold,
+        ) && (
           <p class="muted">
-            An alert fires only after {slo.minBadEvents} failures, and while its short window is above the threshold too.
+            An alert fires only after {slo.minBadEvents} failures, and while its short window is
+            above the threshold too.
           </p>
         )}
       </div>

@@ -57,7 +57,9 @@ async function send({ timers, network }: World, request: AdminRequest): Promise<
   } catch (error) {
     const detail = isHoldfastError(error) ? error.detail : messageOf(error)
     throw new AdminError(
-      timed.aborted ? `No response within ${timeoutMs / 1_000} s.` : describeUnreachable(url, detail),
+      timed.aborted
+        ? `No response within ${timeoutMs / 1_000} s.`
+        : describeUnreachable(url, detail),
       isHoldfastError(error, 'HF_CALL_NOT_SENT') ? 'not sent' : 'no response',
     )
   } finally {

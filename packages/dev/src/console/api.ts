@@ -30,7 +30,10 @@ export interface Routes {
   'GET /api/dead-letters/preview': Route<DeadLetterSelection, DeadLetterPreview>
   'POST /api/dead-letters/redrive': Route<DeadLetterSelection & Change, ChangeResult>
   /** Discards one letter permanently. */
-  'POST /api/dead-letters/skip': Route<{ service: string; edge: string; id: string; reason: string }, ChangeResult>
+  'POST /api/dead-letters/skip': Route<
+    { service: string; edge: string; id: string; reason: string },
+    ChangeResult
+  >
   'GET /api/leaders': Route<NoParameters, { leaders: Leader[] } & Gathered>
   'GET /api/schedules': Route<NoParameters, { schedules: Schedule[] } & Gathered>
   'POST /api/schedule/trigger': Route<{ service: string; name: string } & Change, ChangeResult>

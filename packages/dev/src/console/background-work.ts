@@ -2,7 +2,13 @@
  * The console's view of dead letters, leaders and schedules.
  */
 import { parseDateMs } from 'holdfast/internal'
-import type { DeadLetterGroup, DeadLetterPreview, DeadLetterSelection, Leader, Routes } from './api.ts'
+import type {
+  DeadLetterGroup,
+  DeadLetterPreview,
+  DeadLetterSelection,
+  Leader,
+  Routes,
+} from './api.ts'
 import type { Sources } from './context.ts'
 import { RequestError } from './request-error.ts'
 import { lastLeaderChangeAtMs } from './store/entries.ts'
@@ -13,7 +19,9 @@ import { findEventRootCause } from './store/logs.ts'
 const EXPLAINED_GROUPS_MAX = 20
 
 /** Returns the dead letters of all services by cause, most frequent first. */
-export async function listDeadLetters(sources: Sources): Promise<Routes['GET /api/dead-letters']['response']> {
+export async function listDeadLetters(
+  sources: Sources,
+): Promise<Routes['GET /api/dead-letters']['response']> {
   const { system, fleet } = sources
   // With a broker, the consumer stores the dead letters.
   const services = system.services.filter(({ name }) =>
@@ -25,14 +33,18 @@ export async function listDeadLetters(sources: Sources): Promise<Routes['GET /ap
   const groups = items
     .toSorted((one, other) => other.count - one.count)
     .map(async (group, index): Promise<DeadLetterGroup> => {
-      const isExplained = index < EXPLAINED_GROUPS_MAX && group.cause.includes('see the service log')
+      const isExplained =
+        index < EXPLAINED_GROUPS_MAX && group.cause.includes('see the service log')
       const oldest = { service: group.service, edge: group.edge, id: group.oldestId }
       return { ...group, rootCause: isExplained ? await readRootCause(sources, oldest) : null }
     })
   return { groups: await Promise.all(groups), unavailable }
 }
 
-async function readRootCause(sources: Sources, letter: DeadLetterSelection): Promise<string | null> {
+async function readRootCause(
+  sources: Sources,
+  letter: DeadLetterSelection,
+): Promise<string | null> {
   try {
     return (await previewDeadLetters(sources, letter)).letters[0]?.rootCause ?? null
   } catch (error) {
@@ -54,7 +66,9 @@ export async function previewDeadLetters(
       const traceId = /^\w\w-(\w{32})-/.exec(traceparent)?.[1] ?? null
       const subscription = `${letter.edge.split('>')[1]}<${letter.event}`
       const rootCause =
-        traceId === null ? null : findEventRootCause(storage, { traceId, subscription, id: letter.id })
+        traceId === null
+          ? null
+          : findEventRootCause(storage, { traceId, subscription, id: letter.id })
       return { ...letter, traceId, rootCause }
     }),
   }

@@ -80,8 +80,17 @@ function describeImpact(sources: Sources, { sinceMs, untilMs }: Period): string[
     const { count = 0, errors = 0, unknown = 0, dead = 0 } = tally
     const p99Ms = quantileMs(tally, 0.99)
     const p99 = p99Ms === null ? '' : formatDuration(p99Ms)
-    if (isEventSeries(series)) events.push([series, `${count - errors}`, `${errors}`, `${dead}`, p99])
-    else requests.push([series, `${count}`, `${errors}`, formatPercent(1 - errors / count), `${unknown}`, p99])
+    if (isEventSeries(series))
+      events.push([series, `${count - errors}`, `${errors}`, `${dead}`, p99])
+    else
+      requests.push([
+        series,
+        `${count}`,
+        `${errors}`,
+        formatPercent(1 - errors / count),
+        `${unknown}`,
+        p99,
+      ])
   }
   const objectives = objectivesOf(sources).map((objective) => {
     const { count = 0, errors = 0 } = sum(`slo ${objective.name}`)
@@ -139,7 +148,9 @@ function quoteLogs(storage: Storage, traceId: string): string[] {
     .items.toReversed()
     .toSorted((one, other) => Number(one.rootCause === null) - Number(other.rootCause === null))
   const byText = Map.groupBy(lines, ({ level, service, message, rootCause, fields }) => {
-    const detail = [rootCause, fields['error'], fields['code']].find((each) => typeof each === 'string')
+    const detail = [rootCause, fields['error'], fields['code']].find(
+      (each) => typeof each === 'string',
+    )
     return `${level} ${service}: ${message}${detail === undefined ? '' : `: ${detail}`}`
   })
   return [...byText]

@@ -52,13 +52,25 @@ export async function buildLiveMap(context: ConsoleContext, windowMs: number): P
   const edges = declared.edges.map((edge): MapEdge => {
     const observed = observe([edge.id])
     const state = { breaker: breakerOf(edge, snapshots), backlog: backlogOf(edge, snapshots) }
-    const [health, healthReason = null, healthSummary = null] = judgeSeries(edge.id, { ...edge, ...state })
+    const [health, healthReason = null, healthSummary = null] = judgeSeries(edge.id, {
+      ...edge,
+      ...state,
+    })
     const failedTraceId = findFailedTraceId(storage, edge.id, nowMs - windowMs)
     const fault = {
       canInjectFault: faults?.supports(edge.id) ?? false,
       fault: faults?.get(edge.id) ?? null,
     }
-    return { ...edge, ...state, ...fault, observed, health, healthReason, healthSummary, failedTraceId }
+    return {
+      ...edge,
+      ...state,
+      ...fault,
+      observed,
+      health,
+      healthReason,
+      healthSummary,
+      failedTraceId,
+    }
   })
   const nodes = declared.nodes.map((node) => {
     const incoming = edges.filter(({ target }) => target === node.name)
@@ -70,9 +82,18 @@ export async function buildLiveMap(context: ConsoleContext, windowMs: number): P
     const up = all.filter(({ state }) => state === 'up').length
     const observed = observe([node.name])
     const instances = { up, total: all.length }
-    const [availability, outage = null] = judgeAvailability(instances, snapshots.filter(({ service }) => service === node.name))
+    const [availability, outage = null] = judgeAvailability(
+      instances,
+      snapshots.filter(({ service }) => service === node.name),
+    )
     const [health] = judgeSeries(node.name)
-    return { ...node, instances, observed, outage, health: worstOf([{ health }, { health: availability }]) }
+    return {
+      ...node,
+      instances,
+      observed,
+      outage,
+      health: worstOf([{ health }, { health: availability }]),
+    }
   })
   const arrows = declared.arrows.map((arrow) => ({
     ...arrow,
@@ -128,7 +149,10 @@ function judge(
     // Rounding up could show the threshold of the next state.
     `${Math.floor((100 * errors) / count)}% in ${period}`,
   ] as const
-  const lag = [`The oldest event has waited for ${formatDuration(lagMs)}`, `lag ${formatDuration(lagMs)}`] as const
+  const lag = [
+    `The oldest event has waited for ${formatDuration(lagMs)}`,
+    `lag ${formatDuration(lagMs)}`,
+  ] as const
   const dead = plural(deadLetters, 'dead letter')
   if (errorRatio >= FAILING_ERROR_RATIO) return ['failing', ...failed]
   if (breaker === 'open') return ['failing', 'The circuit breaker is open', 'breaker open']
@@ -138,9 +162,17 @@ function judge(
   if (breaker === 'half-open') return ['degraded', 'The circuit breaker is half-open', 'half-open']
   if (lagMs >= DEGRADED_LAG_MS) return ['degraded', ...lag]
   if (retries > DEGRADED_RETRY_RATIO * count)
-    return ['degraded', `In the last ${period}, ${plural(retries, 'repeated attempt')} for ${count} completed`, 'retries']
+    return [
+      'degraded',
+      `In the last ${period}, ${plural(retries, 'repeated attempt')} for ${count} completed`,
+      'retries',
+    ]
   if ((p50Ms ?? 0) > SLOW_DEADLINE_RATIO * (declared?.deadlineMs ?? Infinity))
-    return ['degraded', `In the last ${period}, the median call used more than half of its deadline`, 'slow']
+    return [
+      'degraded',
+      `In the last ${period}, the median call used more than half of its deadline`,
+      'slow',
+    ]
   return [observed === null ? 'idle' : 'healthy']
 }
 

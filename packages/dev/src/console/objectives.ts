@@ -42,8 +42,14 @@ export async function measureOverdueEvents(sources: Sources): Promise<void> {
 }
 
 /** Returns the number of overdue events at the last measurement in a period. */
-export function readOverdueEvents(storage: Storage, objective: string, sinceMs: number, untilMs: number): number {
-  const sql = 'select events from overdue where objective = ? and at between ? and ? order by at desc limit 1'
+export function readOverdueEvents(
+  storage: Storage,
+  objective: string,
+  sinceMs: number,
+  untilMs: number,
+): number {
+  const sql =
+    'select events from overdue where objective = ? and at between ? and ? order by at desc limit 1'
   return storage.number(sql, objective, floorTo(sinceMs, MINUTE_MS), untilMs) ?? 0
 }
 

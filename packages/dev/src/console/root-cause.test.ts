@@ -9,14 +9,22 @@ const USER = `${FRAMEWORK}\n    at estimate (file:///srv/app/system.ts:34:67)`
 const wrap = (code: string, message: string, cause: object) => ({
   error: { type: 'HoldfastError', code, message, stack: FRAMEWORK, cause },
 })
-const BUG = wrap('HF_HANDLER_FAILED', 'the handler threw', { type: 'TypeError', message: 'no minutes', stack: USER })
+const BUG = wrap('HF_HANDLER_FAILED', 'the handler threw', {
+  type: 'TypeError',
+  message: 'no minutes',
+  stack: USER,
+})
 
 test('the root cause is the error that the handler threw, with its line', () => {
   assert.equal(describeRootCause(BUG), 'TypeError: no minutes (app/system.ts:34)')
 })
 
 test('a database error is described by its wrapper, and never located in a package', () => {
-  const driver = { type: 'error', message: '[withheld]', stack: '    at /srv/node_modules/pg/client.js:6:1' }
+  const driver = {
+    type: 'error',
+    message: '[withheld]',
+    stack: '    at /srv/node_modules/pg/client.js:6:1',
+  }
 
   assert.equal(
     describeRootCause(wrap('HF_DB_STATEMENT_FAILED', 'violates volume_positive', driver)),
@@ -25,7 +33,10 @@ test('a database error is described by its wrapper, and never located in a packa
 })
 
 test('fields without an error have no root cause', () => {
-  assert.equal(describeRootCause({ error: 'text', none: null, order: { type: 'a', message: 'b' } }), null)
+  assert.equal(
+    describeRootCause({ error: 'text', none: null, order: { type: 'a', message: 'b' } }),
+    null,
+  )
 })
 
 test('a line that is too long to store keeps its root cause', () => {

@@ -27,7 +27,8 @@ export function describeRootCause(fields: Readonly<Record<string, unknown>>): st
     chain.findLast(({ message }) => !message.startsWith('[withheld')) ??
     chain[0]
   if (root === undefined) return null
-  const name = root.type === 'HoldfastError' && typeof root.code === 'string' ? root.code : root.type
+  const name =
+    root.type === 'HoldfastError' && typeof root.code === 'string' ? root.code : root.type
   const location = [root, ...chain.toReversed()].map(locate).find((each) => each !== undefined)
   const message = root.message.slice(0, MESSAGE_CHARS_MAX)
   return `${name}: ${message}${location === undefined ? '' : ` (${location})`}`

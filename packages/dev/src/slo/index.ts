@@ -5,4 +5,4 @@ export { evaluateObjective, type ObjectiveSample, type ObjectiveStatus } from '.
 export { generateAlertRules } from './alert-rules.ts'
 export { generateDashboard } from './dashboard.ts'
 export { describeObjective } from './describe-objective.ts'
-export { burnRules } from './burn-rate.ts'
+export { BAD_EVENTS_MIN, burnRules } from './burn-rate.ts'

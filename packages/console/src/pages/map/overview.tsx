@@ -55,9 +55,23 @@ function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
   const others = [
     ...nodes
       .filter(({ outage }) => outage !== null)
-      .map(({ name, health, outage }) => ({ status: health, url: pageUrl('logs', { service: name }), text: `${name}: ${outage}` })),
-    ...(stuckSagas > 0 ? [{ status: 'stuck', url: pageUrl('sagas', { status: 'stuck' }), text: countOf(stuckSagas, 'stuck saga') }] : []),
-    ...(firingAlerts > 0 ? [{ status: 'burning', url: pageUrl('slos'), text: countOf(firingAlerts, 'burning SLO') }] : []),
+      .map(({ name, health, outage }) => ({
+        status: health,
+        url: pageUrl('logs', { service: name }),
+        text: `${name}: ${outage}`,
+      })),
+    ...(stuckSagas > 0
+      ? [
+          {
+            status: 'stuck',
+            url: pageUrl('sagas', { status: 'stuck' }),
+            text: countOf(stuckSagas, 'stuck saga'),
+          },
+        ]
+      : []),
+    ...(firingAlerts > 0
+      ? [{ status: 'burning', url: pageUrl('slos'), text: countOf(firingAlerts, 'burning SLO') }]
+      : []),
   ]
   if (unhealthy.length + others.length === 0) {
     const isIdle = edges.every(({ health }) => health === 'idle')
@@ -76,7 +90,9 @@ function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
         <li key={url}>
           <StatusIcon status={status} />
           <div>
-            <a class="row-link" href={url}>{text}</a>
+            <a class="row-link" href={url}>
+              {text}
+            </a>
           </div>
         </li>
       ))}
@@ -112,8 +128,12 @@ function Findings({ findings }: { findings: readonly MapFinding[] }) {
           <StatusIcon status={severity} />
           <div>
             <strong>{location}</strong> <span class="mono muted">{code}</span>
-            <p><TextWithCode text={message} /></p>
-            <p class="muted"><TextWithCode text={fix} /></p>
+            <p>
+              <TextWithCode text={message} />
+            </p>
+            <p class="muted">
+              <TextWithCode text={fix} />
+            </p>
           </div>
         </li>
       ))}

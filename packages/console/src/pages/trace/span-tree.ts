@@ -52,7 +52,8 @@ function findConsumer(failed: readonly Span[], send: Span): Span | undefined {
   if (send.kind !== 'producer') return undefined
   const has = (span: Span, key: string) => span.attributes[key] === send.attributes[key]
   const all = failed.filter(
-    (span) => span.kind === 'consumer' && span.edge === send.edge && has(span, 'messaging.message.id'),
+    (span) =>
+      span.kind === 'consumer' && span.edge === send.edge && has(span, 'messaging.message.id'),
   )
   const endAtMs = send.startAtMs + send.durationMs
   // The clocks of two machines can differ by more than the duration of the attempt.
@@ -63,7 +64,11 @@ function findConsumer(failed: readonly Span[], send: Span): Span | undefined {
 }
 
 /** The root cause that was logged in a failed span, or in the nearest span that failed with it. */
-export function findRootCause(spans: readonly Span[], logs: readonly LogLine[], start: Span): string | null {
+export function findRootCause(
+  spans: readonly Span[],
+  logs: readonly LogLine[],
+  start: Span,
+): string | null {
   const byId = new Map(spans.map((span) => [span.spanId, span]))
   let span: Span | undefined = start
   for (let depth = 0; span?.status === 'error' && depth < spans.length; depth += 1) {

@@ -61,7 +61,9 @@ function findStorage(system: System, { storage }: Options): string {
   const other = existing.find((file) => file !== found)
   // The report can be on standard output.
   if (other !== undefined)
-    process.stderr.write(`Using ${found}, which has the newer data. For the other, pass --storage ${other}\n`)
+    process.stderr.write(
+      `Using ${found}, which has the newer data. For the other, pass --storage ${other}\n`,
+    )
   if (found !== undefined) return found
   throw new HoldfastError('HF_USAGE', {
     detail: `no console has stored data in ${candidates.join(' or ')}`,

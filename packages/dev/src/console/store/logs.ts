@@ -21,7 +21,12 @@ export function addLogs(storage: Storage, records: readonly LogRecord[]): void {
     const { timeMs, level, service, message, operation, caller } = record
     const fields = JSON.stringify({ ...record.fields, operation, caller })
     const truncated = (): string =>
-      JSON.stringify({ operation, caller, rootCause: describeRootCause(record.fields), truncated: fields.slice(0, TEXT_CHARS_MAX) })
+      JSON.stringify({
+        operation,
+        caller,
+        rootCause: describeRootCause(record.fields),
+        truncated: fields.slice(0, TEXT_CHARS_MAX),
+      })
     storage.run(
       'insert into log values (null, ?, ?, ?, ?, ?, ?, ?)',
       timeMs,
