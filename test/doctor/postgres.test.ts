@@ -110,6 +110,15 @@ test('a pooler is reported, and its connection limits are unknown', async () => 
   assert.match(await check('connection-budget', pooler.through(appUrl)), /^unknown: /)
 })
 
+test("the budget behind a pooler is judged by the pooler's limit, if it is given", async () => {
+  await using pooler = await startPgBouncer([appUrl], 'transaction')
+  const budget = (poolerMaxClients: number) =>
+    check('connection-budget', pooler.through(appUrl), { instances: 8, poolerMaxClients })
+
+  assert.match(await budget(104), /^pass: up to 104 .*the pooler allows 104 $/)
+  assert.match(await budget(103), /^fail: .*the pooler allows 103/)
+})
+
 test('a skewed clock fails', async () => {
   const clock = { ...nodeClock, wallMs: () => nodeClock.wallMs() + 600_000 }
 

@@ -53,6 +53,7 @@ function addOperationalCommands(cli: Command): void {
     .description('check the deployment against its declarations; exit with 1 if a check fails')
     .argument(...FOLDER_ARGUMENT)
     .option('--instances <n>', 'instances of each service, for the connection budget', '1')
+    .option('--pooler-max-clients <n>', "the pooler's max_client_conn, for the connection budget")
     .option('--strict', 'also exit with 1 if a result is unknown')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await doctor()).runDoctor(folder, options))

@@ -12,6 +12,9 @@ import { paint, print, printJson } from './output.ts'
 
 interface Result {
   readonly service: string
+  /** Holdfast's own migrations, which come first. */
+  readonly holdfastFiles: readonly string[]
+  /** The service's migrations. */
   readonly files: readonly string[]
   /** The files that were recorded without being run. Absent if there are none. */
   readonly adopted?: readonly string[]
@@ -38,9 +41,12 @@ export async function migrateAll(folder: string, options: Options): Promise<void
     const { applied, adopted } = options.dryRun
       ? { applied: (await serviceMigrationStatus(service, database)).pending, adopted: [] }
       : await migrate(database, await migrationsFor(service, database), { baseline })
+    const filesOf = (scope: 'hf' | 'service'): string[] =>
+      applied.filter((each) => each.scope === scope).map(({ fileName }) => fileName)
     return {
       service: service.name,
-      files: applied.map(({ fileName }) => fileName),
+      holdfastFiles: filesOf('hf'),
+      files: filesOf('service'),
       ...(adopted.length === 0 ? {} : { adopted: adopted.map(({ fileName }) => fileName) }),
     }
   }
@@ -50,10 +56,10 @@ export async function migrateAll(folder: string, options: Options): Promise<void
   })
   if (options.json) return printJson({ dryRun: options.dryRun === true, services: results })
   const verb = options.dryRun ? 'pending' : 'applied'
-  for (const { service, files, adopted } of results) {
-    print(
-      `${paint('cyan', service.padEnd(12))} ${files.length} ${verb}${files.length ? `: ${files.join(', ')}` : ''}`,
-    )
+  for (const { service, holdfastFiles, files, adopted } of results) {
+    print(`${paint('cyan', service.padEnd(12))} ${holdfastFiles.length + files.length} ${verb}`)
+    if (holdfastFiles.length > 0) print(`  Holdfast's: ${holdfastFiles.join(', ')}`)
+    if (files.length > 0) print(`  the service's: ${files.join(', ')}`)
     if (adopted !== undefined) print(`  recorded without running: ${adopted.join(', ')}`)
   }
 }

@@ -19,11 +19,12 @@
  *       prevent an older one from starting. Both releases use the same tables during a rolling
  *       deploy and after a rollback.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import { qualify } from './framework-schema.ts'
 import { type Migration, checksumOf, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
+import { MIGRATION_ROLE_FIX, NOT_PERMITTED, sqlStateOf } from './migration-errors.ts'
 import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
 import { atomicScriptOf } from './migration-plan.ts'
 import { runScript } from './migration-script.ts'
@@ -99,7 +100,8 @@ export async function migrate(
   migrations: readonly Migration[],
   { timeoutMs = TIMEOUT_MS_DEFAULT, baseline }: MigrateOptions = {},
 ): Promise<MigrateResult> {
-  const withLock: WithLock = async (work) => withMigrationLock(database, timeoutMs, work)
+  const withLock: WithLock = async (work) =>
+    withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
   const steps = new StepRunner(database, withLock)
   const existing = filesUpTo(sortMigrations(migrations), baseline)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
@@ -191,6 +193,14 @@ async function withMigrationLock<T>(
     }
     return work(tx)
   })
+}
+
+/** Covers the statements around a file, such as the one that creates the table of migrations. */
+function explainMissingPrivilege(error: unknown): never {
+  if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED') || sqlStateOf(error) !== NOT_PERMITTED)
+    throw error
+  const { detail, data } = error
+  throw new HoldfastError('HF_MIGRATION_FAILED', { detail, data, fix: MIGRATION_ROLE_FIX, cause: error })
 }
 
 interface Work {

@@ -54,3 +54,46 @@ const INSPECT = `
         then 'execute on all functions in schema' end], null) as missing
   from pg_roles left join pg_namespace n on nspname = $1
   where rolname = current_user`
+
+/** A table, view or sequence of the application that the role cannot use. */
+export interface UnusableTable {
+  readonly name: string
+  /** The statement that would make it usable. */
+  readonly grant: string
+}
+
+/**
+ * Lists the tables in the service's schema on which the role has no privilege at all, and the
+ * sequences that it lacks for its inserts. Fewer privileges can be deliberate, as for an append-only
+ * table. Those of a role that it can switch to, such as the tenant role, count too.
+ *
+ * @throws HF_DB_* (effect none)
+ */
+export async function findUnusableTables(database: Database): Promise<readonly UnusableTable[]> {
+  const options = { timeoutMs: 10_000, readOnly: true }
+  return (await database.transaction(options, (tx) => tx.query<UnusableTable>(UNUSABLE))).rows
+}
+
+// Only a migration tool uses its history table. A serial column's sequence has the dependency 'a'.
+const UNUSABLE = `
+  with own as (select oid from pg_roles where pg_has_role(oid, 'member'))
+  select name, format('grant %s on %s to %I', case relkind when 'S' then 'usage, select'
+    when 'v' then 'select' when 'm' then 'select' else 'select, insert, update, delete' end,
+    name, current_user) as "grant"
+  from pg_class c join pg_namespace n on n.oid = relnamespace,
+    format('%I.%I', nspname, relname) as name
+  where nspname = current_schema() and not relispartition
+    and relname !~ '^(_prisma_migrations|__drizzle_migrations|flyway_schema_history|schema_migrations|(knex_migrations|kysely_migration)(_lock)?)$'
+    and not exists (select from pg_depend
+      where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e')
+    and case
+      when relkind in ('r', 'p', 'v', 'm', 'f') then not exists (select from own
+        where has_any_column_privilege(own.oid, c.oid, 'select, insert, update')
+          or has_table_privilege(own.oid, c.oid, 'delete'))
+      when relkind = 'S' then
+        not exists (select from own where has_sequence_privilege(own.oid, c.oid, 'usage, update'))
+        and exists (select from pg_depend, own
+          where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'a'
+            and has_any_column_privilege(own.oid, refobjid, 'insert'))
+      end
+  order by name limit 100`

@@ -8,7 +8,7 @@
  *   O1. Of any number of services that start at once on the same tables, only one is accepted.
  *   O2. Once the owner is recorded, the check writes nothing.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import { DEFAULT_SCHEMA, qualify, USABLE_SCHEMAS_SQL } from './framework-schema.ts'
 
@@ -27,6 +27,12 @@ interface Owner {
   readonly isOnPath: boolean
 }
 
+interface Session {
+  readonly role: string
+  readonly path: string
+  readonly schema: string
+}
+
 const SHARING_FIX =
   'Give each service its own database, or its own schema and role, as docs/postgres.md describes.'
 
@@ -35,7 +41,8 @@ const SHARING_FIX =
  * It does nothing in an embedded database, which no other service can open.
  *
  * @throws HF_DB_SHARED (effect none) if they belong to another service or another schema.
- * @throws HF_CONFIG_INVALID (effect none) if the role may not create them.
+ * @throws HF_CONFIG_INVALID (effect none) if the role may not create them, or if the search path
+ *   does not lead to the service's existing tables.
  */
 export async function claimSchema(database: Database, service: string): Promise<void> {
   if (database.isServer !== true) return
@@ -43,14 +50,36 @@ export async function claimSchema(database: Database, service: string): Promise<
     await tx.query(LOCK)
     const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
     if (state === undefined) return
-    assertPrivileges(service, tx.schema, state)
-    if (state.hasOwner) return verifyOwner(tx, service, state)
+    try {
+      assertPrivileges(service, tx.schema, state)
+      if (state.hasOwner) return await verifyOwner(tx, service, state)
+    } catch (error) {
+      // If the search path is the cause, the fixes of these errors would do harm.
+      if (isHoldfastError(error, 'HF_DB_SHARED') || isHoldfastError(error, 'HF_CONFIG_INVALID'))
+        await assertNotElsewhere(tx, service)
+      throw error
+    }
     if (!state.exists && tx.schema === DEFAULT_SCHEMA) await assertNotElsewhere(tx, service)
     // Another role runs the migrations, and will record the owner.
     if (!state.canCreate) return
     if (!state.exists) await tx.script(`create schema ${tx.schema}`)
     await tx.script(qualify(OWNER_TABLE, tx.schema))
     await tx.query('insert into hf.owner values ($1, $2)', [service, state.serviceSchema])
+  })
+}
+
+/**
+ * Verifies that the search path leads to the service's tables, if it has any. It writes nothing.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) if they are in another schema.
+ */
+export async function verifySearchPath(database: Database, service: string): Promise<void> {
+  if (database.isServer !== true) return
+  await database.transaction({ timeoutMs: 10_000, readOnly: true }, async (tx) => {
+    const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
+    // A search path that names another schema is how a second copy of a service is set up.
+    const isNewCopy = tx.schema !== DEFAULT_SCHEMA && state?.canCreate === true && !state.hasOwner
+    if (!isNewCopy) await assertNotElsewhere(tx, service)
   })
 }
 
@@ -88,15 +117,23 @@ async function verifyOwner(tx: Transaction, service: string, state: SchemaState)
 /** A service that lost its search path would otherwise start again with empty tables. */
 async function assertNotElsewhere(tx: Transaction, service: string): Promise<void> {
   const { rows } = await tx.query<{ name: string }>(SELECT_OTHER_SCHEMAS)
+  let found: { readonly name: string; readonly schema: string } | undefined
   for (const { name } of rows) {
+    // The quotes keep the transaction from replacing `hf` with its own schema.
+    const text = qualify(SELECT_OWNER, name).replace(' hf.', ' "hf".')
     // oxlint-disable-next-line no-await-in-loop -- A connection runs one statement at a time.
-    const [owner] = (await tx.query<Owner>(qualify(SELECT_OWNER, name))).rows
+    const [owner] = (await tx.query<Owner>(text)).rows
     if (owner?.service !== service) continue
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `service '${service}' has its tables in the schemas ${owner.schema} and ${name}, but this connection's search_path does not begin with ${owner.schema}`,
-      fix: 'Restore the search_path. To run a second copy of the service instead, run: create schema hf',
-    })
+    if (name === tx.schema) return
+    found ??= { name, schema: owner.schema ?? 'public' }
   }
+  if (found === undefined) return
+  const [session] = (await tx.query<Session>(SELECT_SESSION, [found.schema])).rows
+  const { role, path, schema } = session ?? {}
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
+    fix: `Run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/backup-and-restore.md#roles-and-their-settings).`,
+  })
 }
 
 /** The first key is the bytes of 'hold'. */
@@ -114,6 +151,10 @@ const SELECT_OWNER = `
   select service, service_schema as schema,
     coalesce(service_schema = any(current_schemas(false)) or current_schema() is null, true) as "isOnPath"
   from hf.owner`
+
+const SELECT_SESSION = `
+  select quote_ident(session_user) as role, current_setting('search_path') as path,
+    quote_ident($1) as schema`
 
 const SELECT_OTHER_SCHEMAS = `
   select name from (${USABLE_SCHEMAS_SQL}) as usable

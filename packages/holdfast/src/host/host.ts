@@ -29,6 +29,7 @@ import { guardListener, type TelemetryListener } from '../telemetry/index.ts'
 import {
   claimSchema,
   type ConnectionPool,
+  explainStandbyWait,
   migrate,
   type MigrateResult,
   type Migration,
@@ -179,9 +180,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open()
-      const migrated = await prepareDatabase(serviceContext, options)
-      await verifyRelease(serviceContext, workers)
-      await activateSubscriptions(serviceContext)
+      const migrated = await prepareRelease(serviceContext, options, workers)
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
       if (callsOverHttp(options)) await world.network.prepare?.()
@@ -191,6 +190,22 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       enterPhase('ready', describeMigrations(migrated))
     },
     drain: () => (drainPromise ??= drain()),
+  }
+}
+
+/** Runs the steps of a start that use the database. */
+async function prepareRelease(
+  serviceContext: ServiceContext,
+  options: HostOptions,
+  workers: ReturnType<typeof createWorkers>,
+): Promise<MigrateResult> {
+  try {
+    const migrated = await prepareDatabase(serviceContext, options)
+    await verifyRelease(serviceContext, workers)
+    await activateSubscriptions(serviceContext)
+    return migrated
+  } catch (error) {
+    throw await explainStandbyWait(serviceContext.database, error)
   }
 }
 

@@ -5,7 +5,7 @@
  * Requests that it sends in the meantime would fail if the instance closed its port at once.
  */
 import { sleep, type Timers, type WireHandler, type WireResponse } from '../world/index.ts'
-import type { ServiceHost } from './host.ts'
+import { serviceContextOf, type ServiceHost } from './host.ts'
 
 /** Keeps the services of a process serving while load balancers remove it. */
 export class ShutdownDelay {
@@ -22,7 +22,11 @@ export class ShutdownDelay {
   async wait(delayMs: number): Promise<void> {
     this.#hasBegun = true
     for (const host of this.#hosts.values()) host.health.failReadiness()
-    if (delayMs > 0) await sleep(this.#timers, delayMs)
+    if (delayMs === 0) return
+    const detail = `readiness now fails; still serving for ${delayMs} ms (HOLDFAST_SHUTDOWN_DELAY_MS)`
+    for (const [service, host] of this.#hosts)
+      serviceContextOf(host).onTelemetry({ type: 'lifecycle', service, phase: 'draining', detail })
+    await sleep(this.#timers, delayMs)
   }
 
   /**

@@ -20,6 +20,8 @@ export interface ConnectionLimits {
 /** The connections that all instances of a service can open. */
 export interface Demand extends ConnectionLimits {
   readonly connections: number
+  /** Present behind a pooler. In transaction mode, clients share its connections to the server. */
+  readonly pooler?: { readonly clientsMax: number; readonly isSharing: boolean }
 }
 
 const LIMITS = `
@@ -49,21 +51,29 @@ export function connectionsPerInstance({ leaders, db }: Service, poolSize: numbe
 
 /** `all` has the demands of every service, including this one. */
 export function checkBudget(own: Demand, all: readonly Demand[]): Verdict {
-  const neighbors = all.filter(({ server }) => server === own.server)
+  const onServer = all.filter(({ server }) => server === own.server)
+  const neighbors = onServer.filter(({ pooler }) => pooler?.isSharing !== true)
   const total = (demands: readonly Demand[]): number =>
     demands.reduce((sum, { connections }) => sum + connections, 0)
   const sameAs = (key: 'database' | 'role') => neighbors.filter((each) => each[key] === own[key])
-  const scopes = [
+  const serverScopes = [
     { name: 'the server', needed: total(neighbors), max: Math.max(own.serverMax, 0) },
     { name: 'the database', needed: total(sameAs('database')), max: own.databaseMax },
     { name: 'the role', needed: total(sameAs('role')), max: own.roleMax },
   ].filter(({ max }) => max >= 0)
+  const pooled = total(onServer.filter(({ pooler }) => pooler !== undefined))
+  const scopes = [
+    ...(own.pooler ? [{ name: 'the pooler', needed: pooled, max: own.pooler.clientsMax }] : []),
+    ...(own.pooler?.isSharing === true ? [] : serverScopes),
+  ]
   const describe = ({ name, needed, max }: (typeof scopes)[number]): string =>
     `up to ${needed} connections are needed, and ${name} allows ${max}`
   const exceeded = scopes.filter(({ needed, max }) => needed > max)
   if (exceeded.length === 0) return pass(scopes.map(describe).join('; '))
   return fail(
     exceeded.map(describe).join('; '),
-    'Lower HOLDFAST_DB_POOL_SIZE, raise max_connections or the CONNECTION LIMIT, or use a pooler.',
+    own.pooler === undefined
+      ? 'Lower HOLDFAST_DB_POOL_SIZE, raise max_connections or the CONNECTION LIMIT, or use a pooler.'
+      : 'Lower HOLDFAST_DB_POOL_SIZE, or raise max_client_conn, max_connections or the CONNECTION LIMIT.',
   )
 }

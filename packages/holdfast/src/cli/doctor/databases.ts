@@ -2,7 +2,7 @@
  * Runs the checks of `holdfast doctor` on the database of each service.
  */
 import { connectPostgres, detectPoolerMode, postgresOptionsOf } from '../../adapters/index.ts'
-import { type Database, openDatabase } from '../../db/index.ts'
+import { type Database, openDatabase, verifySearchPath } from '../../db/index.ts'
 import type { Config } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
 import { type Clock, nodeRandom, nodeTimers } from '../../world/index.ts'
@@ -39,6 +39,8 @@ export interface Deployment {
   readonly nodeEnv: string | undefined
   /** How many instances of each service run at the same time. */
   readonly instances: number
+  /** How many clients the pooler accepts. A client cannot read that limit. */
+  readonly poolerMaxClients?: number | undefined
   readonly clock: Clock
   readonly transactionAgeMsMax: number
 }
@@ -81,6 +83,8 @@ async function checkService(service: Service, deployment: Deployment): Promise<S
     const world = { clock: deployment.clock, timers: nodeTimers, random: nodeRandom }
     database = openDatabase(connectPostgres({ ...postgres, poolSize: 1 }), world)
     await readRow(database, 'select 1')
+    // With a wrong search path, the other checks would describe an empty database.
+    await verifySearchPath(database, service.name)
     return await checkServer(service, deployment, { database, postgres })
   } catch (error) {
     return only(fromError(error, 'fail'))
@@ -99,7 +103,7 @@ function judgeEmbedded({ db }: Service, { nodeEnv }: Deployment): Verdict {
 
 async function checkServer(
   service: Service,
-  { config, instances, clock, transactionAgeMsMax }: Deployment,
+  { config, instances, poolerMaxClients, clock, transactionAgeMsMax }: Deployment,
   { database, postgres }: { readonly database: Database; readonly postgres: Postgres },
 ): Promise<ServiceReport> {
   const run = (check: string, work: () => Verdict | Promise<Verdict>): Promise<CheckResult> =>
@@ -107,10 +111,16 @@ async function checkServer(
   let demand: Demand | undefined
   const pooler = await run('pooler', async () => {
     const mode = await detectPoolerMode(postgres)
-    if (mode !== 'direct') return pass(`a pooler in ${mode} mode, which is supported`)
     const connections = instances * connectionsPerInstance(service, config.poolSize)
-    demand = { ...(await readLimits(database)), connections }
-    return pass('a direct connection')
+    if (mode === 'direct') {
+      demand = { ...(await readLimits(database)), connections }
+      return pass('a direct connection')
+    }
+    if (poolerMaxClients !== undefined) {
+      const limits = { clientsMax: poolerMaxClients, isSharing: mode === 'transaction' }
+      demand = { ...(await readLimits(database)), connections, pooler: limits }
+    }
+    return pass(`a pooler in ${mode} mode, which is supported`)
   })
   const results = await Promise.all([
     run('database', () => checkPrimary(database)),
@@ -127,7 +137,7 @@ async function checkServer(
   const budget = await run('connection-budget', () =>
     unknown(
       `each instance opens up to ${connectionsPerInstance(service, config.poolSize)} connections, but the limits on the way to the server are not visible`,
-      "Compare this with the pooler's max_client_conn, and its pool sizes with max_connections.",
+      "Behind a pooler, pass its max_client_conn as --pooler-max-clients.",
     ),
   )
   return { results: [...results, pooler, budget] }

@@ -32,7 +32,7 @@ const COLORS = { pass: 'green', fail: 'red', unknown: 'yellow' } as const
 /** Prints the results. The exit code is 1 if a check failed or, with `strict`, is unknown. */
 export async function runDoctor(
   folder: string,
-  options: { readonly json?: boolean; readonly strict?: boolean; readonly instances: string },
+  options: { readonly json?: boolean; readonly strict?: boolean; readonly instances: string; readonly poolerMaxClients?: string },
 ): Promise<void> {
   if (!/^[1-9]\d{0,3}$/.test(options.instances)) {
     throw new HoldfastError('HF_USAGE', {
@@ -41,7 +41,8 @@ export async function runDoctor(
     })
   }
   const instances = Number(options.instances)
-  const checks = await diagnose(await loadSystem(folder), process.env, { instances })
+  const poolerMaxClients = parseMaxClients(options.poolerMaxClients)
+  const checks = await diagnose(await loadSystem(folder), process.env, { instances, poolerMaxClients })
   const count = (status: Verdict['status']): number =>
     checks.filter((each) => each.status === status).length
   const summary = { pass: count('pass'), fail: count('fail'), unknown: count('unknown') }
@@ -66,7 +67,7 @@ export async function runDoctor(
 export async function diagnose(
   system: System,
   environment: Readonly<Record<string, string | undefined>>,
-  overrides: Partial<Pick<Deployment, 'instances' | 'clock' | 'transactionAgeMsMax'>> = {},
+  overrides: Partial<Pick<Deployment, 'instances' | 'poolerMaxClients' | 'clock' | 'transactionAgeMsMax'>> = {},
 ): Promise<readonly CheckResult[]> {
   const config = readConfig(environment, system)
   const deployment: Deployment = {
@@ -115,4 +116,13 @@ async function checkCertificate(name: string, { config, nodeEnv }: Deployment): 
   } catch (error) {
     return fromError(error, 'fail')
   }
+}
+
+function parseMaxClients(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^[1-9]\d{0,6}$/.test(text)) return Number(text)
+  throw new HoldfastError('HF_USAGE', {
+    detail: '--pooler-max-clients must be an integer from 1 to 9999999',
+    fix: "Pass the pooler's max_client_conn.",
+  })
 }

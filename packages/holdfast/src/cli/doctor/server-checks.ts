@@ -1,7 +1,7 @@
 /**
  * The checks of `holdfast doctor` that each read one property of a PostgreSQL database.
  */
-import { type Database, inspectPrivileges, restoreStatus } from '../../db/index.ts'
+import { type Database, findUnusableTables, inspectPrivileges, restoreStatus } from '../../db/index.ts'
 import { isHoldfastError } from '../../errors/index.ts'
 import { serviceMigrationStatus } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
@@ -42,13 +42,19 @@ export async function checkPrimary(database: Database): Promise<Verdict> {
   return fail('default_transaction_read_only is on', 'Turn it off. A full disk can be the cause.')
 }
 
-/** Checks the role's privileges on Holdfast's tables. */
+/** Checks the role's privileges on Holdfast's tables and on the service's. */
 export async function checkPrivileges(database: Database): Promise<Verdict> {
   const { role, schema, missing, excess } = await inspectPrivileges(database)
-  if (missing.length > 0)
-    return fail(`${role} lacks privileges in the schema ${schema}`, `Run: ${missing.join('; ')};`)
+  const tables = await findUnusableTables(database)
+  const grants = [...missing, ...tables.map(({ grant }) => grant)]
+  const places = [
+    ...(missing.length === 0 ? [] : [`in the schema ${schema}`]),
+    ...(tables.length === 0 ? [] : [`on ${tables.map(({ name }) => name).join(', ')}`]),
+  ]
+  if (grants.length > 0)
+    return fail(`${role} lacks privileges ${places.join(' and ')}`, `Run: ${grants.join('; ')};`)
   const unneeded = excess.length === 0 ? '' : `, and does not need ${excess.join(', ')}`
-  return pass(`${role} can use Holdfast's tables${unneeded}`)
+  return pass(`${role} can use Holdfast's tables and the service's${unneeded}`)
 }
 
 /** Checks that the applied migrations are the declared ones. */

@@ -10,7 +10,9 @@ import {
   claimSchema,
   type ConnectionPool,
   type Database,
+  explainStandbyWait,
   openDurableDatabase,
+  verifySearchPath,
 } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
@@ -36,10 +38,13 @@ export async function withEachDatabase<T>(
     const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
     const database = openDurableDatabase(connections, world, service.db)
     try {
+      await verifySearchPath(database, service.name)
       if (!creates && !(await hasHoldfastSchema(database)))
         throw missingDatabaseError(service, 'this database')
       await claimSchema(database, service.name)
       results.push(await work(service, database))
+    } catch (error) {
+      throw await explainStandbyWait(database, error)
     } finally {
       await database.close()
     }

@@ -8,6 +8,8 @@
  *   P2. A failure has `code` and `effect`. A business error has `refusal` and `data`. On a public
  *       route it also has the fields of a failure, with its name as the `code`.
  *   P3. Public clients receive no details of a dependency's response, such as its name or address.
+ *   P4. If the detail is hidden from a public client, so is the fix, which is meant for operators.
+ *       The title of a database error does not describe the database's state to such a client.
  *
  * @see RFC 9457
  */
@@ -52,6 +54,11 @@ export function createReply(status: number, text: string, isReplayed: boolean): 
 /** The `Retry-After` delay for a 503 response whose error specifies none, in milliseconds. */
 const RETRY_AFTER_MS_DEFAULT = 1_000
 
+const PUBLIC_DATABASE_TITLE = 'the service could not complete the request'
+
+const PUBLIC_FIX =
+  'Retry later, with the same idempotency key if the request has one. If the error persists, report the trace ID to the operator of this API.'
+
 /**
  * Creates the response that reports a failure. Without a trace ID, the response can be shared by
  * many requests. `kind` is a short description of an internal error, for callers in the same
@@ -64,26 +71,30 @@ export function problemReply(
     kind,
     effect = error.effect,
     isSecret = false,
+    isPublic = false,
   }: {
     readonly kind?: string | undefined
     readonly effect?: Effect
     /** True if the detail must be hidden from this caller, whatever the code. */
     readonly isSecret?: boolean
+    /** True if the caller is a client of the public port. */
+    readonly isPublic?: boolean
   } = {},
 ): Reply {
   const { code, fix, retryHint } = error
   const { status, title } = catalog[code]
+  const isHidden = isSecret || isOperatorOnly(code)
   const document = {
     type: `urn:holdfast:error:${code}`,
-    title,
+    title: isPublic && code.startsWith('HF_DB_') ? PUBLIC_DATABASE_TITLE : title,
     status,
     detail:
-      isSecret || isOperatorOnly(code)
+      isHidden
         ? `${kind === undefined ? '' : `${kind}; `}see the service log for details, under trace ${traceId}`
         : error.detail,
     code,
     effect,
-    fix,
+    fix: isPublic && isHidden ? PUBLIC_FIX : fix,
     traceId,
     ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
   }

@@ -1,0 +1,2 @@
+/** The system that the `holdfast` command loads. */
+export { shop } from './shop.ts'
