@@ -67,8 +67,13 @@ async function doctor(url: string, name: string): Promise<string> {
 /** Runs the blocks of backup-and-restore.md that have these titles. */
 async function runBlocks(titles: string[], variables: Record<string, string>): Promise<void> {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'holdfast-dump-'))
-  const blocks = titles.map((title) => documented('backup-and-restore.md', RegExp(`# ${title}[^\`]+`)))
-  const env = { ...variables, PATH: `${dirname(requireServer(...postgresServers()))}:/usr/bin:/bin` }
+  const blocks = titles.map((title) =>
+    documented('backup-and-restore.md', RegExp(`# ${title}[^\`]+`)),
+  )
+  const env = {
+    ...variables,
+    PATH: `${dirname(requireServer(...postgresServers()))}:/usr/bin:/bin`,
+  }
   await promisify(execFile)('sh', ['-ec', blocks.join('')], { cwd: folder.path, env })
 }
 
@@ -99,7 +104,9 @@ test('generated SQL that does not fit the schema points to the recipe', async ()
     'CREATE SCHEMA IF NOT EXISTS "lab"',
     'CREATE TABLE "missing"."wells" ()',
   ])
-    await assert.rejects(migrateAs(service, 'lab', numbered(text)), { fix: /#a-schema-per-service/ })
+    await assert.rejects(migrateAs(service, 'lab', numbered(text)), {
+      fix: /#a-schema-per-service/,
+    })
 })
 
 test("the service's role is told to run the migrations as the migration role", async () => {
@@ -140,7 +147,10 @@ test('a lost search path is named by a start, doctor and the other commands', as
 test('doctor reports tables and sequences that the role cannot use', async () => {
   const { urls, migrator } = await deploy(await freshPostgresUrl())
   const role = roleOf(urls.orders)
-  await queryOnce(migrator, `create table log (id serial); revoke update, delete on log from ${role}`)
+  await queryOnce(
+    migrator,
+    `create table log (id serial); revoke update, delete on log from ${role}`,
+  )
   assert.match(await doctor(urls.orders, 'privileges'), /^pass/)
 
   await queryOnce(migrator, `revoke all on orders, log_id_seq from ${role}`)
@@ -196,7 +206,7 @@ test('a start that waits for a missing standby names the setting', async (t) => 
   await assert.rejects(startShop(urls), { fix: /synchronous_standby_names set/ })
 })
 
-test('public clients get no advice for operators, and the shutdown delay is logged', async () => {
+test('public clients get no advice for operators, and the shutdown delay is logged', async (t) => {
   const url = await freshPostgresUrl()
   const { urls, migrator } = await deploy(url)
   await queryOnce(
@@ -215,11 +225,15 @@ test('public clients get no advice for operators, and the shutdown delay is logg
     },
     onTelemetry: (each) => void (each.type === 'lifecycle' && details.push(each.detail)),
   })
+  t.after(() => running.drain())
 
   const headers = { 'content-type': 'application/json' }
-  const body = await fetch(`${running.origin}/orders`, { method: 'POST', headers, body: '{"id":"a"}' })
-    .then((response) => response.text())
-    .finally(() => running.drain())
+  const body = await fetch(`${running.origin}/orders`, {
+    method: 'POST',
+    headers,
+    body: '{"id":"a"}',
+  }).then((response) => response.text())
+  await running.drain()
 
   assert.match(body, /"code":"HF_DB_FULL".*"fix":"Retry later/)
   assert.doesNotMatch(body, /disk|database/)

@@ -200,7 +200,12 @@ function explainMissingPrivilege(error: unknown): never {
   if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED') || sqlStateOf(error) !== NOT_PERMITTED)
     throw error
   const { detail, data } = error
-  throw new HoldfastError('HF_MIGRATION_FAILED', { detail, data, fix: MIGRATION_ROLE_FIX, cause: error })
+  throw new HoldfastError('HF_MIGRATION_FAILED', {
+    detail,
+    data,
+    fix: MIGRATION_ROLE_FIX,
+    cause: error,
+  })
 }
 
 interface Work {

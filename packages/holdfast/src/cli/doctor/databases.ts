@@ -137,7 +137,7 @@ async function checkServer(
   const budget = await run('connection-budget', () =>
     unknown(
       `each instance opens up to ${connectionsPerInstance(service, config.poolSize)} connections, but the limits on the way to the server are not visible`,
-      "Behind a pooler, pass its max_client_conn as --pooler-max-clients.",
+      'Behind a pooler, pass its max_client_conn as --pooler-max-clients.',
     ),
   )
   return { results: [...results, pooler, budget] }

@@ -32,7 +32,12 @@ const COLORS = { pass: 'green', fail: 'red', unknown: 'yellow' } as const
 /** Prints the results. The exit code is 1 if a check failed or, with `strict`, is unknown. */
 export async function runDoctor(
   folder: string,
-  options: { readonly json?: boolean; readonly strict?: boolean; readonly instances: string; readonly poolerMaxClients?: string },
+  options: {
+    readonly json?: boolean
+    readonly strict?: boolean
+    readonly instances: string
+    readonly poolerMaxClients?: string
+  },
 ): Promise<void> {
   if (!/^[1-9]\d{0,3}$/.test(options.instances)) {
     throw new HoldfastError('HF_USAGE', {
@@ -42,7 +47,10 @@ export async function runDoctor(
   }
   const instances = Number(options.instances)
   const poolerMaxClients = parseMaxClients(options.poolerMaxClients)
-  const checks = await diagnose(await loadSystem(folder), process.env, { instances, poolerMaxClients })
+  const checks = await diagnose(await loadSystem(folder), process.env, {
+    instances,
+    poolerMaxClients,
+  })
   const count = (status: Verdict['status']): number =>
     checks.filter((each) => each.status === status).length
   const summary = { pass: count('pass'), fail: count('fail'), unknown: count('unknown') }
@@ -67,7 +75,9 @@ export async function runDoctor(
 export async function diagnose(
   system: System,
   environment: Readonly<Record<string, string | undefined>>,
-  overrides: Partial<Pick<Deployment, 'instances' | 'poolerMaxClients' | 'clock' | 'transactionAgeMsMax'>> = {},
+  overrides: Partial<
+    Pick<Deployment, 'instances' | 'poolerMaxClients' | 'clock' | 'transactionAgeMsMax'>
+  > = {},
 ): Promise<readonly CheckResult[]> {
   const config = readConfig(environment, system)
   const deployment: Deployment = {

@@ -1,7 +1,12 @@
 /**
  * The checks of `holdfast doctor` that each read one property of a PostgreSQL database.
  */
-import { type Database, findUnusableTables, inspectPrivileges, restoreStatus } from '../../db/index.ts'
+import {
+  type Database,
+  findUnusableTables,
+  inspectPrivileges,
+  restoreStatus,
+} from '../../db/index.ts'
 import { isHoldfastError } from '../../errors/index.ts'
 import { serviceMigrationStatus } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'

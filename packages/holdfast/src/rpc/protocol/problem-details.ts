@@ -88,10 +88,9 @@ export function problemReply(
     type: `urn:holdfast:error:${code}`,
     title: isPublic && code.startsWith('HF_DB_') ? PUBLIC_DATABASE_TITLE : title,
     status,
-    detail:
-      isHidden
-        ? `${kind === undefined ? '' : `${kind}; `}see the service log for details, under trace ${traceId}`
-        : error.detail,
+    detail: isHidden
+      ? `${kind === undefined ? '' : `${kind}; `}see the service log for details, under trace ${traceId}`
+      : error.detail,
     code,
     effect,
     fix: isPublic && isHidden ? PUBLIC_FIX : fix,

@@ -142,7 +142,11 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
         })
       }
       const effect = incoming.hasCalledCommand ? 'unknown' : failure.effect
-      const reply = problemReply(failure, traceId, { effect, isPublic, isSecret: isDependencyError })
+      const reply = problemReply(failure, traceId, {
+        effect,
+        isPublic,
+        isSecret: isDependencyError,
+      })
       if (!isPublic && reply.status >= 500 && shouldMarkAsInputFault(failure))
         reply.headers[header.fault] = INPUT_FAULT
       return reply
