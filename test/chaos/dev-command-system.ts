@@ -24,6 +24,7 @@ const shop = contract('shop', {
     http: { route: 'POST /buy', errorStatus: { unpaid: 402 } },
   }),
   settings: query({ input: Empty, output: z.string(), http: { route: 'GET /settings' } }),
+  stock: query({ input: Empty, output: z.null(), http: { route: 'GET /stock' } }),
 })
 
 const fees = configuration('fees', z.object({ SHOP_FEE: z.coerce.number(), SHOP_NAME: z.string() }))
@@ -34,13 +35,17 @@ const pay = edge(cards, { deadline: '30s' })
 const shopService = service(shop, database, {
   uses: [pay],
   dependencies: [fees],
-  authorize: { buy: 'anyone', settings: 'anyone' },
+  authorize: { buy: 'anyone', settings: 'anyone', stock: 'anyone' },
   handlers: {
     buy: withPrepare(
       async ({ call }) => call.outcome(pay.charge, {}),
       ({ refuse }) => refuse.unpaid({}),
     ),
     settings: ({ use }) => `${use(fees).SHOP_NAME} ${use(fees).SHOP_FEE}`,
+    stock: ({ log }) => {
+      log.info('counted', { rows: 3, pin: 1234 })
+      throw new Error('no shelf')
+    },
   },
 })
 const cardsService = service(cards, database, {

@@ -4,9 +4,10 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { observeLogs } from '../../packages/dev/src/cli/map/observed.ts'
 import { project } from '../support/sim-project.ts'
 
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
@@ -19,12 +20,18 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
   })
   const dev = spawn(process.execPath, ['--conditions=holdfast-src', MAIN, 'dev'], {
     cwd: folder.url('.'),
-    env: { NO_COLOR: '1', SHOP_FEE: '2', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' },
+    env: {
+      NO_COLOR: '1',
+      HOLDFAST_RELEASE: 'v7',
+      SHOP_FEE: '2',
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+    },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const closed = once(dev, 'close')
   const ready = Promise.withResolvers<void>()
   let output = ''
+  let traceId = ''
   dev.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text
     if (output.includes('Press Ctrl-C')) ready.resolve()
@@ -38,6 +45,8 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
     await (await fetch(`${origin}/buy`, post)).text()
     await (await fetch(`${origin}/buy`, post)).text()
     await (await fetch(`${origin}/missing?token=hunter2`)).text()
+    const problem = await (await fetch(`${origin}/stock`)).text()
+    traceId = /[\da-f]{32}/.exec(problem)?.[0] ?? assert.fail(problem)
   } finally {
     dev.kill('SIGTERM')
     await closed
@@ -51,7 +60,27 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
   assert.match(output, /← shop\.buy +402 .* unpaid +idempotent replay\n/)
   assert.match(output, /← GET \/missing +404 +no such route\n/)
   assert.doesNotMatch(output, /hunter2|cards\.example/)
+  assert.match(output, new RegExp(`✗ shop\\.stock .* no shelf .* trace ${traceId}\n`))
+  await assertLogFiles(fileURLToPath(folder.url('.holdfast/logs')), traceId)
 })
+
+/** The files have the lines that production would write, and the map can still read them. */
+async function assertLogFiles(folder: string, traceId: string): Promise<void> {
+  const lines = readFileSync(`${folder}/shop.jsonl`, 'utf8')
+    .split('\n')
+    .filter((line) => line.includes(traceId))
+    .map((line): unknown => JSON.parse(line))
+  const shared = { service: 'shop', release: 'v7', operation: 'shop.stock', trace_id: traceId }
+  assert.equal(lines.length, 3)
+  assert.partialDeepStrictEqual(lines, [
+    { ...shared, level: 'info', msg: 'counted', rows: 3, pin: '[redacted]' },
+    { ...shared, level: 'error', msg: 'operation failed' },
+    { ...shared, level: 'warn', msg: 'request failed', status: 500 },
+  ])
+  const { calls, served } = await observeLogs([`${folder}/shop.jsonl`, `${folder}/cards.jsonl`])
+  assert.deepEqual([...calls.keys()], ['shop>cards.charge'])
+  assert.equal(served.get('shop>cards.charge'), calls.get('shop>cards.charge')?.count)
+}
 
 test('holdfast dev reports the variables of all services before it opens a database', async (t) => {
   const folder = await project(t, {

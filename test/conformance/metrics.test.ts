@@ -3,9 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { text as readText } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { metrics } from '@opentelemetry/api'
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
 import { connectPostgres, type RunningSystem, serve, type TelemetryListener } from 'holdfast/node'
@@ -91,6 +93,28 @@ test('every series exists from the start, and no request adds one', async () => 
   assert.equal(after.get(saves('refused')), 1)
 })
 
+test('a scrape has the documented process metrics, and shows a blocked event loop', async () => {
+  const port = await freePorts(1)
+  await using _ = await start({ HOLDFAST_METRICS_PORT: String(port) })
+  const rows = readFileSync('docs/metrics.md', 'utf8').matchAll(/^\| `((?:process|nodejs)_\w+)`/gm)
+
+  const found = await scrape(port)
+
+  assert.deepEqual(
+    [...found.keys()].filter((series) => !series.includes('{')),
+    [...rows].map(([, name]) => name),
+  )
+  const cpuSeconds = found.get('process_cpu_seconds_total') ?? 0
+  const { user, system } = process.cpuUsage()
+  assert.ok(cpuSeconds > 0 && cpuSeconds <= (user + system) / 1e6)
+  assert.ok((found.get('process_resident_memory_bytes') ?? 0) > 1e7)
+  await waitFor('the lag is reported', async () => {
+    await setTimeout(50)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
+    return ((await scrape(port)).get('nodejs_eventloop_lag_max_seconds') ?? 0) >= 0.25
+  })
+})
+
 test('only the metrics port serves /metrics, and it serves nothing else', async () => {
   const port = await freePorts(2)
   const variables = { HOLDFAST_METRICS_PORT: String(port), HOLDFAST_HEALTH_PORT: String(port + 1) }
@@ -142,6 +166,7 @@ for (const protocol of ['http/json', 'http/protobuf']) {
       OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
       OTEL_EXPORTER_OTLP_PROTOCOL: protocol,
       OTEL_EXPORTER_OTLP_HEADERS: 'x-key=a%20b',
+      HOLDFAST_RELEASE: 'release-7',
     })
     await send(`${running.origin}/notes`, { id: 'secret-id' })
 
@@ -151,6 +176,7 @@ for (const protocol of ['http/json', 'http/protobuf']) {
     const body = bodies.join('')
     for (const name of ['rpc.server.call.duration', 'holdfast.ready', 'service.instance.id'])
       assert.ok(body.includes(name), name)
+    assert.match(body, /service\.version.{1,30}release-7/s)
     assert.equal(body.startsWith('{'), protocol === 'http/json')
     assert.equal(body.includes('secret-id'), false)
   })

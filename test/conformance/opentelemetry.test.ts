@@ -221,6 +221,7 @@ test('in production, handlers and the framework write JSON lines without any set
   const env = {
     NODE_ENV: 'production',
     HOLDFAST_ALLOW_PLAINTEXT: 'true',
+    HOLDFAST_RELEASE: 'v7',
     PORT: '0',
     DATABASE_URL: await freshPostgresUrl(),
   }
@@ -240,5 +241,6 @@ test('in production, handlers and the framework write JSON lines without any set
     )
     assert.match(`${line['trace_id']} ${line['span_id']}`, /^[0-9a-f]{32} [0-9a-f]{16}$/)
   }
+  assert.ok(lines.every(({ release }) => release === 'v7'))
   assert.ok(lines.some(({ msg, level }) => msg === 'service stopped' && level === 'info'))
 })

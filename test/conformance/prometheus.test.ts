@@ -66,7 +66,7 @@ test('promtool accepts the metrics and rules, and every dashboard query returns 
 
   const input = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   await promtool(['check', 'metrics'], { input })
-  await promtool(['check', 'rules', 'rules.yml'], { files: { 'rules.yml': rules } })
+  await promtool(['check', 'rules', '--lint-fatal', 'rules.yml'], { files: { 'rules.yml': rules } })
 })
 
 let nextOrderMs = 0

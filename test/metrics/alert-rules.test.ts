@@ -11,6 +11,7 @@ import {
   type ObjectiveSample,
 } from '../../packages/dev/src/slo/index.ts'
 import { select } from '../../packages/dev/src/slo/promql.ts'
+import { runCli } from '../support/command-line.ts'
 import { promtool } from '../support/prometheus-server.ts'
 import { notebook } from './notes.ts'
 
@@ -149,6 +150,21 @@ test('dead letters and stuck sagas open a ticket, once for all instances', async
   }))
 
   await testRules(1, series, checks)
+})
+
+test('two objectives of one operation do not produce duplicate rules', async () => {
+  await promtool(['check', 'rules', '--lint-fatal', 'rules.yml'], { files: { 'rules.yml': rules } })
+})
+
+test('every command that an alert names is complete', async () => {
+  const commands = [...rules.matchAll(/`holdfast ([^`]+)`/g)].map(([, command = '']) => command)
+  assert.ok(commands.length >= 3)
+
+  for (const command of commands) {
+    // A command looks for the system only after it has accepted its arguments.
+    const { errors } = await runCli([...command.split(' '), 'no-such-folder'])
+    assert.match(errors, /system\.ts/, command)
+  }
 })
 
 function onInstance(selector: string, instance: string): string {

@@ -32,7 +32,7 @@ export {
   type Tally,
   type TimedEvent,
 } from './admin/index.ts'
-export { isLoopback, readAdminTokens } from './host/index.ts'
+export { isLoopback, readAdminTokens, readRelease } from './host/index.ts'
 export { parseDateMs, randomHex } from './world/index.ts'
 export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
 export { sagaOperations } from './model/index.ts'
@@ -243,8 +243,9 @@ export {
   type LogListener,
   type LogRecord,
   type SpanListener,
+  toEventRecord,
   withEventLog,
 } from './telemetry/index.ts'
-export { httpNetwork, nodeWorld } from './adapters/index.ts'
+export { httpNetwork, nodeWorld, toLineFields } from './adapters/index.ts'
 export { userName } from './cli/index.ts'
 export { parseTimestamp } from './world/index.ts'

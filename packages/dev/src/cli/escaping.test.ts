@@ -10,7 +10,7 @@ import { stripVTControlCharacters } from 'node:util'
 import { escapeText } from '../../../holdfast/src/errors/index.ts'
 import { TelemetryAggregator } from '../map/index.ts'
 import { describeIssues } from '../../../holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../../holdfast/src/telemetry/index.ts'
+import { type TelemetryEvent, toEventRecord } from '../../../holdfast/src/telemetry/index.ts'
 import { formatEvent } from './dev/format-event.ts'
 import { openLogFiles } from './dev/log-files.ts'
 import { print } from '../../../holdfast/src/cli/output.ts'
@@ -56,13 +56,13 @@ test('a log file holds escaped JSON with the original value', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const logs = openLogFiles(directory)
-  logs.write(undelivered)
+  logs.write(toEventRecord(undelivered, 0))
   logs.close()
 
   const line = readFileSync(join(logs.folder, 'orders.jsonl'), 'utf8')
 
   assert.match(line, /^[ -~]+\n$/)
-  assert.partialDeepStrictEqual(JSON.parse(line), { key: HOSTILE })
+  assert.partialDeepStrictEqual(JSON.parse(line), { error: HOSTILE })
 })
 
 test('print escapes everything but the layout', (t) => {

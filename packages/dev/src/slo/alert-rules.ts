@@ -61,9 +61,12 @@ function recordingRules(system: string, objectives: readonly Objective[]): reado
 
 function objectiveAlerts(system: string, objective: Objective): readonly Rule[] {
   const labels = { system, objective: objective.name }
+  // Prometheus considers two rules duplicates if their names and static labels are equal.
   const routing = (severity: string): Fields => ({
     severity,
     [prometheusLabel('service')]: objective.service,
+    [prometheusLabel('objective')]: objective.name,
+    [prometheusLabel('system')]: system,
   })
   const goal = `The objective is that ${describeObjective(objective)}.`
   const burnAlerts = burnRules(objective).map((rule) => ({
@@ -78,11 +81,7 @@ function objectiveAlerts(system: string, objective: Objective): readonly Rule[] 
   const noData = {
     alert: 'HoldfastObjectiveNoData',
     expr: noDataCondition(system, objective),
-    labels: {
-      ...routing('page'),
-      [prometheusLabel('objective')]: objective.name,
-      [prometheusLabel('system')]: system,
-    },
+    labels: routing('page'),
     annotations: {
       summary: `${objective.name} is not being measured`,
       description: `No instance reports it. The service or its database is down, or its metrics are not collected. ${goal}`,
@@ -124,7 +123,7 @@ function operationAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `{{ $labels.${prometheusLabel('edge')} }} has dead letters`,
-        description: 'Run `holdfast dead-letters` to see them, then redrive or skip them.',
+        description: 'Run `holdfast dead-letters list` to see them, then redrive or skip them.',
       },
     },
     {
@@ -135,7 +134,7 @@ function operationAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `{{ $labels.${prometheusLabel('saga')} }} sagas are stuck`,
-        description: 'Run `holdfast sagas` to see why.',
+        description: 'Run `holdfast sagas list --status stuck` to see why.',
       },
     },
   ]

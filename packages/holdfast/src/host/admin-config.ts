@@ -57,8 +57,13 @@ export function readAdminConfig(
       `the admin port on ${host} would receive its tokens in plain text: set HOLDFAST_ADMIN_TLS_CERT and HOLDFAST_ADMIN_TLS_KEY, or HOLDFAST_ADMIN_ALLOW_PLAINTEXT=true if a service mesh encrypts the traffic`,
     )
   }
-  const release = environment['HOLDFAST_RELEASE']?.slice(0, 200) || null
+  const release = readRelease(environment) ?? null
   return { host, port: Number(port), tokens: readAdminTokens(environment, problems), tls, release }
+}
+
+/** Returns the name of the deployed code, if it has one. */
+export function readRelease(environment: Environment): string | undefined {
+  return environment['HOLDFAST_RELEASE']?.slice(0, 200) || undefined
 }
 
 /** Returns the read-write tokens, and then the read-only ones. There must be at least one. */

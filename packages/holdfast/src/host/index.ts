@@ -2,7 +2,7 @@
  * Runs declared services: configuration, startup and shutdown, health checks and the public
  * gateway.
  */
-export { type AdminConfig, type AdminToken, readAdminTokens } from './admin-config.ts'
+export { type AdminConfig, type AdminToken, readAdminTokens, readRelease } from './admin-config.ts'
 export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'
 export { publicRoutes } from './gateway.ts'

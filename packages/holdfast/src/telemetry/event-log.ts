@@ -51,6 +51,11 @@ export function withEventLog(
   }
 }
 
+/** Returns the log record of an event, regardless of its level and of the limit per second. */
+export function toEventRecord(event: TelemetryEvent, timeMs: number): LogRecord {
+  return toRecord(event, { timeMs, level: levelOf(event), message: messageOf(event) }, 0)
+}
+
 const SAGA_LEVELS: Partial<Record<SagaChange, LogLevel>> = {
   stuck: 'error',
   'step-failed': 'warn',
@@ -113,8 +118,17 @@ function toRecord(
     ...(caller === undefined || isCurrent ? undefined : { caller }),
     ...(traceId === undefined ? undefined : { traceId }),
     eventType: type,
-    fields: redactFields(suppressed === 0 ? fields : { ...fields, suppressed }),
+    fields: roundDurations(redactFields(suppressed === 0 ? fields : { ...fields, suppressed })),
   }
+}
+
+/** Rounds durations to microseconds, in place. */
+function roundDurations(fields: Record<string, unknown>): Record<string, unknown> {
+  for (const [name, value] of Object.entries(fields)) {
+    if (typeof value === 'number' && name.endsWith('Ms'))
+      fields[name] = Math.round(value * 1_000) / 1_000
+  }
+  return fields
 }
 
 interface EventContext {

@@ -8,7 +8,7 @@ test('secrets and payloads are redacted at any depth, and similar names are kept
   const fields = {
     list: [nested],
     access_token: 'd',
-    input: 1,
+    input: 'e',
     event: {},
     state: 'open',
     tokens: 3,
@@ -30,6 +30,14 @@ test('secrets and payloads are redacted at any depth, and similar names are kept
     state: 'open',
     tokens: 3,
   })
+})
+
+test('a number or a boolean is not a payload, but can be a secret', () => {
+  const kept = { rows: 3, prepared: true, nested: { output: 0 } }
+  const hidden = { pin: 1234, cvv: 123, cardNumber: 4242, rows: [3], body: '3', input: { n: 3 } }
+
+  assert.deepEqual(redactFields(kept), kept)
+  assert.deepEqual(new Set(Object.values(redactFields(hidden))), new Set(['[redacted]']))
 })
 
 test('credentials in a text are redacted', () => {

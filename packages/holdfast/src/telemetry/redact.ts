@@ -2,7 +2,8 @@
  * Converts the fields of a log line to bounded JSON without secrets or payloads.
  *
  * Invariants:
- *   R1. A field is removed at any depth if its name indicates a secret or a payload.
+ *   R1. A field is removed at any depth if its name indicates a secret or a payload. A number
+ *       or a boolean can be a secret, but is not a payload.
  *   R2. An error keeps only its type, code, message, stack frames and cause. Its message is
  *       withheld if it comes from the database or wraps such an error, because PostgreSQL quotes
  *       row values and query builders quote parameters.
@@ -89,7 +90,8 @@ function redactProperty(object: object, name: string, depth: number, budget: Bud
 function isSensitive(name: string, value: unknown): boolean {
   const plain = name.toLowerCase().replaceAll(/[^a-z0-9]/g, '')
   if (PAYLOAD_OBJECT_NAME.test(plain)) return typeof value === 'object'
-  return SECRET_NAME.test(plain) || PAYLOAD_NAME.test(plain)
+  if (SECRET_NAME.test(plain)) return true
+  return PAYLOAD_NAME.test(plain) && typeof value !== 'number' && typeof value !== 'boolean'
 }
 
 function redactValue(value: unknown, depth: number, budget: Budget): unknown {

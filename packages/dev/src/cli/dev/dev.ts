@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import {
   serve,
   readConfig,
+  readRelease,
   type LogRecord,
   plural,
   type System,
@@ -22,6 +23,7 @@ import {
   print,
   printJson,
   publicRoutes,
+  toEventRecord,
   toLogRecord,
 } from 'holdfast/internal'
 import type { UndeclaredEdge } from '../../map/index.ts'
@@ -31,7 +33,7 @@ import { loadEnvFile } from './env-file.ts'
 import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
-import { openLogFiles } from './log-files.ts'
+import { type LogFiles, openLogFiles } from './log-files.ts'
 import { type NetworkAccess, watchNetworkAccess } from './network-watch.ts'
 import { startStubs } from './stubs.ts'
 import { onSignal } from '../signals.ts'
@@ -52,12 +54,13 @@ export async function dev(folder: string, options: DevOptions): Promise<void> {
   const stopWatching = watchNetworkAccess((access) => reportNetwork(access, options.json === true))
   const system = await loadSystem(folder)
   const config = readConfig(process.env, system)
-  const logs = openLogFiles(config.directory)
+  const logs = openLogFiles(config.directory, readRelease(process.env))
   const checkEdges = watchUndeclaredEdges(system, (edge) =>
     reportUndeclaredEdge(edge, options.json === true),
   )
   const onTelemetry = createTelemetryPrinter(options.json === true, (event) => {
-    logs.write(event)
+    // `holdfast map --observed` needs every event, and `onLog` receives only some.
+    logs.write(toEventRecord(event, nodeClock.wallMs()))
     checkEdges(event)
   })
   const isFirstRun = !existsSync(join(config.directory, 'db')) && config.databaseUrl === undefined
@@ -81,7 +84,7 @@ export async function dev(folder: string, options: DevOptions): Promise<void> {
         ...internal,
         environment: variables,
         onTelemetry,
-        onLog: (record) => printLog(record, options.json === true),
+        onLog: (record) => reportLog(record, logs, options.json === true),
         onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
         guardPgPools: true,
       })
@@ -116,9 +119,10 @@ function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): Teleme
   }
 }
 
-/** Prints what a handler logged. The framework's own lines are printed as telemetry events. */
-function printLog(record: LogRecord, asJson: boolean): void {
+/** Reports what a handler logged. The framework's own lines are reported as telemetry events. */
+function reportLog(record: LogRecord, logs: LogFiles, asJson: boolean): void {
   if (record.eventType !== undefined) return
+  logs.write(record)
   if (asJson) printJson({ log: record })
   else print(formatLog(record))
 }

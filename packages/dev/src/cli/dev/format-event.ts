@@ -76,7 +76,7 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     case 'schedule.skipped':
       return `@ ${event.schedule.padEnd(30)} ${paint('yellow', 'skipped')}  missed slots from ${event.from}, resumes at ${event.resumesAt}`
     case 'error':
-      return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
+      return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}${formatTraceId(event.traceId)}`
     case 'access.denied':
       return `✗ ${event.operation.padEnd(30)} ${event.enforced ? paint('red', 'denied') : paint('yellow', 'would be denied')}  ${event.detail}`
     case 'compensation.unmatched':
@@ -141,6 +141,11 @@ function formatAttempts(attempts: number): string {
 
 function formatCode(value: string | undefined): string {
   return value === undefined ? '' : `  ${paint('yellow', value)}`
+}
+
+/** The ID is complete, so that a search for the one in an error response finds the line. */
+function formatTraceId(traceId: string | undefined): string {
+  return traceId === undefined ? '' : `  ${paint('dim', `trace ${traceId}`)}`
 }
 
 function shortenId(id: string): string {

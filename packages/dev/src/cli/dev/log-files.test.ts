@@ -11,7 +11,8 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
+import { type LogRecord, toEventRecord } from '../../../../holdfast/src/telemetry/index.ts'
+import { observeLogs } from '../map/observed.ts'
 import { openLogFiles } from './log-files.ts'
 
 test('writes each event immediately, even if its error is not JSON; J2: an unwritable log does not throw', () => {
@@ -20,16 +21,19 @@ test('writes each event immediately, even if its error is not JSON; J2: an unwri
   circular['self'] = circular
   try {
     const logs = openLogFiles(home)
-    logs.write(errorEvent(new Error('no funds')))
-    logs.write(errorEvent(circular))
+    logs.write(errorRecord(new Error('no funds')))
+    logs.write(errorRecord(circular))
     const text = readFileSync(join(home, 'logs', 'payments.jsonl'), 'utf8')
     mkdirSync(join(home, 'logs', 'orders.jsonl'))
-    logs.write({ ...errorEvent('lost'), service: 'orders' })
+    logs.write({ ...errorRecord('lost'), service: 'orders' })
     logs.close()
 
     const [first, second] = text.split('\n').map((line) => JSON.parse(line || 'null') as Line)
-    assert.deepEqual([first?.level, first?.type, first?.error.message], [40, 'error', 'no funds'])
-    assert.match(JSON.stringify(second?.error), /cents: 5n/)
+    assert.deepEqual(
+      [first?.level, first?.event_type, first?.error.message],
+      ['error', 'error', 'no funds'],
+    )
+    assert.match(JSON.stringify(second?.error), /"cents":"5"/)
   } finally {
     rmSync(home, { recursive: true })
   }
@@ -43,8 +47,8 @@ test('J1: a log filled by earlier runs is rotated after the first write', () => 
     writeFileSync(full, '')
     truncateSync(full, 32 * 1024 * 1024)
 
-    logs.write(errorEvent('no funds'))
-    logs.write(errorEvent('no card'))
+    logs.write(errorRecord('no funds'))
+    logs.write(errorRecord('no card'))
     logs.close()
 
     assert.ok(existsSync(join(home, 'logs', 'payments.old.jsonl')))
@@ -54,20 +58,38 @@ test('J1: a log filled by earlier runs is rotated after the first write', () => 
   }
 })
 
+test("durations are rounded, and the map reads events but not a handler's fields", async (t) => {
+  const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
+  t.after(() => rmSync(home, { recursive: true }))
+  const call = {
+    type: 'call.completed',
+    service: 'orders',
+    edge: 'orders>payments.hold',
+    outcome: 'ok',
+    code: undefined,
+    degraded: undefined,
+    attempts: 1,
+    durationMs: 487.1670020000019,
+    traceId: '0',
+  } as const
+  const logs = openLogFiles(home)
+  logs.write(toEventRecord(call, 0))
+  const fields = { ...call, event_type: call.type }
+  logs.write({ timeMs: 0, level: 'info', message: 'held', service: 'orders', fields })
+  logs.close()
+
+  const { calls } = await observeLogs([join(logs.folder, 'orders.jsonl')])
+
+  assert.partialDeepStrictEqual(calls.get(call.edge), { count: 1, worstMs: 487.167 })
+})
+
 interface Line {
-  readonly level: number
-  readonly type: string
+  readonly level: string
+  readonly event_type: string
   readonly error: { readonly message: string }
 }
 
-function errorEvent(error: unknown): TelemetryEvent {
-  const code = 'HF_HANDLER_FAILED'
-  return {
-    type: 'error',
-    service: 'payments',
-    operation: 'payments.charge',
-    code,
-    error,
-    traceId: '0',
-  }
+function errorRecord(error: unknown): LogRecord {
+  const source = { service: 'payments', operation: 'payments.charge', traceId: '0' }
+  return toEventRecord({ type: 'error', ...source, code: 'HF_HANDLER_FAILED', error }, 0)
 }

@@ -1,5 +1,5 @@
 /**
- * Writes each telemetry event as one line of JSON to `<directory>/logs/<service>.jsonl`.
+ * Writes log lines to `<directory>/logs/<service>.jsonl`, in the format that production uses.
  *
  * Invariants:
  *   J1. A service's log uses at most two files of `LOG_BYTES_MAX` each. Rotation replaces the older
@@ -7,24 +7,18 @@
  *   J2. A failure to write the log, such as a full disk, never stops the service.
  */
 import { closeSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs'
+import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
-import {
-  escapeText,
-  HoldfastError,
-  type TelemetryEvent,
-  formatTimestamp,
-  nodeClock,
-  toLogRecord,
-} from 'holdfast/internal'
+import { escapeText, HoldfastError, type LogRecord, toLineFields } from 'holdfast/internal'
 import { ensureStateFolder } from '../state-dir.ts'
 
 const LOG_BYTES_MAX = 32 * 1024 * 1024
 const SIZE_CHECK_INTERVAL_LINES = 1_000
 
-/** Writes telemetry events to one file per service. */
+/** Writes log lines to one file per service. */
 export interface LogFiles {
   readonly folder: string
-  write(event: TelemetryEvent): void
+  write(record: LogRecord): void
   close(): void
 }
 
@@ -33,16 +27,18 @@ export interface LogFiles {
  *
  * @throws HF_CONFIG_INVALID (effect none) if the directory is not writable.
  */
-export function openLogFiles(directory: string): LogFiles {
+export function openLogFiles(directory: string, release?: string): LogFiles {
   const folder = ensureLogFolder(directory)
   const open = new Map<string, LogFile>()
+  const origin = { pid: process.pid, hostname: hostname() }
   return {
     folder,
-    write(event) {
-      let file = open.get(event.service)
+    write(record) {
+      const { service, level, message } = record
+      let file = open.get(service)
       if (file === undefined)
-        open.set(event.service, (file = new LogFile(join(folder, `${event.service}.jsonl`))))
-      file.write(event)
+        open.set(service, (file = new LogFile(join(folder, `${service}.jsonl`))))
+      file.write({ level, ...origin, ...toLineFields(record, release), msg: message })
     },
     close() {
       for (const file of open.values()) file.close()
@@ -62,7 +58,7 @@ function ensureLogFolder(directory: string): string {
   }
 }
 
-/** One log file. Writes are synchronous, because the last events before a crash matter most. */
+/** One log file. Writes are synchronous, because the last lines before a crash matter most. */
 class LogFile {
   readonly #path: string
   #file: number | undefined
@@ -73,10 +69,10 @@ class LogFile {
     this.#file = tryOpen(path)
   }
 
-  write(event: TelemetryEvent): void {
+  write(line: object): void {
     if (this.#file === undefined) return
     try {
-      writeSync(this.#file, serializeEvent(event))
+      writeSync(this.#file, serializeLine(line))
       this.#lines += 1
       // Check on the first line too, because `node --watch` may restart the process every time
       // before it has written `SIZE_CHECK_INTERVAL_LINES` lines.
@@ -108,14 +104,8 @@ function tryOpen(path: string): number | undefined {
   }
 }
 
-/**
- * Serializes an event with the numeric levels that log viewers recognize: 40 for warning and 30 for
- * info.
- */
-function serializeEvent(event: TelemetryEvent): string {
-  const level = event.type === 'error' || event.type === 'event.delivery_failed' ? 40 : 30
-  const time = formatTimestamp(nodeClock.wallMs())
+function serializeLine(line: object): string {
   // `JSON.stringify` does not escape C1 control characters or bidirectional overrides, which could
   // manipulate a terminal that displays the log.
-  return `${escapeText(JSON.stringify({ level, time, ...toLogRecord(event) }))}\n`
+  return `${escapeText(JSON.stringify(line))}\n`
 }

@@ -51,16 +51,13 @@ async function readLog(file: string): Promise<string> {
 function parseEvent(line: string): AnyTelemetryEvent | undefined {
   try {
     const value: unknown = JSON.parse(line)
-    return isTelemetryEvent(value) ? value : undefined
+    if (typeof value !== 'object' || value === null) return undefined
+    // In a log line, `type` can be a handler's field. `holdfast dev --json` prints bare events.
+    const type: unknown = Reflect.get(value, 'msg' in value ? 'event_type' : 'type')
+    return typeof type === 'string' ? { ...value, type } : undefined
   } catch {
     return undefined
   }
-}
-
-function isTelemetryEvent(value: unknown): value is AnyTelemetryEvent {
-  return (
-    typeof value === 'object' && value !== null && 'type' in value && typeof value.type === 'string'
-  )
 }
 
 /**

@@ -16,6 +16,7 @@ import { uuid, type World } from '../../world/index.ts'
 import { findRegistrations } from '../telemetry/application-sdk.ts'
 import type { Instruments } from '../telemetry/instruments.ts'
 import { createMeterSink } from './meter-sink.ts'
+import { ProcessMetrics } from './process-metrics.ts'
 import { type OtlpMetricsSettings, readMetricsSettings } from './settings.ts'
 
 /** The process whose metrics are reported. */
@@ -84,7 +85,9 @@ async function listen(
 ): Promise<TelemetryListener> {
   const { createPrometheusHandler } = await import('./prometheus.ts')
   const sink = new MemorySink()
-  const handler = createPrometheusHandler(sink, measure)
+  const processMetrics = new ProcessMetrics()
+  resources.defer(() => processMetrics.close())
+  const handler = createPrometheusHandler(sink, measure, () => processMetrics.read())
   // The port has no authentication, so it gets the limits of a public one.
   const listener = await world.network.listen({ ...address, isPublic: true }, handler)
   resources.defer(async () => listener.close())

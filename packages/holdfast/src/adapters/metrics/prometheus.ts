@@ -22,6 +22,7 @@ import {
   toAttributes,
 } from '../../metrics/index.ts'
 import type { WireHandler } from '../../world/index.ts'
+import type { ProcessMetric } from './process-metrics.ts'
 
 const HEADERS = {
   'content-type': 'text/plain; version=0.0.4; charset=utf-8',
@@ -32,6 +33,7 @@ const HEADERS = {
 export function createPrometheusHandler(
   sink: MemorySink,
   measure: () => Promise<readonly GaugeValue[]>,
+  measureProcess: () => readonly ProcessMetric[],
 ): WireHandler {
   // No prefix, timestamps, resource labels, `target_info` or scope labels: Prometheus labels targets.
   const serializer = new PrometheusSerializer(undefined, false, undefined, true, true)
@@ -46,6 +48,7 @@ export function createPrometheusHandler(
         gauges.filter(({ metric }) => metric === key),
       ),
     )
+    metrics.push(...measureProcess().map(toProcessData))
     const scope = { name: 'holdfast' }
     const text = serializer.serialize({
       resource: emptyResource(),
@@ -79,6 +82,17 @@ function toMetricData(
     return toDataPoint(labels, { sum, count, buckets: { boundaries, counts } })
   })
   return { ...shared, dataPointType: DataPointType.HISTOGRAM, dataPoints }
+}
+
+function toProcessData({ name, help, value }: ProcessMetric): MetricData {
+  const shared = {
+    descriptor: { name, description: help, unit: '', valueType: ValueType.DOUBLE },
+    aggregationTemporality: AggregationTemporality.CUMULATIVE,
+    dataPoints: [toDataPoint({}, value)],
+  }
+  return name.endsWith('_total')
+    ? { ...shared, dataPointType: DataPointType.SUM, isMonotonic: true }
+    : { ...shared, dataPointType: DataPointType.GAUGE }
 }
 
 function toDataPoint<T>(labels: Labels, value: T): DataPoint<T> {

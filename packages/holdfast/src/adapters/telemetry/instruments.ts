@@ -2,6 +2,7 @@
  * Sets up the traces and logs of a process from its environment.
  */
 import { HoldfastError } from '../../errors/index.ts'
+import { readRelease } from '../../host/index.ts'
 import type { Environment } from '../../model/index.ts'
 import {
   guardListener,
@@ -56,7 +57,8 @@ export class Instruments {
   readonly onTelemetry: TelemetryListener
   readonly #options: InstrumentOptions
   readonly #settings: TelemetrySettings
-  readonly #stdout = new StdoutLog()
+  readonly #release: string | undefined
+  readonly #stdout: StdoutLog
   #export: SpanExport | undefined
   #nextFailureReportMs = -Infinity
 
@@ -66,6 +68,8 @@ export class Instruments {
     const isProduction = (environment['NODE_ENV'] ?? process.env['NODE_ENV']) === 'production'
     const hasSdk = findRegistrations()?.trace !== undefined
     this.#options = options
+    this.#release = readRelease(environment)
+    this.#stdout = new StdoutLog(this.#release)
     this.#settings = readTelemetrySettings(environment, { isProduction, hasSdk })
     const { logLevel: level, logOutput } = this.#settings
     const write: LogListener = (record) => {
@@ -120,6 +124,7 @@ export class Instruments {
     const isAlone = services.length === 1
     return {
       'service.namespace': (isAlone ? undefined : serviceName) ?? system,
+      ...(this.#release === undefined ? undefined : { 'service.version': this.#release }),
       ...resourceAttributes,
       'service.name': (isAlone ? serviceName : undefined) ?? service,
     }

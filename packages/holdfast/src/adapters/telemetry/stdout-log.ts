@@ -12,20 +12,26 @@ const PENDING_LINES_MAX = 1_000
 
 /** A handler's field with one of these names gets the prefix `fields.`. */
 const RESERVED =
-  /^(level|time|msg|pid|hostname|service|operation|caller|trace_id|span_id|__proto__)$/
+  /^(level|time|msg|pid|hostname|service|release|operation|caller|trace_id|span_id|event_type|__proto__)$/
 
 /** Loads pino on the first line, or earlier if `open` is called. */
 export class StdoutLog {
   #logger: Logger | undefined
   #opening: Promise<void> | undefined
   readonly #pending: LogRecord[] = []
+  readonly #release: string | undefined
+
+  constructor(release: string | undefined) {
+    this.#release = release
+  }
 
   async open(): Promise<void> {
     return (this.#opening ??= this.#load())
   }
 
   write(record: LogRecord): void {
-    if (this.#logger !== undefined) this.#logger[record.level](toLine(record), record.message)
+    if (this.#logger !== undefined)
+      this.#logger[record.level](toLineFields(record, this.#release), record.message)
     else if (this.#pending.length < PENDING_LINES_MAX) {
       this.#pending.push(record)
       this.open().catch(() => {})
@@ -51,16 +57,21 @@ export class StdoutLog {
   }
 }
 
-/** `trace_id` and `span_id` are the names that OpenTelemetry defines for JSON logs. */
-function toLine(record: LogRecord): object {
-  const { timeMs, service, operation, caller, traceId, spanId, fields } = record
+/**
+ * Returns the fields of a line, except those that pino adds: `level`, `pid`, `hostname` and `msg`.
+ * `trace_id` and `span_id` are the names that OpenTelemetry defines for JSON logs.
+ */
+export function toLineFields(record: LogRecord, release: string | undefined): object {
+  const { timeMs, service, operation, caller, traceId, spanId, eventType, fields } = record
   const line: Record<string, unknown> = {
     time: formatTimestamp(timeMs),
     service,
+    release,
     operation,
     caller,
     trace_id: traceId,
     span_id: spanId,
+    event_type: eventType,
   }
   for (const [name, value] of Object.entries(fields))
     line[RESERVED.test(name) ? `fields.${name}` : name] = value
