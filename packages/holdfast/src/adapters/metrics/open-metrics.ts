@@ -85,7 +85,7 @@ async function listen(
 ): Promise<TelemetryListener> {
   const { createPrometheusHandler } = await import('./prometheus.ts')
   const sink = new MemorySink()
-  const processMetrics = new ProcessMetrics()
+  const processMetrics = new ProcessMetrics(world.clock)
   resources.defer(() => processMetrics.close())
   const handler = createPrometheusHandler(sink, measure, () => processMetrics.read())
   // The port has no authentication, so it gets the limits of a public one.

@@ -2,7 +2,8 @@
  * Measures the CPU time, memory and event loop of the process, for `/metrics`. The names are those
  * of the Prometheus client libraries, so that existing dashboards for Node.js work.
  */
-import { monitorEventLoopDelay, performance } from 'node:perf_hooks'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
+import type { Clock } from '../../world/index.ts'
 
 /** The current value of a metric that has no labels. */
 export interface ProcessMetric {
@@ -18,8 +19,10 @@ const RESOLUTION_MS = 10
 /** Samples the event loop until it is closed. It does not keep the process alive. */
 export class ProcessMetrics {
   readonly #delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
+  readonly #startSeconds: number
 
-  constructor() {
+  constructor(clock: Clock) {
+    this.#startSeconds = Math.round(clock.wallMs() / 1_000 - process.uptime())
     this.#delay.enable()
   }
 
@@ -32,7 +35,7 @@ export class ProcessMetrics {
     const rows = [
       ['process_cpu_seconds_total', 'User and system CPU time', (user + system) / 1e6],
       ['process_resident_memory_bytes', 'Resident memory', rss],
-      ['process_start_time_seconds', 'Unix time of the start', performance.timeOrigin / 1e3],
+      ['process_start_time_seconds', 'Unix time of the start', this.#startSeconds],
       ['nodejs_heap_size_used_bytes', 'JavaScript heap in use', heapUsed],
       ['nodejs_heap_size_total_bytes', 'JavaScript heap that is allocated', heapTotal],
       ['nodejs_eventloop_lag_p99_seconds', '99th percentile of lag since the last scrape', p99],
