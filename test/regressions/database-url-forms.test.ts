@@ -84,6 +84,31 @@ test('no error contains a part of a password that was not escaped', async () => 
   }
 })
 
+test('no error contains the password of a connection string in another format', async () => {
+  const urls = [
+    '"postgres://app:SeCrEt@127.0.0.1:1/shop"',
+    'jdbc:postgresql://app:SeCrEt@127.0.0.1:1/shop',
+    'app:xSeCrEt@127.0.0.1:1/shop',
+    'postgres:/app:SeCrEt@127.0.0.1:1/shop',
+    'host=127.0.0.1 port=1 password=SeCrEt',
+    'postgres://127.0.0.1:1/shop&password=SeCrEt',
+    'postgres://127.0.0.1:1/shop;user=app;Password=SeCrEt',
+    'postgres://127.0.0.1/shop&password=a@SeCrEt?port=1',
+    '/nowhere dbname=shop;password=SeCrEt',
+  ]
+  const acquire = async (url: string) => connectPostgres({ url }).acquire(30_000)
+  const attempts = urls.flatMap((url) => [
+    failureOf(url),
+    acquire(url).catch((error: unknown) => error),
+  ])
+
+  for (const failure of await Promise.all(attempts)) {
+    const shown = inspect(failure, { depth: null, showHidden: true })
+    assert.match(shown, /HF_DB_UNREACHABLE|HF_CONFIG_INVALID/)
+    assert.doesNotMatch(shown, /secret/i)
+  }
+})
+
 test('a missing certificate file is named', async () => {
   const failure = await failureOf(
     'postgres://app:word@127.0.0.1:1/shop?sslmode=verify-full&sslrootcert=./not-mounted.crt',

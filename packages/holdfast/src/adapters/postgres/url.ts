@@ -11,11 +11,24 @@ import { HoldfastError } from '../../errors/index.ts'
 const PARTS = /^([^/?#]*(?:\/\/[^/?#]*)?)([^?#]*)(.*)$/s
 
 /**
+ * `pg` reads other text, such as a quoted URL or `host=… password=…`, as the name of a database. It
+ * does the same with a parameter that does not follow a `?`.
+ */
+const FORM = /^(?:\/|socket:|[a-z][\w+.-]*:(?:\/\/|[^?@]*(?:\?|$)))/i
+const MISPLACED_PASSWORD = /^[^?]*\bpassword\s*=/i
+const USER_INFO = /\/\/[^/?]*@/
+
+const FORM_FIX =
+  'Use the form postgres://user:password@host:5432/name, and percent-encode special characters.'
+
+/**
  * Parses a URL and reads the certificate files that it names.
  *
  * @throws HF_CONFIG_INVALID (effect none)
  */
 export function parseUrl(url: string): ConnectionOptions {
+  if (!FORM.test(url) || MISPLACED_PASSWORD.test(url.replace(USER_INFO, '')))
+    throw invalidUrlError(FORM_FIX)
   try {
     return parse(url)
   } catch (error) {
@@ -28,13 +41,13 @@ export function parseUrl(url: string): ConnectionOptions {
       })
     }
     const needsRoot = error instanceof Error && error.message.includes('sslmode=verify-ca')
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: 'the database URL is invalid (its value is not shown)',
-      fix: needsRoot
-        ? 'With sslmode=verify-ca, also set sslrootcert.'
-        : 'Use the form postgres://user:password@host:5432/name, and percent-encode special characters.',
-    })
+    throw invalidUrlError(needsRoot ? 'With sslmode=verify-ca, also set sslrootcert.' : FORM_FIX)
   }
+}
+
+function invalidUrlError(fix: string): HoldfastError {
+  const detail = 'the database URL is invalid (its value is not shown)'
+  return new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
 }
 
 /**
