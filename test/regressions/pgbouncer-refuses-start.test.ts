@@ -69,6 +69,38 @@ test("a running system leaves nothing on the server connection, not even the URL
   assert.deepEqual(await queryOnce(pooler.through(url), SESSION_STATE), CLEAN)
 })
 
+test("the URL's search path selects the same schema as on a direct connection", async (t) => {
+  const url = await freshPostgresUrl()
+  await queryOnce(url, 'create schema orders')
+  await using pooler = await startPgBouncer([url], 'transaction')
+  const schemaAt = (base: string): Promise<string> => {
+    const connections = connectPostgres({ url: `${base}?options=-csearch_path%3DOrders` })
+    t.after(() => connections.close())
+    return openDatabase(connections, world).transaction(bounds, async (tx) => tx.schema)
+  }
+
+  assert.equal(await schemaAt(url), 'hf_orders')
+  assert.equal(await schemaAt(pooler.through(url)), 'hf_orders')
+})
+
+test("a role in the URL's options is refused, because resetting it would select the login role", async (t) => {
+  const url = await freshPostgresUrl()
+  await using pooler = await startPgBouncer([url], 'transaction')
+  const connections = connectPostgres({ url: `${pooler.through(url)}?options=-crole%3Dpg_monitor` })
+  t.after(() => connections.close())
+
+  const roleAfterHandler = openDatabase(connections, world).transaction(bounds, async (tx) => {
+    await confineToTenant({ tenancy: { role: 'pg_monitor' } }, tx, { id: 'u', tenant: 'a' }).query(
+      'select',
+    )
+    assert.deepEqual((await tx.query('select current_user::text')).rows, [
+      { current_user: 'pg_monitor' },
+    ])
+  })
+
+  await assert.rejects(roleAfterHandler, { code: 'HF_CONFIG_INVALID', fix: /ALTER ROLE/ })
+})
+
 for (const ignored of [[], ['ignore_startup_parameters = statement_timeout']]) {
   test(`the server enforces timeouts (${ignored[0] ?? 'default settings'})`, async (t) => {
     const url = await freshPostgresUrl()

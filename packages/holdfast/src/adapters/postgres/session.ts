@@ -47,9 +47,9 @@ const OUTPUT_SETTINGS: Settings = [
 
 /** Returns the statements that apply settings until the transaction ends. */
 export function toLocalSettings(settings: Settings): string {
-  // Unlike `set_config`, SET takes no snapshot. A list such as a search path needs `set_config`.
+  // Unlike `set_config`, SET takes no snapshot. SET would quote a list or a schema in upper case.
   const toStatement = ([name, value]: Settings[number]): string =>
-    /^\w+$/.test(name) && /^\w+$/.test(value)
+    /^\w+$/.test(name) && /^\w+$/.test(value) && !(name === 'search_path' && /[A-Z]/.test(value))
       ? `set local ${name} = '${value}'`
       : `select set_config(${escapeLiteral(name)}, ${escapeLiteral(value)}, true)`
   return settings.map(toStatement).join('; ')
@@ -77,18 +77,27 @@ export function describeSession(
  * Parses the `options` parameter: `-c name=value` or `--name=value`, separated by spaces that are
  * not escaped with a backslash.
  *
- * @throws HF_CONFIG_INVALID (effect none) for any other switch.
+ * @throws HF_CONFIG_INVALID (effect none) for any other switch, and for a role.
  */
 export function parseOptions(options: string): Settings {
   const words = (options.match(/(?:\\.|[^\s\\])+/gs) ?? []).filter((word) => word !== '-c')
   return words.map((word) => {
     const [, name, value] = /^(?:-c|--)?(\w[\w.-]*)=(.*)$/s.exec(word) ?? []
+    if (name?.toLowerCase() === 'role') throw roleOptionError()
     if (name !== undefined && value !== undefined)
       return [name.replaceAll('-', '_'), value.replaceAll(/\\(.)/gs, '$1')]
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: "behind a connection pooler, the URL's `options` can only contain settings",
       fix: 'Write each one as `-c name=value`.',
     })
+  })
+}
+
+/** Tenancy, fences and migrations reset the role, which would select the login role instead. */
+function roleOptionError(): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: "behind a connection pooler, the URL's `options` cannot set the role",
+    fix: 'Make it the default of the login role instead: ALTER ROLE <login> SET role = <role>',
   })
 }
 
