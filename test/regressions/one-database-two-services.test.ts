@@ -104,6 +104,28 @@ test("the application's own transaction finds the schema, even without a search 
   await waitForOrder(urls, 'a')
 })
 
+test("the application's own transaction cannot write to the tables of another service", async (t) => {
+  const url = await freshPostgresUrl()
+  await queryOnce(url, 'create schema orders; create schema hf_orders')
+  await claim(url, 'ledger')
+  await claim(inSchema(url, 'orders'), 'orders')
+  const client = new Client(url)
+  await client.connect()
+  t.after(() => client.end())
+  const tx = fromPg(client)
+  const refused = { code: 'HF_DB_SHARED', fix: /search_path/ }
+
+  await client.query('begin')
+  await runOnce(tx, 'a', async () => null)
+  await assert.rejects(outbox(orders, shop).placed(tx, { id: 'a' }), refused)
+  await assert.rejects(startSaga(tx, confirmation, { id: 'a' }), refused)
+  await assert.rejects(getSaga(tx, confirmation, 'a'), refused)
+  await client.query('set local search_path = orders')
+  await outbox(orders, shop).placed(fromPg(client), { id: 'a' })
+
+  assert.equal((await client.query('table hf_orders.outbox')).rowCount, 1)
+})
+
 test('leaders with the same name in different schemas lead at once, and are fenced', async (t) => {
   const urls = await createShopRoles(await freshPostgresUrl())
   const pool = new Pool({ connectionString: urls.orders })

@@ -9,7 +9,8 @@
  *       the application, or a script.
  *   S2. The name is a valid identifier without quotes.
  */
-import { assert } from '../errors/index.ts'
+import { assert, HoldfastError } from '../errors/index.ts'
+import type { Rows } from '../model/index.ts'
 import type { Executor } from './connection.ts'
 
 /** The schema that Holdfast's SQL is written with. */
@@ -36,10 +37,16 @@ export const SERVICE_SCHEMA_SQL: string = `(case
   else ${OWN_SCHEMA} end)`
 
 /** An ORM may use any search path, so a role that has access to only one schema gets that one. */
+const CALLER_SCHEMA = `coalesce((select min(name) from (${USABLE_SCHEMAS_SQL}) as usable
+    having count(*) = 1 and to_regnamespace(nullif(${OWN_SCHEMA}, 'hf')) is null),
+  ${SERVICE_SCHEMA_SQL})`
+
+/** A role that has access to several schemas may get the wrong one, so its owner is checked. */
 const SELECT_CALLER_SCHEMA = `
-  select coalesce((select min(name) from (${USABLE_SCHEMAS_SQL}) as usable
-      having count(*) = 1 and to_regnamespace(nullif(${OWN_SCHEMA}, 'hf')) is null),
-    ${SERVICE_SCHEMA_SQL}) as schema`
+  select schema, case when (select count(*) from (${USABLE_SCHEMAS_SQL}) as usable) > 1 then (
+      select relname::text from pg_catalog.pg_class where relnamespace = to_regnamespace(schema)
+        and relname = 'owner' and has_table_privilege(oid, 'select')) end as "ownerTable"
+  from (select ${CALLER_SCHEMA} as schema) as caller`
 
 /** Replaces `hf.` in one of Holdfast's own statements or channel names. */
 export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
@@ -48,26 +55,52 @@ export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
   return text.replaceAll(/\bhf\./g, `${schema}.`)
 }
 
-const schemasByExecutor = new WeakMap<Executor, string>()
+interface CallerSchema {
+  readonly schema: string
+  /** The service that owns the schema, if there are others to confuse it with. */
+  readonly owner?: string | undefined
+}
+
+const schemasByExecutor = new WeakMap<Executor, CallerSchema>()
 
 /**
  * Returns an executor for Holdfast's statements on top of one that the application supplied. Unless
- * that executor knows its schema, the first use costs one query.
+ * that executor knows its schema, the first use costs one query, or two if it can use several schemas.
+ * With `service`, its statements fail with HF_DB_SHARED if the schema is another service's.
  */
-export function inFrameworkSchema(executor: Executor): Executor {
+export function inFrameworkSchema(executor: Executor, service?: string): Executor {
   return {
     '~schema': DEFAULT_SCHEMA,
-    query(text, params) {
-      const known = executor['~schema'] ?? schemasByExecutor.get(executor)
-      if (known !== undefined) return executor.query(qualify(text, known), params)
-      return find(executor).then((schema) => executor.query(qualify(text, schema), params))
+    query<Row>(text: string, params?: readonly unknown[]) {
+      const run = ({ schema, owner }: CallerSchema): Promise<Rows<Row>> =>
+        service === undefined || owner === undefined || owner === service
+          ? executor.query(qualify(text, schema), params)
+          : Promise.reject(foreignSchemaError(service, schema, owner))
+      const schema = executor['~schema']
+      const known = schema === undefined ? schemasByExecutor.get(executor) : { schema }
+      return known === undefined ? find(executor).then(run) : run(known)
     },
   }
 }
 
-async function find(executor: Executor): Promise<string> {
-  const { rows } = await executor.query<{ schema?: string }>(SELECT_CALLER_SCHEMA, [])
-  const schema = rows[0]?.schema ?? DEFAULT_SCHEMA
-  schemasByExecutor.set(executor, schema)
-  return schema
+async function find(executor: Executor): Promise<CallerSchema> {
+  const { rows } = await executor.query<{ schema?: string; ownerTable?: string | null }>(
+    SELECT_CALLER_SCHEMA,
+    [],
+  )
+  const { schema = DEFAULT_SCHEMA, ownerTable } = rows[0] ?? {}
+  const owners =
+    ownerTable === 'owner'
+      ? await executor.query<{ service: string }>(`select service from ${schema}.owner`, [])
+      : undefined
+  const found = { schema, owner: owners?.rows[0]?.service }
+  schemasByExecutor.set(executor, found)
+  return found
+}
+
+function foreignSchemaError(service: string, schema: string, owner: string): HoldfastError {
+  return new HoldfastError('HF_DB_SHARED', {
+    detail: `a transaction of service '${service}' would use the schema ${schema}, which belongs to service '${owner}'`,
+    fix: "Give the application's connections the same search_path as the service's database URL.",
+  })
 }

@@ -112,7 +112,7 @@ export function outboxOf<C extends Contract>(
   const emit =
     (event: string) =>
     async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
-      const executor = inFrameworkSchema(tx)
+      const executor = inFrameworkSchema(tx, name)
       const emitted = createEmitter(contract)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
@@ -128,7 +128,7 @@ export function outboxOf<C extends Contract>(
   const cancel =
     (event: string) =>
     async (executor: SqlExecutor, cancelId: string): Promise<number> => {
-      const emitted = createEmitter(contract, inFrameworkSchema(executor))
+      const emitted = createEmitter(contract, inFrameworkSchema(executor, name))
       const count = (await emitted.emit[event]?.cancel(cancelId)) ?? 0
       prepareOutboxWrite(serviceContext, await emitted.collect()).afterCommit()
       return count

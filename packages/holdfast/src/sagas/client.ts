@@ -74,7 +74,7 @@ export async function startSaga<Input>(
     JSON.stringify(progress),
   ]
   const storedId = qualifyId(principal?.tenant, id)
-  const framework = inFrameworkSchema(executor)
+  const framework = inFrameworkSchema(executor, saga.service)
   const { rowCount } = await framework.query(START_SQL, [saga.name, storedId, ...values])
   if (rowCount === 1) return { id, isNew: true }
   const same = await framework.query(
@@ -131,7 +131,7 @@ export async function getSaga<State>(
   const storedId = qualifyId(options.tenant ?? currentPrincipal()?.tenant, id)
   if (unstorable(storedId) !== undefined) return undefined
   // The JSON is read as text, because an application's driver can have its own type parsers.
-  const { rows } = await inFrameworkSchema(executor).query<{
+  const { rows } = await inFrameworkSchema(executor, saga.service).query<{
     status: SagaStatus
     progress: string
     stuck: string | null
