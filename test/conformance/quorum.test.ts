@@ -121,6 +121,13 @@ test('the same holds behind PgBouncer in transaction mode', async () => {
   await assertBoundedWithoutQuorum(pooler.through(url), 'pooled')
 })
 
+test("a statement runs in read committed, whatever the session's default is", async () => {
+  await using database = open(`${appUrl}?options=-cdefault_transaction_isolation%3Dserializable`)
+  const text = `insert into item values ('level') returning current_setting('transaction_isolation') as level`
+
+  assert.deepEqual((await database.query(text, [], LONG)).rows, [{ level: 'read committed' }])
+})
+
 async function start(): Promise<string> {
   await using database = open()
   return await outcomeOf(database.verifyQuorum?.())
@@ -170,6 +177,8 @@ test('W1: a commit that is released by emptying synchronous_standby_names is not
 /** Every path that acts on an earlier commit without having to change anything itself. */
 const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
   'a write that changes nothing': (database) => insert(database, 'local'),
+  'a transaction that has an ID but wrote no WAL': (database) =>
+    database.transaction(LONG, (tx) => tx.query('select pg_current_xact_id()')),
   'a duplicate': (database) =>
     database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
   'the relay': fetchEvents,
@@ -206,7 +215,7 @@ test('U1: nothing acts on commits that only a restarted primary has', async () =
     assert.deepEqual(whileWaiting, [])
     assert.deepEqual(whileUnconfigured, [])
   }
-  await waitFor('all succeed', async () => (await acknowledgedPaths('quorum')).length === 5)
+  await waitFor('all succeed', async () => (await acknowledgedPaths('quorum')).length === 6)
 })
 
 test('the relay drops an event that the database no longer has when it waits for the standby', async () => {

@@ -13,7 +13,8 @@ export const STANDBY_WAIT_MS_MAX = 2_000
  * wait for the standbys is reported only by a warning, so warnings must reach the client.
  *
  * PostgreSQL waits for standbys only if a transaction has an ID and has written WAL. One that changed
- * nothing may still report what an unreplicated commit left behind, so it writes an empty record.
+ * nothing may still report what an unreplicated commit left behind. SQL cannot tell whether a
+ * transaction has written WAL, so every one writes an empty record.
  */
 export const REQUIRE_QUORUM: string = `do $$ begin
   if current_setting('synchronous_standby_names') = '' then
@@ -25,9 +26,7 @@ export const REQUIRE_QUORUM: string = `do $$ begin
   if current_setting('client_min_messages') = 'error' then
     set local client_min_messages = warning;
   end if;
-  if pg_current_xact_id_if_assigned() is null then
-    perform pg_logical_emit_message(true, 'holdfast', '');
-  end if;
+  perform pg_logical_emit_message(true, 'holdfast', '');
 end $$`
 
 /**
