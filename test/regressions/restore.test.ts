@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { migrate, restoreStatus } from '../../packages/holdfast/src/db/index.ts'
+import { migrate, repairRestore, restoreStatus } from '../../packages/holdfast/src/db/index.ts'
 import { findServer, postgresServers, requireServer } from '../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
@@ -225,4 +225,7 @@ test('the commands adopt an existing schema, and skip the IDs that a restore los
   assert.deepEqual(await nextId(), [2])
   assert.match(await holdfast('restored', '--skip-ids', '1000', '--yes'), /repaired at/)
   assert.deepEqual(await nextId(), [1003])
+  await script(database, 'alter table orders alter id restart with 50000')
+  await repairRestore(database, { skipIds: 1000 })
+  assert.deepEqual(await nextId(), [51_001], 'a restarted sequence must not go back to its start')
 })

@@ -142,10 +142,12 @@ const RESET_RELAY_LEASES = `
   update hf.lease set token = (token & 4294967295) + 1, expires_at = '-infinity'
   where name like 'relay:%'`
 
+// `last_value` is null for a sequence that is unused since it was created or restarted.
 const SKIP_IDS = `
   with own as materialized (
     select format('%I.%I', schemaname, sequencename) as name,
-      coalesce(last_value, start_value) + $1::bigint * increment_by as value
+      coalesce(last_value, nextval(format('%I.%I', schemaname, sequencename)::regclass))
+        + $1::bigint * increment_by as value
     from pg_sequences where schemaname = any(current_schemas(false)) and not cycle
     order by name)
   select name, setval(name::regclass, value)::text as "lastValue" from own`
