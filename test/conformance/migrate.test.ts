@@ -220,14 +220,25 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'M3: a file that contains COMMIT fails with an unknown effect',
+  'M1: a file that would end its transaction is not run, so that restarts cannot repeat it',
   async (database) => {
-    const committing = { ...first, sql: 'create table orders (id text); commit; select 1' }
+    const table = { ...first, sql: 'create table price as select 1 as cents' }
+    const update = 'update price set cents = cents * 100'
+    const scripts = [
+      `-- Convert to cents.\nbegin; ${update}; commit;`,
+      `select 1; rollback; ${update}`,
+      `vacuum price; ${update}; commit and chain`,
+    ]
 
-    await assert.rejects(migrate(database, [committing]), (error) => {
-      assert.ok(isHoldfastError(error) && error.effect === 'unknown')
-      return failsWith('HF_MIGRATION_FAILED', /ends its transaction/)(error)
-    })
+    for (const sql of scripts) {
+      // oxlint-disable-next-line no-await-in-loop -- Each attempt stands for one start.
+      const error = await migrate(database, [table, { number: 2, name: 'cents', sql }]).catch(
+        (cause: unknown) => cause,
+      )
+      // oxlint-disable-next-line no-await-in-loop -- As above.
+      assert.deepEqual((await database.query('table price')).rows, [{ cents: 1 }])
+      assert.ok(failsWith('HF_MIGRATION_INVALID', /ends its transaction/)(error))
+    }
   },
 )
 

@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { migrate as migrateWithDrizzle } from 'drizzle-orm/pg-proxy/migrator'
-import { serve } from 'holdfast/node'
+import { connectPostgres, serve } from 'holdfast/node'
 import { type Database, migrate, migrationStatus } from '../../packages/holdfast/src/db/index.ts'
 import { engines, pglite, postgres } from '../support/databases.ts'
 import {
@@ -192,6 +192,21 @@ testOnEachEngine('a file edited after Drizzle applied it needs a baseline', asyn
   })
 })
 
+testOnEachEngine(
+  "an unknown row in Drizzle's history does not block later files",
+  async (t, database) => {
+    const kept = { '0000_a.sql': CREATE }
+    await runDrizzle(t, database, journaled({ ...kept, '0001_reverted.sql': 'select 1' }))
+    const files = journaled({ ...kept, '0001_b.sql': ADD })
+
+    await assert.rejects(apply(t, database, files), { fix: /--baseline/ })
+    assert.deepEqual(await apply(t, database, files, '0000_a'), {
+      adopted: ['0000_a.sql'],
+      applied: ['0001_b.sql'],
+    })
+  },
+)
+
 testOnEachEngine("Prisma's history is adopted unless a migration failed", async (t, database) => {
   const init = PRISMA['0_init/migration.sql']
   const checksum = createHash('sha256').update(init).digest('hex')
@@ -214,6 +229,21 @@ testOnEachEngine("Prisma's history is adopted unless a migration failed", async 
 })
 
 if (engines.includes(postgres)) {
+  test("a service in a new schema does not adopt Drizzle's history of another schema", async (t) => {
+    await using fresh = await postgres.fresh()
+    const files = journaled({ '0000_a.sql': CREATE, '0001_b.sql': ADD })
+    const inSchema = (name: string) =>
+      open(connectPostgres({ url: `${fresh.url}?options=-csearch_path%3D${name}` }))
+    await script(open(fresh), 'create schema live; create schema staging')
+    await using live = inSchema('live')
+    await using staging = inSchema('staging')
+    await runDrizzle(t, live, files)
+
+    assert.equal((await apply(t, live, files)).adopted.length, 2)
+    assert.equal((await apply(t, staging, files)).applied.length, 2)
+    assert.deepEqual(await column(staging, 'select cents from orders'), [])
+  })
+
   test('on a server, an external tool owns the schema and the files need not exist', async () => {
     await using fresh = await postgres.fresh()
     const shop = shopWith({ migrations: new URL('file:///nowhere/'), migratedBy: 'external' })

@@ -11,8 +11,7 @@
  *   M1. A file is applied at most once, and its row exists if and only if it was applied.
  *   M2. An applied file cannot be changed or removed while a later file exists, and no new file can
  *       be inserted before it. For generated files, only the first rule holds.
- *   M3. A failed file leaves no changes, unless it runs in steps or ended the transaction itself,
- *       which the error then reports.
+ *   M3. A failed file leaves no changes, unless it runs in steps, which the error then reports.
  *   M4. Session settings that a file changes, as `pg_dump` output does, are reset. They affect
  *       neither the next file nor the next user of the connection.
  *   M5. Applied migrations numbered above the newest file belong to a newer release and do not

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../errors/index.ts'
 import type { Transaction } from './database.ts'
+import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 
 interface PrismaRow {
@@ -19,6 +20,9 @@ const HISTORY_TABLES = `
   where ((relname = '_prisma_migrations' and pg_table_is_visible(pg_class.oid))
       or (relname = '__drizzle_migrations' and nspname = 'drizzle'))
     and has_schema_privilege(relnamespace, 'usage')`
+
+const ANY_TABLE_ON_PATH = `
+  select from pg_tables where schemaname = any(current_schemas(false)) limit 1`
 
 const PRISMA_HISTORY = `
   select migration_name::text as name, checksum::text, finished_at is not null as "isFinished"
@@ -42,12 +46,22 @@ export async function findAdoptable(
     if (adoptable.length > 0) return adoptable
   }
   if (!tables.includes('__drizzle_migrations')) return []
+  if (!(await mayOwnDrizzleHistory(tx, pending.length === files.length))) return []
   const { rows } = await tx.query<{ hash: string }>('select hash from drizzle.__drizzle_migrations')
   return findAppliedByDrizzle(
     files,
     pending,
     rows.map(({ hash }) => hash),
   )
+}
+
+/**
+ * drizzle-kit keeps one history for all schemas of a database. A service with a schema of its own
+ * therefore reads it only once, and only if it already has tables.
+ */
+async function mayOwnDrizzleHistory(tx: Transaction, isFirstRun: boolean): Promise<boolean> {
+  if (tx.schema === DEFAULT_SCHEMA) return true
+  return isFirstRun && (await tx.query(ANY_TABLE_ON_PATH)).rows.length > 0
 }
 
 function isAppliedByPrisma(file: Migration, rows: readonly PrismaRow[]): boolean {
@@ -79,10 +93,10 @@ function findAppliedByDrizzle(
     return index >= 0 && unmatched.splice(index, 1).length > 0
   })
   const adoptable = pending.filter((file) => applied.includes(file))
-  const knownCount = files.length - pending.length + adoptable.length
+  // Once files are recorded, as by a baseline, the remaining rows no longer stand for pending files.
+  if (pending.length < files.length) return adoptable
   const doubtful = pending.find((file) => !applied.includes(file))
-  if (doubtful === undefined || applied.length === 0 || hashes.length <= knownCount)
-    return adoptable
+  if (doubtful === undefined || applied.length === 0 || unmatched.length === 0) return adoptable
   throw new HoldfastError('HF_MIGRATION_CHANGED', {
     detail: `drizzle-kit applied ${unmatched.length} migration(s) that match no file, so ${fileNameOf(doubtful)} may have been edited after it was applied`,
     fix: baselineFix('Restore the original files'),

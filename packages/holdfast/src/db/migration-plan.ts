@@ -26,6 +26,8 @@ const STANDALONE =
   /^(?:(?:create (?:unique )?|drop )index concurrently|reindex\b.* concurrently|alter table .* detach partition .* concurrently$|vacuum)\b/is
 const BEGIN = /^(?:begin|start transaction)\b/i
 const COMMIT = /^(?:commit|end)(?: work| transaction)?$/i
+const ENDS_TRANSACTION =
+  /^(?:commit|end|abort|prepare transaction|rollback(?! (?:work |transaction )?to ))\b/i
 /** A new enum value cannot be used before it is committed. */
 const ADDS_ENUM_VALUE = /^alter type .* add value\b/is
 /** The first group lasts for one transaction anyway, and Holdfast sets the timeouts of each step. */
@@ -37,12 +39,16 @@ const SESSION_SETTING =
  *
  * Prisma wraps changes to an enum in BEGIN and COMMIT. In a generated file these are blanked out,
  * which keeps the file atomic and the positions in error messages right.
+ *
+ * @throws HF_MIGRATION_INVALID if the file would end that transaction.
  */
-export function atomicScriptOf({ sql, path }: Migration): string | undefined {
+export function atomicScriptOf(migration: Migration): string | undefined {
+  const { sql, path } = migration
   if (hasDirective(sql)) return undefined
   const statements = splitScript(sql)
   if (statements.some(({ code }) => STANDALONE.test(code))) return undefined
   const control = statements.filter(({ code }) => BEGIN.test(code) || COMMIT.test(code))
+  assertKeepsTransaction(migration, path === undefined ? statements : withoutCommits(statements))
   if (path === undefined || control.length === 0) return sql
   if (statements.some(({ code }) => ADDS_ENUM_VALUE.test(code))) return undefined
   return control.reduce(
@@ -55,12 +61,14 @@ export function atomicScriptOf({ sql, path }: Migration): string | undefined {
 /**
  * Returns the step that follows the first `done` statements, or `undefined` if none is left.
  *
- * @throws HF_MIGRATION_INVALID if the file changes a setting for the session.
+ * @throws HF_MIGRATION_INVALID if the file changes a setting for the session, or ends a transaction
+ *   other than with a plain COMMIT.
  */
 export function nextStep(migration: Migration, done: number): Step | undefined {
   const { sql } = migration
   const statements = splitScript(sql)
   assertNoSessionSetting(migration, statements)
+  assertKeepsTransaction(migration, withoutCommits(statements))
   const isControl = ({ code }: ScriptStatement): boolean => BEGIN.test(code) || COMMIT.test(code)
   const from = statements.findIndex((each, index) => index >= done && !isControl(each))
   const first = statements[from]
@@ -87,6 +95,23 @@ export function firstStatements({ sql }: Migration, count: number): string {
 
 function hasDirective(sql: string): boolean {
   return /^\s*--\s*holdfast:\s*no-transaction\s*$/m.test(sql)
+}
+
+function withoutCommits(statements: readonly ScriptStatement[]): readonly ScriptStatement[] {
+  return statements.filter(({ code }) => !COMMIT.test(code))
+}
+
+/** The changes would commit without their record, and every restart would repeat them. */
+function assertKeepsTransaction(
+  migration: Migration,
+  statements: readonly ScriptStatement[],
+): void {
+  const ending = statements.find(({ code }) => ENDS_TRANSACTION.test(code))
+  if (ending === undefined) return
+  throw new HoldfastError('HF_MIGRATION_INVALID', {
+    detail: `${fileNameOf(migration)} ends its transaction with '${ending.code.slice(0, 40)}'`,
+    fix: 'Remove BEGIN, COMMIT and ROLLBACK from the file. Holdfast begins and ends the transaction.',
+  })
 }
 
 function assertNoSessionSetting(
