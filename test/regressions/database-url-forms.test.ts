@@ -27,6 +27,8 @@ const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const failureOf = (DATABASE_URL: string): Promise<unknown> =>
   startShop({}, { environment: { DATABASE_URL } }).catch((error: unknown) => error)
 
+const acquire = async (url: string) => connectPostgres({ url }).acquire(30_000)
+
 test('each form of URL reaches the database of the service', async (t) => {
   const url = await freshPostgresUrl()
   const { port, pathname, password } = new URL(url)
@@ -96,7 +98,6 @@ test('no error contains the password of a connection string in another format', 
     'postgres://127.0.0.1/shop&password=a@SeCrEt?port=1',
     '/nowhere dbname=shop;password=SeCrEt',
   ]
-  const acquire = async (url: string) => connectPostgres({ url }).acquire(30_000)
   const attempts = urls.flatMap((url) => [
     failureOf(url),
     acquire(url).catch((error: unknown) => error),
