@@ -219,6 +219,8 @@ test('the commands adopt an existing schema, and skip the IDs that a restore los
   }
   const nextId = () => column(database, 'insert into orders default values returning id::int')
 
+  await holdfast('migrate', '--dry-run')
+  assert.deepEqual(await column(database, `select to_regnamespace('hf')`), [null])
   await assert.rejects(migrate(database, numbered(TABLE)), { fix: /--baseline 0001_change\.sql/ })
   assert.match(await holdfast('migrate', '--baseline', '0001_change.sql'), /without running: 0001/)
   assert.match(await holdfast('restored', '--skip-ids', '1000'), /Nothing was changed/)

@@ -46,6 +46,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
   }
   const results = await withEachDatabase(system, migrateService, {
     creates: true,
+    dryRun: options.dryRun === true,
     ...selectService(system, options.service),
   })
   if (options.json) return printJson({ dryRun: options.dryRun === true, services: results })

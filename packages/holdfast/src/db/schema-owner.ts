@@ -32,12 +32,17 @@ const SHARING_FIX =
 
 /**
  * Verifies that Holdfast's tables belong to `service`, and records that if they have no owner yet.
- * It does nothing in an embedded database, which no other service can open.
+ * It does nothing in an embedded database, which no other service can open. With `dryRun`, it
+ * records nothing.
  *
  * @throws HF_DB_SHARED (effect none) if they belong to another service or another schema.
  * @throws HF_CONFIG_INVALID (effect none) if the role may not create them.
  */
-export async function claimSchema(database: Database, service: string): Promise<void> {
+export async function claimSchema(
+  database: Database,
+  service: string,
+  { dryRun = false }: { readonly dryRun?: boolean } = {},
+): Promise<void> {
   if (database.isServer !== true) return
   await database.transaction({ timeoutMs: 30_000, lockTimeoutMs: 30_000 }, async (tx) => {
     await tx.query(LOCK)
@@ -46,6 +51,7 @@ export async function claimSchema(database: Database, service: string): Promise<
     assertPrivileges(service, tx.schema, state)
     if (state.hasOwner) return verifyOwner(tx, service, state)
     if (!state.exists && tx.schema === DEFAULT_SCHEMA) await assertNotElsewhere(tx, service)
+    if (dryRun) return
     // Another role runs the migrations, and will record the owner.
     if (!state.canCreate) return
     if (!state.exists) await tx.script(`create schema ${tx.schema}`)

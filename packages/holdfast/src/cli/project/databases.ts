@@ -16,7 +16,8 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
  * Runs `work` with the database of each service in `HOLDFAST_SERVICES`, one at a time, and closes
- * each database afterward. `only` limits it to one of those services.
+ * each database afterward. `only` limits it to one of those services. With `dryRun`, no service
+ * becomes the owner of a schema.
  *
  * @throws HF_DB_IN_USE (effect none) if an embedded database is open in another process.
  * @throws HF_CONFIG_INVALID if a service has never run, unless `creates` allows its database to be
@@ -25,7 +26,11 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 export async function withEachDatabase<T>(
   system: System,
   work: (service: Service, database: Database) => Promise<T>,
-  { creates = false, only }: { readonly creates?: boolean; readonly only?: Service } = {},
+  {
+    creates = false,
+    dryRun = false,
+    only,
+  }: { readonly creates?: boolean; readonly dryRun?: boolean; readonly only?: Service } = {},
 ): Promise<T[]> {
   const config: Config = readConfig(process.env, system)
   const results: T[] = []
@@ -38,7 +43,7 @@ export async function withEachDatabase<T>(
     try {
       if (!creates && !(await hasHoldfastSchema(database)))
         throw missingDatabaseError(service, 'this database')
-      await claimSchema(database, service.name)
+      await claimSchema(database, service.name, { dryRun })
       results.push(await work(service, database))
     } finally {
       await database.close()
