@@ -37,6 +37,7 @@ export function startEtcd(hosts: readonly Host[]): void {
       'initial-cluster': hosts.map((each) => `${each.name}=${peerUrl(each)}`).join(','),
       // Without this, a member that returns from a partition forces an election.
       'pre-vote': 'true',
+      'enable-v2': 'true',
     }
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
     host.start([requireServer('etcd-server'), ...args])
@@ -87,7 +88,9 @@ function configuration(host: Host, etcd: readonly Host[], replication: Options['
     scope: 'holdfast',
     name: host.name,
     restapi: { listen: `${host.address}:8008`, connect_address: `${host.address}:8008` },
-    etcd3: { hosts: etcd.map(({ address }) => `${address}:2379`) },
+    // With etcd's v3 API, Patroni 3.0.2 renews the leader key without comparing its owner, so a primary that
+    // was paused can take it back and discard its successor's commits (docs/cluster-test.md).
+    etcd: { hosts: etcd.map(({ address }) => `${address}:2379`) },
     watchdog: { mode: 'off' },
     bootstrap: {
       initdb: [{ encoding: 'UTF8' }, { locale: 'C' }],
