@@ -11,19 +11,19 @@
  *   M1. A file is applied at most once, and its row exists if and only if it was applied.
  *   M2. An applied file cannot be changed or removed while a later file exists, and no new file can
  *       be inserted before it. For generated files, only the first rule holds.
- *   M3. A failed file leaves no changes, unless it runs in steps or ended the transaction itself,
- *       which the error then reports.
+ *   M3. A failed file leaves no changes, unless it runs in steps, which the error then reports.
  *   M4. Session settings that a file changes, as `pg_dump` output does, are reset. They affect
  *       neither the next file nor the next user of the connection.
  *   M5. Applied migrations numbered above the newest file belong to a newer release and do not
  *       prevent an older one from starting. Both releases use the same tables during a rolling
  *       deploy and after a rollback.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import { qualify } from './framework-schema.ts'
 import { type Migration, checksumOf, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
+import { MIGRATION_ROLE_FIX, NOT_PERMITTED, sqlStateOf } from './migration-errors.ts'
 import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
 import { atomicScriptOf } from './migration-plan.ts'
 import { runScript } from './migration-script.ts'
@@ -99,7 +99,8 @@ export async function migrate(
   migrations: readonly Migration[],
   { timeoutMs = TIMEOUT_MS_DEFAULT, baseline }: MigrateOptions = {},
 ): Promise<MigrateResult> {
-  const withLock: WithLock = async (work) => withMigrationLock(database, timeoutMs, work)
+  const withLock: WithLock = async (work) =>
+    withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
   const steps = new StepRunner(database, withLock)
   const existing = filesUpTo(sortMigrations(migrations), baseline)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
@@ -190,6 +191,19 @@ async function withMigrationLock<T>(
       await tx.script(`set local client_min_messages = warning; ${createSchema}${createTable}`)
     }
     return work(tx)
+  })
+}
+
+/** Covers the statements around a file, such as the one that creates the table of migrations. */
+function explainMissingPrivilege(error: unknown): never {
+  if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED') || sqlStateOf(error) !== NOT_PERMITTED)
+    throw error
+  const { detail, data } = error
+  throw new HoldfastError('HF_MIGRATION_FAILED', {
+    detail,
+    data,
+    fix: MIGRATION_ROLE_FIX,
+    cause: error,
   })
 }
 
