@@ -189,7 +189,7 @@ suite('the console in a browser', () => {
     assert.ok(red > 2 * Math.max(green, blue), color)
 
     await page
-      .locator('.arrow-label', { hasText: /failing · (\d+% in \d+ (s|min)|breaker open)/ })
+      .locator('.arrow-label', { hasText: /failing: (\d+% errors in \d+ (s|min)|breaker open)/ })
       .first()
       .waitFor()
     await label.click()

@@ -147,7 +147,7 @@ function judge(
   const failed = [
     `In the last ${period}, ${errors} of ${total} failed, most often with ${codes[0]?.code}`,
     // Rounding up could show the threshold of the next state.
-    `${Math.floor((100 * errors) / count)}% in ${period}`,
+    `${Math.floor((100 * errors) / count)}% errors in ${period}`,
   ] as const
   const lag = [
     `The oldest event has waited for ${formatDuration(lagMs)}`,
@@ -159,19 +159,20 @@ function judge(
   if (deadLetters > 0) return ['failing', dead, dead]
   if (lagMs >= FAILING_LAG_MS) return ['failing', ...lag]
   if (errorRatio >= DEGRADED_ERROR_RATIO) return ['degraded', ...failed]
-  if (breaker === 'half-open') return ['degraded', 'The circuit breaker is half-open', 'half-open']
+  if (breaker === 'half-open')
+    return ['degraded', 'The circuit breaker is half-open', 'breaker half-open']
   if (lagMs >= DEGRADED_LAG_MS) return ['degraded', ...lag]
   if (retries > DEGRADED_RETRY_RATIO * count)
     return [
       'degraded',
       `In the last ${period}, ${plural(retries, 'repeated attempt')} for ${count} completed`,
-      'retries',
+      'many retries',
     ]
   if ((p50Ms ?? 0) > SLOW_DEADLINE_RATIO * (declared?.deadlineMs ?? Infinity))
     return [
       'degraded',
       `In the last ${period}, the median call used more than half of its deadline`,
-      'slow',
+      'slow calls',
     ]
   return [observed === null ? 'idle' : 'healthy']
 }

@@ -59,7 +59,8 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       </span>
       <span class="declared truncate">{describeLimits(edges)}</span>
       <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
-        {isUnhealthy ? `${arrow.health} · ${first?.healthSummary}` : describeTraffic(arrow)}
+        {isUnhealthy && <span class="visually-hidden">{arrow.health}: </span>}
+        {isUnhealthy ? first?.healthSummary : describeTraffic(arrow)}
       </span>
     </a>
   )
