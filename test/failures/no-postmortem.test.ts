@@ -1,5 +1,5 @@
 /**
- * V5 no-postmortem: a bad release fails for ten minutes and is rolled back. The rollback replaces the
+ * V5: a bad release fails for ten minutes and is rolled back. The rollback replaces the
  * only process that saw what happened.
  */
 import assert from 'node:assert/strict'
