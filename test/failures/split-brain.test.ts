@@ -70,7 +70,10 @@ test('a lease and its token survive a crash of the database', async () => {
 
   await primary.crash()
   await primary.start()
-  await expire(primary.url)
 
-  assert.equal((await grant(primary.url, 'b')).token, before.token + 1n)
+  // The fence accepts only the token that is stored.
+  await write(primary.url, before, 'select 1')
+  await expire(primary.url)
+  // A restart can be a restored disk snapshot, so the next token jumps (ADR 0052).
+  assert.ok((await grant(primary.url, 'b')).token > before.token)
 })
