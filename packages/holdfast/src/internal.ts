@@ -249,3 +249,4 @@ export {
 export { httpNetwork, nodeWorld, toLineFields } from './adapters/index.ts'
 export { userName } from './cli/index.ts'
 export { parseTimestamp } from './world/index.ts'
+export { SAGA_STATUSES } from './admin/index.ts'

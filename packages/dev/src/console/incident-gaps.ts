@@ -78,7 +78,7 @@ export function findGaps(
         `Changes by operators may be missing for ${all.map(({ service }) => service).join(', ')}. ${error}`,
     ),
     ...(instances.some(({ release }) => release === null)
-      ? ['Deploys cannot be told from restarts where HOLDFAST_RELEASE is not set.']
+      ? ['Without HOLDFAST_RELEASE, a deploy looks like a restart.']
       : []),
     ...findRetentionGaps(sources, period),
   ]

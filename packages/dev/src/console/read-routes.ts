@@ -1,7 +1,7 @@
 /**
  * The GET routes of the console's API.
  */
-import { edgeOperations, type Parameters, type System } from 'holdfast/internal'
+import { SAGA_STATUSES, edgeOperations, type Parameters, type System } from 'holdfast/internal'
 import type { Paging, Status, TimelineKind } from './api.ts'
 import {
   listDeadLetters,
@@ -25,16 +25,6 @@ import { buildTimeline, copyAudit } from './timeline.ts'
 
 const PAGING = ['cursor', 'limit']
 const TIMELINE_ENTRIES_MAX = 1_000
-const SAGA_STATUSES = [
-  'running',
-  'compensating',
-  'completed',
-  'compensated',
-  'unmatched',
-  'unfinished',
-  'stuck',
-  'paused',
-] as const
 const TIMELINE_KINDS: readonly TimelineKind[] = [
   'deploy',
   'instance',

@@ -61,7 +61,8 @@ export interface MethodResults {
   'audit.list': Awaited<ReturnType<typeof readAudit>>
 }
 
-const SAGA_STATUSES = [
+/** The values by which a list of sagas can be filtered. */
+export const SAGA_STATUSES = [
   'running',
   'compensating',
   'completed',

@@ -33,8 +33,8 @@ export function openExchangesAt(steps: readonly TraceStep[], index: number): rea
   for (const step of steps.slice(0, index)) {
     const exchange = servedExchange(step)
     if (exchange !== undefined && calleeOf(edgeOf(exchange)) === service) open.push(exchange)
-    const answered = step.kind === 'response' ? open.indexOf(step.source) : -1
-    if (answered >= 0) open.splice(answered, 1)
+    const position = step.kind === 'response' ? open.indexOf(step.source) : -1
+    if (position >= 0) open.splice(position, 1)
   }
   return open
 }
