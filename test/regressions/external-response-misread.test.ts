@@ -63,7 +63,7 @@ for (const [name, response, code, data] of [
 for (const [status, kind] of [
   [400, 'failed'],
   [402, 'failed'],
-  [503, 'failed'],
+  [503, 'unknown'],
   [500, 'unknown'],
   [200, 'unknown'],
 ] as const) {

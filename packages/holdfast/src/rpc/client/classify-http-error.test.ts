@@ -8,11 +8,14 @@ import { classifyHttpError } from './classify-http-error.ts'
 test('an error is classified by its status or as a failure to connect, and is otherwise unknown', () => {
   const cases: readonly [unknown, string][] = [
     [Object.assign(new Error(), { status: 429 }), 'throttled'],
-    [Object.assign(new Error(), { statusCode: 503 }), 'busy'],
+    [Object.assign(new Error(), { statusCode: 503 }), 'unavailable'],
+    [Object.assign(new Error(), { statusCode: 503, headers: { 'Retry-After': '1' } }), 'busy'],
     [Object.assign(new Error(), { response: { status: 404 } }), 'denied'],
     [Object.assign(new Error(), { status: 409 }), 'conflict'],
     [Object.assign(new Error(), { status: 500 }), 'unknown'],
     [new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } }), 'not-sent'],
+    [Object.assign(new Error(), { code: 'EHOSTUNREACH', syscall: 'connect' }), 'not-sent'],
+    [new TypeError('failed', { cause: { code: 'EHOSTUNREACH', syscall: 'read' } }), 'unknown'],
     [Object.assign(new Error(), { code: 'ECONNRESET' }), 'unknown'],
     ['a string', 'unknown'],
     [undefined, 'unknown'],

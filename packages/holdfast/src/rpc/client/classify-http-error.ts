@@ -42,10 +42,14 @@ export function classifyHttpError(error: unknown): ErrorClassification {
     const headers = readPath(error, 'headers') ?? readPath(error, 'response', 'headers')
     return classifyResponse(found, normalizeHeaders(headers))
   }
-  const isConnectError = CONNECT_ERROR_CODES.has(
-    readPath(error, 'code') ?? readPath(error, 'cause', 'code'),
-  )
-  return { kind: isConnectError ? 'not-sent' : 'unknown' }
+  return { kind: isConnectError(error) ? 'not-sent' : 'unknown' }
+}
+
+function isConnectError(error: unknown): boolean {
+  const read = (name: string): unknown => readPath(error, name) ?? readPath(error, 'cause', name)
+  // An established connection also fails with EHOSTUNREACH or ENETUNREACH if its route is lost.
+  const wasConnected = read('syscall') === 'read' || read('syscall') === 'write'
+  return CONNECT_ERROR_CODES.has(read('code')) && !wasConnected
 }
 
 function readPath(value: unknown, ...path: readonly string[]): unknown {

@@ -28,7 +28,7 @@ import {
   type Interceptor,
   createTimeoutFailure,
 } from './types.ts'
-import { FAILURE_BY_ERROR_CLASS, type ErrorClassification } from '../protocol/status.ts'
+import { failureForErrorClass, type ErrorClassification } from '../protocol/status.ts'
 import { validate } from '../../serialization/index.ts'
 
 /** The untyped form of `AttemptContext`, the second argument of a wrapped function. */
@@ -201,7 +201,7 @@ function classifyThrown(
   if (classification === undefined && holdfastError !== undefined)
     return failureFromError(runtime, call, holdfastError)
   const { kind, retryHint, retryAfterMs } = classification ?? { kind: 'unknown' }
-  const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[kind]
+  const { code, ...meaning } = failureForErrorClass(kind, runtime.reference.operation)
   return createFailure(runtime, call, code, {
     detail: `the function threw: ${escapeText(describeError(error))}`,
     cause: error,

@@ -18,7 +18,8 @@ const authorized = json(200, { authId: 'a1' })
 // A request that may have had an effect is sent at most twice, because a third attempt is unlikely
 // to succeed.
 for (const [name, step, code, kind, sent] of [
-  ['a 503 without problem details', json(503, {}), 'HF_CALL_REJECTED', 'failed', 3],
+  ['a 503 without problem details', json(503, {}), 'HF_CALL_FAILED', 'unknown', 2],
+  ['a 503 with Retry-After', json(503, {}, { 'retry-after': '0' }), 'HF_CALL_REJECTED', 'failed', 3],
   // The backoff is random. With this world's seed, one wait fits within the deadline.
   ['a 429 without problem details', json(429, {}), 'HF_CALL_REJECTED', 'failed', 2],
   ['a 500 without problem details', json(500, {}), 'HF_CALL_FAILED', 'unknown', 2],
@@ -40,6 +41,15 @@ for (const [name, step, code, kind, sent] of [
     assert.equal(world.network.sent.length, sent)
   })
 }
+
+test('a query that receives a 503 without problem details fails after all of its attempts', async () => {
+  const { world, call } = await startScripted(json(503, {}))
+
+  const outcome = await world.run(call.outcome(pay.balance, { account: 'a' }))
+
+  assert.equal(outcome.kind, 'failed')
+  assert.equal(world.network.sent.length, 3)
+})
 
 test('a 200 with an invalid body is a failed attempt and is retried', async () => {
   const { world, call } = await startScripted(json(200, { authId: 7 }), authorized)

@@ -23,7 +23,7 @@ import { classifyResponse } from '../protocol/retry-hints.ts'
 import { readInputFault } from '../protocol/input-fault.ts'
 import { parseJson, type ValidationResult, validate } from '../../serialization/index.ts'
 import { type Problem, readProblem } from '../protocol/problem-details.ts'
-import { FAILURE_BY_ERROR_CLASS, classifyStatus } from '../protocol/status.ts'
+import { classifyStatus, failureForErrorClass } from '../protocol/status.ts'
 import { header, isJson } from '../protocol/headers.ts'
 
 /** Parses and validates the response. As the last stage, it always returns a result. */
@@ -145,6 +145,6 @@ function parseFailure(
   }
   if (classifyStatus(status) === undefined)
     return invalidResponse(runtime, call, `the status ${status} is neither a success nor a failure`)
-  const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[kind]
+  const { code, ...meaning } = failureForErrorClass(kind, runtime.reference.operation)
   return createFailure(runtime, call, code, { ...options, ...meaning })
 }

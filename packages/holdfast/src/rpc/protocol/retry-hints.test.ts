@@ -17,6 +17,7 @@ for (const [name, status, headers, hint] of [
   ['an Envoy rate limit', 429, { 'x-envoy-ratelimited': 'true' }, ['throttled', 'never']],
   ['an Envoy overload', 503, { 'x-envoy-overloaded': 'true' }, ['busy', 'later']],
   ['an Envoy connection failure', 503, { server: 'istio-envoy' }, ['unknown', undefined]],
+  ['a 503 from an unrecognized gateway', 503, { server: 'gateway' }, ['unavailable', undefined]],
   ['a 503 through Varnish', 503, { via: '1.1 varnish' }, ['unknown', undefined]],
   ['a 503 through Heroku', 503, { via: '2.0 heroku-router' }, ['unknown', undefined]],
   [
@@ -29,7 +30,7 @@ for (const [name, status, headers, hint] of [
     'an upstream 503 that Envoy forwarded',
     503,
     { server: 'envoy', 'x-envoy-upstream-service-time': '3' },
-    ['busy', undefined],
+    ['unavailable', undefined],
   ],
   [
     'a gRPC pushback with a delay',
@@ -81,7 +82,7 @@ for (const [name, status, headers, hint] of [
     { ratelimit: '"x";a=0;w=60', 'retry-after': '1' },
     ['throttled', undefined, 1_000],
   ],
-  ['a rate limit header on a 503', 503, { ratelimit: '"x";a=0;w=60' }, ['busy', undefined]],
+  ['a rate limit header on a 503', 503, { ratelimit: '"x";a=0;w=60' }, ['unavailable', undefined]],
   [
     'a Holdfast hint together with an Envoy hint',
     503,

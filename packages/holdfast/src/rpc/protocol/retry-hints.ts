@@ -8,8 +8,8 @@
  * Invariants:
  *   I1. Holdfast's own hint takes precedence. If several delays are given, the longest applies, up
  *       to `RETRY_AFTER_MS_MAX`.
- *   I2. A header can change the effect that a status implies from `none` to `unknown`, but never
- *       the reverse.
+ *   I2. A 503 shows that a request had no effect only if it has a retry hint or a delay. Servers
+ *       send those when they reject a request, and gateways do not when a connection breaks.
  *   I3. An invalid value is ignored, except that a gRPC pushback that is not a whole number means
  *       "do not retry".
  *
@@ -19,21 +19,26 @@
  */
 import type { RetryHint } from '../../errors/index.ts'
 import { parseHttpDateMs } from '../../world/index.ts'
-import { type ErrorClassification, classifyStatus } from './status.ts'
+import { type ErrorClass, type ErrorClassification, classifyStatus } from './status.ts'
 import { header, readRetryHint, readRetryAfterMs, RETRY_AFTER_MS_MAX } from './headers.ts'
 
 type Headers = Readonly<Record<string, string | undefined>>
 
 /** Classifies an error response from its status and headers. */
 export function classifyResponse(status: number, headers: Headers): ErrorClassification {
-  const isBroken =
-    status === 503 && (isEnvoyConnectionFailure(headers) || mayBeGatewayTimeout(headers))
-  return {
-    kind: isBroken ? 'unknown' : (classifyStatus(status) ?? 'unknown'),
-    retryHint: readRetryHint(headers[header.retry]) ?? externalRetryHint(headers),
-    retryAfterMs:
-      explicitDelayMs(headers) ?? (status === 429 ? rateLimitResetMs(headers) : undefined),
-  }
+  const retryHint = readRetryHint(headers[header.retry]) ?? externalRetryHint(headers)
+  const retryAfterMs =
+    explicitDelayMs(headers) ?? (status === 429 ? rateLimitResetMs(headers) : undefined)
+  const kind = classifyStatus(status) ?? 'unknown'
+  if (kind !== 'unavailable') return { kind, retryHint, retryAfterMs }
+  const isDeliberate = retryHint !== undefined || retryAfterMs !== undefined
+  return { kind: classifyUnavailable(headers, isDeliberate), retryHint, retryAfterMs }
+}
+
+function classifyUnavailable(headers: Headers, isDeliberate: boolean): ErrorClass {
+  if (isEnvoyConnectionFailure(headers)) return 'unknown'
+  if (isDeliberate) return 'busy'
+  return mayBeGatewayTimeout(headers) ? 'unknown' : 'unavailable'
 }
 
 /**
@@ -49,11 +54,10 @@ function isEnvoyConnectionFailure(headers: Headers): boolean {
 
 /**
  * Varnish, Fastly and Heroku's router respond with 503 when the server behind them is too slow, in
- * which case it may have acted. They add `Via`, and do not say when to retry.
+ * which case it may have acted. They add `Via`.
  */
 function mayBeGatewayTimeout(headers: Headers): boolean {
-  const isDeliberate = (headers[header.retryAfter] ?? headers[header.retry]) !== undefined
-  return !isDeliberate && /varnish|vegur|heroku-router/i.test(headers['via'] ?? '')
+  return /varnish|vegur|heroku-router/i.test(headers['via'] ?? '')
 }
 
 function externalRetryHint(headers: Headers): RetryHint | undefined {

@@ -34,7 +34,7 @@ import { header, isJson } from '../../protocol/headers.ts'
 import { classifyResponse } from '../../protocol/retry-hints.ts'
 import { parseJson, publicIssues, validate } from '../../../serialization/index.ts'
 import { type Problem, readProblem } from '../../protocol/problem-details.ts'
-import { FAILURE_BY_ERROR_CLASS, classifyStatus } from '../../protocol/status.ts'
+import { classifyStatus, failureForErrorClass } from '../../protocol/status.ts'
 
 /** How much of a body is kept on an error, in bytes. */
 const MAX_ERROR_BODY_BYTES = 8_192
@@ -191,7 +191,8 @@ function parseFailure(received: Received, problem: Problem | undefined): CallRes
     fix: INSPECT_RESPONSE,
   }
   if (problem?.code === undefined) {
-    const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[classifyResponse(status, headers).kind]
+    const { kind } = classifyResponse(status, headers)
+    const { code, ...meaning } = failureForErrorClass(kind, runtime.reference.operation)
     return fail(received, code, { ...options, ...meaning })
   }
   const result = fail(received, problem.code, { ...options, effect: problem.effect })
