@@ -2,7 +2,8 @@
  * Type-checks the TypeScript blocks of pages, and the `@example` comments of sources.
  * "Documentation" in CONTRIBUTING.md describes the conventions.
  */
-import type { Source } from '../architecture/source.ts'
+import { basename, resolve } from 'node:path'
+import { read, type Source } from '../architecture/source.ts'
 import { findCompileErrors } from '../support/compile.ts'
 import { type Block, blocksOf, examplesOf } from './page.ts'
 
@@ -15,9 +16,17 @@ export interface Module {
 }
 
 const UNUSED = /^TS(6133|6192|6196|6198):/
-/** Everything but syntax errors, unknown exports and options, and wrong numbers of arguments. */
-const NEEDS_CONTEXT = /^TS(1108|(?!(1\d{3}|2305|2353|2554|2561|2724):))/
+/** Also allows an interface to be imported without the keyword `type`. */
+const UNUSED_OR_TYPE_IMPORT = /^TS(6133|6192|6196|6198|1484|1485):/
 const FILE_NAME = /^\/\/ file: ([\w./-]+\.ts)$/m
+const EXAMPLE_CONTEXT = 'test/docs/example-context.ts'
+const SERVICE_OPTION_BY_FUNCTION = new Map([
+  ['subscribe', 'subscriptions'],
+  ['subscribeBatch', 'subscriptions'],
+  ['follow', 'followers'],
+  ['leader', 'leaders'],
+  ['schedule', 'schedules'],
+])
 
 /** Returns a page's blocks as modules in a folder of their own, so that they can import each other. */
 export function modulesOf({ path, text }: Source): readonly Module[] {
@@ -42,26 +51,46 @@ export function modulesOf({ path, text }: Source): readonly Module[] {
 }
 
 /**
- * Returns the `@example` comments as modules that import the public functions that they call. An
- * example may use variables that it does not declare, so its types are checked only in part.
+ * Returns the `@example` comments as modules. Each imports the names that it uses from its own
+ * file, from `example-context.ts` or from the packages.
  */
-export async function exampleModulesOf(sources: readonly Source[]): Promise<readonly Module[]> {
-  const origins = new Map<string, string>()
-  for (const entry of ['holdfast-dev/sim', 'holdfast/clocks', 'holdfast/node', 'holdfast'])
-    for (const name of Object.keys(await import(entry))) origins.set(name, entry)
-  return sources.flatMap(({ path, text }) =>
-    examplesOf(text).map((example) => {
-      const imports = [...origins]
-        .filter(([name]) => new RegExp(`(?<![.\\w])${name}\\(`).test(example.text))
-        .filter(([name]) => !new RegExp(`(const|import .*) ${name}\\b`).test(example.text))
-        .map(([name, entry]) => `import { ${name} } from '${entry}'\n`)
-      return {
-        file: `${path}/line-${example.line}.ts`,
-        text: imports.join('') + example.text,
-        ignored: NEEDS_CONTEXT,
-      }
+export function exampleModulesOf(sources: readonly Source[]): readonly Module[] {
+  const shared = [...publicExports(), ...read(EXAMPLE_CONTEXT).flatMap(exportsOf)]
+  return sources.flatMap((source) =>
+    examplesOf(source.text).map(({ line, text }) => {
+      const code = placeInService(text)
+      const imports = [...new Map([...exportsOf(source), ...shared])]
+        .filter(([name]) => new RegExp(`(?<![.\\w])${name}\\b`).test(code))
+        .filter(([name]) => !new RegExp(`^(export )?const ${name}\\b`, 'm').test(code))
+        .map(([name, origin]) => `import { ${name} } from ${JSON.stringify(origin)}\n`)
+      return { file: `${source.path}/line-${line}.ts`, text: imports.join('') + code, ignored: UNUSED_OR_TYPE_IMPORT }
     }),
   )
+}
+
+/** Puts a subscription or a similar declaration in a service, which gives its handler a type. */
+function placeInService(code: string): string {
+  const option = SERVICE_OPTION_BY_FUNCTION.get(/^\w+(?=\()/.exec(code)?.[0] ?? '')
+  if (option === undefined) return code
+  return `service(contract('example', {}), database, { handlers: {}, ${option}: [\n${code}] })`
+}
+
+type Export = readonly [name: string, origin: string]
+
+/** Returns the values that the packages export, according to their API reports. */
+function publicExports(): readonly Export[] {
+  return read('packages/*/api/*.api.md').flatMap((report) => {
+    const name = report.path.startsWith('packages/dev/') ? 'holdfast-dev' : 'holdfast'
+    const entry = `${name}/${basename(report.path, '.api.md')}`.replace('/index', '')
+    return exportsOf(report).map(([exported]): Export => [exported, entry])
+  })
+}
+
+function exportsOf({ path, text }: Source): readonly Export[] {
+  const declaration = /^export (?:declare |async )?(?:const|function|class|interface) (\w+)/gm
+  const reexport = /^export \{ (?:\w+ as )?([a-z]\w*) \}/gm
+  const matches = [...text.matchAll(declaration), ...text.matchAll(reexport)]
+  return matches.map(([, name = '']) => [name, resolve(path)])
 }
 
 /** Returns the compiler's errors, each with the line of code that it is about. */

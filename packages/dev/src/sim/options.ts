@@ -40,7 +40,7 @@ export interface AllowedError {
  * Exceptions to the checks that every simulation makes.
  *
  * @example
- * allow: { errors: [{ operation: 'shipping<orders.paid', error: /address has not arrived yet/ }] }
+ * const allow: Allow = { errors: [{ operation: 'shipping<orders.paid', error: /no address yet/ }] }
  */
 export interface Allow {
   /** Handler failures that are not violations. @defaultValue none */

@@ -179,7 +179,7 @@ export function missingDatabaseError(
  * @throws HF_DECLARATION_INVALID if the service is not in the system.
  * @example
  * const events = outbox(orders, shop)
- * await events.placed(fromPg(client), order)
+ * await events.placed(fromPg(pgClient), order)
  */
 export function outbox<C extends Contract>(contract: C, system: System): Outbox<C> {
   const tracer = applicationTracer(contract['~contract'].name)

@@ -110,8 +110,8 @@ export interface ServeOptions extends InstrumentListeners {
  *   HF_DB_*, HF_MIGRATION_*,
  *   HF_BROKER_* (effect none).
  * @example
- * const shop = await serve(system('shop', { services: [orders] }))
- * process.once('SIGTERM', () => shop.drain())
+ * const running = await serve(system('shop', { services: [ordersService] }))
+ * process.once('SIGTERM', () => running.drain())
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   return serveWith(system, options, undefined)

@@ -29,8 +29,8 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  * @throws HF_DECLARATION_INVALID if the name is not 1 to 63 letters and digits that start with a
  *   lowercase letter.
  * @example
- * const refunds = edge(payments, { deadline: '5s', only: ['refund'] })
- * system('shop', { services, clients: [client('support', { uses: [refunds] })] })
+ * const releases = edge(payments, { deadline: '5s', only: ['release'] })
+ * system('shop', { services, clients: [client('support', { uses: [releases] })] })
  */
 export function client(
   name: string,

@@ -146,8 +146,8 @@ const TIMEOUT_MS_MAX = 86_400_000
  *
  * @throws HF_DECLARATION_INVALID if the name or an option is invalid.
  * @example
- * leader('statements', { every: '1s', cursor: z.int(), uses: [bank.statements] }, withPrepare(
- *   ({ call, cursor }) => call(bank.statements, { after: cursor ?? 0 }),
+ * leader('statements', { every: '1s', cursor: z.int(), uses: [providerEdge.statement] }, withPrepare(
+ *   ({ call, cursor }) => call(providerEdge.statement, { after: cursor ?? 0 }),
  *   async ({ tx, prepared }) => {
  *     await book(tx, prepared.lines)
  *     return prepared.next

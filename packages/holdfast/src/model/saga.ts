@@ -178,7 +178,7 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
  *   steps: (steps) =>
  *     steps
  *       .call('reserve', stock.reserve, { input: ({ state }) => state, compensate: stock.release })
- *       .pivot('charge', pay.charge, { input: ({ state }) => state })
+ *       .pivot('charge', providerEdge.charge, { input: ({ state }) => state })
  *       .local('confirm', ({ tx, state }) => markPaid(tx, state.orderId)),
  * })
  */

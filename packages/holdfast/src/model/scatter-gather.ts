@@ -42,11 +42,20 @@ const ROWS_MAX = 10_000
  * @throws HF_DECLARATION_INVALID if an option is invalid. The query fails with HF_HANDLER_FAILED if
  *   `scatter` does not use `owned`, or returns too many rows.
  * @example
- * scatterGather({
- *   maxRowsPerShard: 20,
- *   scatter: async ({ tx, owned }) =>
- *     (await tx.query<Cart>(`select * from carts where ${owned('customer_id')} order by total desc limit 20`)).rows,
- *   gather: ({ rows }) => rows.toSorted((a, b) => b.total - a.total).slice(0, 20),
+ * const Cart = z.object({ total: z.int() })
+ * const carts = contract('carts', { largest: query({ input: z.object({}), output: z.array(Cart) }) })
+ * service(carts, sharded(database, { tables: { carts: 'customer_id' }, shards: ['a', 'b'] }), {
+ *   shardBy: { largest: 'all-shards' },
+ *   handlers: {
+ *     largest: scatterGather({
+ *       maxRowsPerShard: 20,
+ *       scatter: async ({ tx, owned }) => {
+ *         const text = `select total from carts where ${owned('customer_id')} order by 1 desc limit 20`
+ *         return (await tx.query<z.infer<typeof Cart>>(text)).rows
+ *       },
+ *       gather: ({ rows }) => rows.toSorted((a, b) => b.total - a.total).slice(0, 20),
+ *     }),
+ *   },
  * })
  */
 export function scatterGather<PrepareCtx extends BasePrepareContext, Row, Context, Result>(

@@ -89,7 +89,10 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
    * The service level objectives of commands and queries (`docs/slos.md`).
    *
    * @example
-   * const objectives = { place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } } }
+   * service(orders, database, {
+   *   handlers,
+   *   objectives: { place: { availability: 0.999, latency: { within: '300ms', target: 0.99 } } },
+   * })
    */
   readonly objectives?: { readonly [K in keyof Callable<NoInfer<C>>]?: OperationObjectives }
 }

@@ -39,7 +39,13 @@ export interface Tenancy<C extends Contract = Contract> {
    *
    * @defaultValue none
    * @example
-   * const webhooks = { paid: ({ input }) => ({ id: 'stripe', tenant: input.account }) }
+   * const paid = command({ input: z.object({ account: z.string() }) })
+   * const principal = z.object({ id: z.string(), tenant: z.string() })
+   * const billing = contract('billing', { paid }, { principal })
+   * const tenancy: Tenancy<typeof billing> = {
+   *   role: 'app',
+   *   webhooks: { paid: ({ input }) => ({ id: 'stripe', tenant: input.account }) },
+   * }
    */
   readonly webhooks?: {
     readonly [K in keyof C & string]?: (

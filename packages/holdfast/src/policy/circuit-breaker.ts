@@ -103,7 +103,7 @@ export const BREAKER_CONSTANTS: Readonly<Record<string, number>> = {
  *
  * @example
  * const permit = breaker.tryAcquire(clock.monotonicMs(), random)
- * if (permit === undefined) return reject(breaker.retryAfterMs(clock.monotonicMs()))
+ * if (permit === undefined) throw new Error('The circuit is open.')
  * await send()
  * breaker.record(permit, 'success', clock.monotonicMs(), random)
  */

@@ -52,7 +52,7 @@ const SHRINK_RATIO = 0.5
  * @example
  * if (cache.isDue(nowMs)) {
  *   cache.beginLookup(nowMs)
- *   cache.recordResult(await resolve(name), clock.monotonicMs(), random)
+ *   cache.recordResult({ addresses: ['10.0.0.1:80'] }, clock.monotonicMs(), random)
  * }
  */
 export class EndpointCache {

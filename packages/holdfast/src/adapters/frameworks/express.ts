@@ -36,7 +36,7 @@ const RAW_BODY_FIX =
  *
  * @throws HF_CONFIG_INVALID (effect none) if `user` is set but no service lists `applicationUser`.
  * @example
- * app.use('/api', expressMiddleware(mounted, { user: (request) => request.user }))
+ * expressApp.use('/api', expressMiddleware(mounted, { user: (request) => userOf(request) }))
  */
 export function expressMiddleware(
   mounted: MountedSystem,
@@ -74,7 +74,7 @@ export function expressMiddleware(
  * Keeps the bytes of a body in `request.rawBody`, where `expressMiddleware` finds them.
  *
  * @example
- * app.use(express.json({ verify: keepRawBody }))
+ * expressApp.use(express.json({ verify: keepRawBody }))
  */
 export function keepRawBody(request: IncomingMessage, _response: unknown, body: Buffer): void {
   Object.assign(request, { rawBody: body })

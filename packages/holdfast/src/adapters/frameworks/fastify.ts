@@ -23,7 +23,7 @@ export interface FastifyOptions {
  *
  * @throws HF_CONFIG_INVALID (effect none) if `user` is set but no service lists `applicationUser`.
  * @example
- * await app.register(fastifyPlugin(mounted), { prefix: '/api' })
+ * await fastifyApp.register(fastifyPlugin(mounted), { prefix: '/api' })
  */
 export function fastifyPlugin(
   mounted: MountedSystem,

@@ -35,7 +35,8 @@ const RAW_BODY_FIX =
  * @throws HF_CONFIG_INVALID (effect none) if `prefix` is invalid, or if `user` is set but no service
  *   lists `applicationUser`.
  * @example
- * app.use(honoMiddleware(mounted, { prefix: '/api', user: (c) => c.get('user') }))
+ * type Env = { Variables: { user: object } }
+ * honoApp.use(honoMiddleware<Env>(mounted, { prefix: '/api', user: (c) => c.get('user') }))
  */
 export function honoMiddleware<E extends Env = Env>(
   mounted: MountedSystem,

@@ -26,7 +26,7 @@ import { verifiedPeers } from './verified-peer.ts'
  * connect. The caller is authenticated only on a server from `MutualTlsNetwork.createServer`.
  *
  * @example
- * createServer(nodeListener(orders.handlePublic)).listen(8080)
+ * createServer(nodeListener(ordersHost.handlePublic)).listen(8080)
  */
 export function nodeListener(handle: WireHandler): RequestListener {
   return createListener(handle)
@@ -309,8 +309,8 @@ function mayHaveBody(status: number): boolean {
  * result of `MutualTlsNetwork.callerOf` does.
  *
  * @example
- * const handler = fetchHandler(orders.handlePublic)
- * app.all('*', (c) => handler(c.req.raw, { remoteAddress: getConnInfo(c).remote.address }))
+ * const handler = fetchHandler(ordersHost.handlePublic)
+ * honoApp.all('*', (c) => handler(c.req.raw, { remoteAddress: getConnInfo(c).remote.address }))
  */
 export function fetchHandler(
   handle: WireHandler,

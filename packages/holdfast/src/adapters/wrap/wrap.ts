@@ -26,7 +26,7 @@ import { applicationTracer } from '../telemetry/joining-tracer.ts'
  * @throws HF_DECLARATION_INVALID if a function matches no operation of the edge, if its operation uses
  *   hedging, or if the service of `context` does not list the edge in `uses`.
  * @example
- * const stripe = wrap(pay, {
+ * const stripe = wrap(providerEdge, {
  *   charge: (order, { idempotencyKey, signal }) => createCharge(order, idempotencyKey, signal),
  * })
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })

@@ -29,7 +29,7 @@ const CONNECT_ERROR_CODES: ReadonlySet<unknown> = new Set([
  * effect even though the second was rejected.
  *
  * @example
- * const stripe = wrap(pay, { charge }, { classifyError: classifyHttpError })
+ * const stripe = wrap(providerEdge, { charge: createCharge }, { classifyError: classifyHttpError })
  */
 export function classifyHttpError(error: unknown): ErrorClassification {
   const status = [

@@ -137,8 +137,8 @@ export function buildFunctionStages(implementation: FunctionImplementation): rea
  * @throws HF_DECLARATION_INVALID if a function matches no operation, or its operation is hedged.
  * @example
  * const stripe = wrapFunctions(
- *   pay,
- *   { charge: (order, { idempotencyKey, signal }) => post(order, idempotencyKey, signal) },
+ *   providerEdge,
+ *   { charge: (order, { idempotencyKey, signal }) => createCharge(order, idempotencyKey, signal) },
  *   { world },
  * )
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })
