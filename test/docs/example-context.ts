@@ -87,7 +87,10 @@ export const account = holdfast.stream('account', {
   initial: () => ({}),
   evolve: (state) => state,
 })
-export declare const handlers: holdfast.ServiceOptions<typeof orders, holdfast.SqlExecutor>['handlers']
+export declare const handlers: holdfast.ServiceOptions<
+  typeof orders,
+  holdfast.SqlExecutor
+>['handlers']
 export declare const ordersService: holdfast.Service
 export declare const services: readonly holdfast.Service[]
 export declare const shop: holdfast.System
@@ -101,7 +104,10 @@ export declare const world: World
 // What handlers receive
 
 export declare const tx: holdfast.SqlExecutor
-export declare const read: holdfast.PrepareContext<typeof orders.place, holdfast.SqlExecutor>['read']
+export declare const read: holdfast.PrepareContext<
+  typeof orders.place,
+  holdfast.SqlExecutor
+>['read']
 export declare const log: holdfast.Logger
 export declare const projections: holdfast.ProjectionReader
 export declare const lease: holdfast.LeaderLease

@@ -63,7 +63,11 @@ export function exampleModulesOf(sources: readonly Source[]): readonly Module[] 
         .filter(([name]) => new RegExp(`(?<![.\\w])${name}\\b`).test(code))
         .filter(([name]) => !new RegExp(`^(export )?const ${name}\\b`, 'm').test(code))
         .map(([name, origin]) => `import { ${name} } from ${JSON.stringify(origin)}\n`)
-      return { file: `${source.path}/line-${line}.ts`, text: imports.join('') + code, ignored: UNUSED_OR_TYPE_IMPORT }
+      return {
+        file: `${source.path}/line-${line}.ts`,
+        text: imports.join('') + code,
+        ignored: UNUSED_OR_TYPE_IMPORT,
+      }
     }),
   )
 }

@@ -239,6 +239,7 @@ const GATEWAY_STATUS_MIN = 502
 function fallbackErrorCode(status: number, errorClass: ErrorClass): Code {
   // A service mesh or a proxy denies the producer, which is not the fault of this event.
   if (status === 403) return 'HF_CALLER_DENIED'
-  if (errorClass === 'busy' || errorClass === 'throttled' || errorClass === 'unavailable') return 'HF_CALL_REJECTED'
+  if (errorClass === 'busy' || errorClass === 'throttled' || errorClass === 'unavailable')
+    return 'HF_CALL_REJECTED'
   return status >= GATEWAY_STATUS_MIN ? 'HF_CONNECTION_LOST' : 'HF_EVENT_UNDELIVERED'
 }

@@ -19,7 +19,13 @@ const authorized = json(200, { authId: 'a1' })
 // to succeed.
 for (const [name, step, code, kind, sent] of [
   ['a 503 without problem details', json(503, {}), 'HF_CALL_FAILED', 'unknown', 2],
-  ['a 503 with Retry-After', json(503, {}, { 'retry-after': '0' }), 'HF_CALL_REJECTED', 'failed', 3],
+  [
+    'a 503 with Retry-After',
+    json(503, {}, { 'retry-after': '0' }),
+    'HF_CALL_REJECTED',
+    'failed',
+    3,
+  ],
   // The backoff is random. With this world's seed, one wait fits within the deadline.
   ['a 429 without problem details', json(429, {}), 'HF_CALL_REJECTED', 'failed', 2],
   ['a 500 without problem details', json(500, {}), 'HF_CALL_FAILED', 'unknown', 2],

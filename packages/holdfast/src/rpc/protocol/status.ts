@@ -32,7 +32,14 @@ export interface FailureKind {
  * - `unknown`: the attempt may have had an effect.
  * - `conflict`: the attempt may have had an effect, but the callee is healthy.
  */
-export type ErrorClass = 'not-sent' | 'busy' | 'throttled' | 'denied' | 'unavailable' | 'conflict' | 'unknown'
+export type ErrorClass =
+  | 'not-sent'
+  | 'busy'
+  | 'throttled'
+  | 'denied'
+  | 'unavailable'
+  | 'conflict'
+  | 'unknown'
 
 /** Describes the attempt that threw an error. */
 export interface ErrorClassification {
