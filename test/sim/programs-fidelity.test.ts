@@ -75,6 +75,11 @@ test('a child process is reported before it starts', async () => {
   assert.equal(fs.existsSync(path), false)
 })
 
+test('DNS queries and UDP sockets are reported', async () => {
+  assert.match(await describeViolations(hostAccess('dns')), /made a DNS query.*host-access/)
+  assert.match(await describeViolations(hostAccess('udp')), /used a UDP socket.*host-access/)
+})
+
 test('a program receives its own signal, and cannot signal a process of the host', async () => {
   const program = hostAccess('signals', String(process.ppid))
 

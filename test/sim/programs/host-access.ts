@@ -2,6 +2,8 @@
  * A program that uses the parts of Node.js that could reach the host or differ between runs.
  */
 import { execFile } from 'node:child_process'
+import { createSocket } from 'node:dgram'
+import { resolve4 } from 'node:dns/promises'
 import fs from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -18,6 +20,9 @@ const actions: Record<string, () => Promise<unknown>> = {
     return fs.statSync(TARGET).mode & 0o777
   },
   execFile: async () => promisify(execFile)('touch', [TARGET]),
+  // The resolver would reject this name without sending anything.
+  dns: async () => resolve4('a..b'),
+  udp: async () => createSocket('udp4').close(),
   signals: async () => {
     const received = new Promise((resolve) => process.once('SIGTERM', resolve))
     process.kill(process.pid)

@@ -10,6 +10,8 @@ import nodeChild from 'node:child_process'
 import nodeDgram from 'node:dgram'
 import nodeDns from 'node:dns'
 import nodeFs from 'node:fs'
+import nodeInspector from 'node:inspector'
+import { Socket } from 'node:net'
 import nodeV8 from 'node:v8'
 import nodeThreads from 'node:worker_threads'
 import { currentExecutionContext } from '../current-process.ts'
@@ -51,7 +53,10 @@ const CHILD_PROCESS_FUNCTIONS = [
 const FILE_VIOLATION = 'wrote a real file'
 const DATABASE_VIOLATION =
   'used a database in a real file (use `:memory:`, which does not survive a crash)'
-const SOCKET_VIOLATION = 'opened a UDP socket, which is not simulated (turn its client off)'
+const UDP_VIOLATION = 'used a UDP socket, which is not simulated (turn its client off)'
+const CONNECTION_VIOLATION =
+  'used a real connection that was opened outside the simulation (create its client in the process, or replace it with `overrides`)'
+const DEBUGGER_VIOLATION = 'opened a real port for a debugger (start Node.js with `--inspect`)'
 
 const DNS_QUERY = /^(?:resolve|reverse|lookupService)/
 const DNS_VIOLATION = 'made a DNS query, which is not simulated (use `dns.lookup`)'
@@ -100,8 +105,28 @@ export function forbiddenApiPatches(): readonly Patch[] {
     ...CHILD_PROCESS_FUNCTIONS.map((key) => forbid(nodeChild, key, () => PROCESS_VIOLATION)),
     // `promisify(execFile)` and `cluster` hold the real functions, which all end in this method.
     forbid(nodeChild.ChildProcess.prototype, 'spawn', () => PROCESS_VIOLATION),
-    forbid(nodeDgram, 'createSocket', () => SOCKET_VIOLATION),
-    forbid(nodeDgram.Socket.prototype, 'bind', () => SOCKET_VIOLATION),
+    forbid(process, 'execve', () => PROCESS_VIOLATION),
+    ...networkPatches(),
+    forbid(nodeV8, 'writeHeapSnapshot', () => FILE_VIOLATION),
+    forbid(nodeThreads, 'Worker', () => THREAD_VIOLATION),
+    forbid(process, 'dlopen', (args) => `loaded the native addon ${addonName(args)}`),
+  ]
+}
+
+/** Blocks the ways to the real network that `../sockets` does not simulate. */
+function networkPatches(): readonly Patch[] {
+  return [
+    forbid(nodeDgram, 'createSocket', () => UDP_VIOLATION),
+    // Using a socket that was opened before the simulation creates no asynchronous resource, so
+    // `real-io-detector.ts` would not notice it.
+    ...['bind', 'connect', 'send'].map((key) =>
+      forbid(nodeDgram.Socket.prototype, key, () => UDP_VIOLATION),
+    ),
+    ...['write', 'end'].map((key) =>
+      forbid(Socket.prototype, key, (_, socket) =>
+        isRealConnection(socket) ? CONNECTION_VIOLATION : undefined,
+      ),
+    ),
     ...[nodeDns, nodeDns.promises].flatMap((api) =>
       [api, api.Resolver.prototype].flatMap((target) =>
         Object.keys(api)
@@ -109,10 +134,14 @@ export function forbiddenApiPatches(): readonly Patch[] {
           .map((key) => forbid(target, key, () => DNS_VIOLATION)),
       ),
     ),
-    forbid(nodeV8, 'writeHeapSnapshot', () => FILE_VIOLATION),
-    forbid(nodeThreads, 'Worker', () => THREAD_VIOLATION),
-    forbid(process, 'dlopen', (args) => `loaded the native addon ${addonName(args)}`),
+    forbid(nodeInspector, 'open', () => DEBUGGER_VIOLATION),
   ]
+}
+
+/** An in-memory socket has no handle. The standard streams are sockets if they are piped. */
+function isRealConnection(socket: unknown): boolean {
+  if (socket === process.stdout || socket === process.stderr) return false
+  return Boolean(Reflect.get(Object(socket), '_handle'))
 }
 
 /** True for `r` and `rs`, and for numeric flags that do not allow writing. */
