@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
-import { type RawStub, simulate } from 'holdfast-dev/sim'
+import { type CustomServer, simulate } from 'holdfast-dev/sim'
 import { percentile } from '../support/queue-simulator.ts'
 import { naiveSystem, holdfastSystem, naiveSite } from './support/site.ts'
 import { createStockStub } from './support/stock-stub.ts'
@@ -22,7 +22,7 @@ interface PageStats {
 
 async function measurePage(
   system: System,
-  stubs: Readonly<Record<string, RawStub>>,
+  stubs: Readonly<Record<string, CustomServer>>,
 ): Promise<PageStats> {
   let successes = 0
   const durationsMs: number[] = []

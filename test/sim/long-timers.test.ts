@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, type Duration, external, system } from 'holdfast'
-import { type Check, explain, type SimulateOptions, simulate, type RawStub } from 'holdfast-dev/sim'
+import { type Check, explain, type SimulateOptions, simulate, type CustomServer } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { renderReport, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { createReminderSystem, every, reminders } from './reminder-system.ts'
@@ -109,7 +109,7 @@ test("a stub's timer fires on time, and a loop of short timers prevents skipping
   const withStub = system('stubbed', { services: reminding.services, external: [provider] })
   const firedAfterS: number[] = []
   const run = async (delayMs: number, repeats: boolean) => {
-    const stub: RawStub = ({ world: { timers, clock } }) => {
+    const stub: CustomServer = ({ world: { timers, clock } }) => {
       const startMs = clock.monotonicMs()
       const fire = (): void => {
         if (repeats) timers.after(delayMs, fire)

@@ -29,6 +29,13 @@ test('a stub that throws at startup is reported with its error', async () => {
   assert.match(violations[0]?.detail ?? '', /^stripe is down: exited: Error: no key/)
 })
 
+test('a custom server for an unknown service is rejected, because it would never run', async () => {
+  const server = () => ({ fetch: () => new Response() })
+  const options = { seeds: 1, stubs: { stripe: server, strpie: server }, workload: () => {} }
+
+  await assert.rejects(simulate(withStripe, options), /`stubs.strpie` does not name an external/)
+})
+
 test('a program that polls with setImmediate is reported as stalled, because simulated time does not advance', async () => {
   const { violations } = await simulate(withStripe, {
     seeds: 1,

@@ -23,7 +23,7 @@ import {
 } from 'holdfast'
 import {
   type FaultKind,
-  type RawStub,
+  type CustomServer,
   type WorkloadContext,
   type CheckContext,
   simulate,
@@ -113,7 +113,7 @@ export function naiveShop(checkLine: PackCheck = acceptAnyLine): System {
 }
 
 /** The naive orders service. Its lines survive a crash, as they would in a database. */
-export const naiveOrders: RawStub = (machine) => {
+export const naiveOrders: CustomServer = (machine) => {
   const lines = machine.persistent('lines', () => new Set<string>())
   return {
     fetch: async (request) => {

@@ -1,14 +1,14 @@
 /**
  * A naive orders service that delivers all lines through a single FIFO queue, one at a time.
  */
-import type { RawStub } from 'holdfast-dev/sim'
+import type { CustomServer } from 'holdfast-dev/sim'
 import { sleep, sendToWarehouse } from './shop.ts'
 
 /** The delay between attempts to deliver the same line. */
 const RETRY_MS = 500
 
 /** Appends lines to a persistent queue and delivers them to the warehouse, oldest first. */
-export const ordersInOneQueue: RawStub = (machine) => {
+export const ordersInOneQueue: CustomServer = (machine) => {
   const lines = machine.persistent('lines', () => new Set<string>())
   const queue = machine.persistent('queue', (): string[] => [])
   void deliverQueue(queue)

@@ -17,7 +17,7 @@ import {
   system,
   type System,
 } from 'holdfast'
-import type { RawStub } from 'holdfast-dev/sim'
+import type { CustomServer } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { stock } from './layers.ts'
 
@@ -37,7 +37,7 @@ const POOL_SIZE = 10
 const STATEMENT_MS = 2
 
 /** The naive site, as a stub. */
-export const naiveSite: RawStub = () => {
+export const naiveSite: CustomServer = () => {
   const waiting: (() => void)[] = []
   let free = POOL_SIZE
   const acquire = async (): Promise<void> => {

@@ -1,11 +1,11 @@
 /**
  * A stub of the stock service that counts requests and responds as the test specifies.
  */
-import type { RawStub } from 'holdfast-dev/sim'
+import type { CustomServer } from 'holdfast-dev/sim'
 
 /** A stock stub and its request counter. */
 export interface StockStub {
-  readonly stub: RawStub
+  readonly stub: CustomServer
   /** The number of requests received so far. */
   requestCount: number
 }

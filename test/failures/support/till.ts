@@ -17,7 +17,7 @@ import {
   type System,
 } from 'holdfast'
 import {
-  type RawStub,
+  type CustomServer,
   type CheckContext,
   simulate,
   type SimulateOptions,
@@ -95,7 +95,7 @@ const tillService = service(till, sql({ migrations: new URL('./till/', import.me
 })
 
 /** A checkout stub that makes one `fetch` call without a timeout. */
-export const tillWithoutDeadline: RawStub = () => ({
+export const tillWithoutDeadline: CustomServer = () => ({
   fetch: async (request) =>
     fetch('http://card/card/charge', {
       method: 'POST',

@@ -27,7 +27,7 @@ export { findWorkingDirectory, type LaunchOptions, type SetupScript } from './lo
 export { findValidData } from './sagas/refusals.ts'
 export { sharedPackages } from './patch/modules.ts'
 export { exitIfKeptAlive, onFatalStall, withWatchdog } from './patch/watchdog.ts'
-export type { RawStub, RawStubContext } from './process/external-stub.ts'
+export type { CustomServer, CustomServerContext } from './process/external-stub.ts'
 export type { Program } from './programs/program.ts'
 export { renderReport } from './report/space-time-diagram.ts'
 export type { SagaCase, SagaCaseCoverage, SagaStepCoverage } from './sagas/coverage.ts'

@@ -122,7 +122,8 @@ export interface SimulateOptions {
    */
   readonly maxTimerWaits?: number
   /**
-   * Stubs for the system's external services, by name.
+   * Stubs or custom servers for the system's external services, by name. Any other name is rejected
+   * with HF_CONFIG_INVALID.
    *
    * @defaultValue the stub that each external service declares
    */

@@ -1,7 +1,7 @@
 /**
  * Sends 200 requests in a few seconds to a service whose dependency fails half of its requests.
  */
-import type { RawStub, Scenario } from 'holdfast-dev/sim'
+import type { CustomServer, Scenario } from 'holdfast-dev/sim'
 import { front } from './system.ts'
 
 const REQUESTS = 200
@@ -10,7 +10,7 @@ const REQUESTS = 200
 let attempts = { first: 0, again: 0 }
 
 /** Counts requests and fails every second one. */
-const flakyStub: RawStub = (machine) => {
+const flakyStub: CustomServer = (machine) => {
   attempts = machine.persistent('asked', () => ({ first: 0, again: 0 }))
   const seen = machine.persistent('seen', () => new Set<string>())
   return {

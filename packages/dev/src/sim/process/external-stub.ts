@@ -22,8 +22,8 @@ import {
 import { never } from '../current-process.ts'
 import type { Incarnation, ProcessMain } from './process.ts'
 
-/** The context that a raw stub receives each time it starts. */
-export interface RawStubContext {
+/** The context that a custom server receives each time it starts. */
+export interface CustomServerContext {
   readonly name: string
   readonly world: World
   /**
@@ -34,16 +34,27 @@ export interface RawStubContext {
 }
 
 /**
- * The main function of a simulated server that does not follow its contract, such as one that sends
- * requests of its own. It returns a wire-level handler or a web-standard `fetch` handler. To replace
- * a provider, use `stub` instead.
+ * Replaces an external service in the simulator with a server that acts on its own, for example a
+ * provider that retries its webhooks in the background and resumes after a crash. For a service
+ * that only responds to requests, use `stub`, which also runs in tests and in `holdfast dev`.
+ *
+ * The function runs each time the simulated process starts, and returns its request handler. Its
+ * variables and timers are lost in a crash, except for what `persistent` returns. Nothing is checked
+ * against the contract, and idempotency keys have no effect. If the function throws, the run fails.
+ *
+ * @example
+ * const mailer: CustomServer = ({ persistent }) => {
+ *   const queue = persistent('queue', () => new Array<string>())
+ *   setInterval(() => void sendReceipts(queue), 1_000)
+ *   return { fetch: async (request) => Response.json({ id: queue.push(await request.text()) }) }
+ * }
  */
-export type RawStub = (
-  context: RawStubContext,
+export type CustomServer = (
+  context: CustomServerContext,
 ) => WireHandler | { readonly fetch: (request: Request) => Response | Promise<Response> }
 
-/** Stubs by the name of the service that each replaces. */
-export type Stubs = Readonly<Record<string, Stub | RawStub>>
+/** Stubs and custom servers by the name of the service that each replaces. */
+export type Stubs = Readonly<Record<string, Stub | CustomServer>>
 
 /** The port on which every simulated service listens. */
 export const PORT = 80
@@ -61,9 +72,12 @@ export async function resolveStubs(
 ): Promise<Stubs> {
   const names = replaceable.map(({ name }) => name)
   for (const [name, each] of Object.entries(given)) {
-    if (!isStub(each) || (serviceOf(each) === name && names.includes(name))) continue
+    const service = isStub(each) ? serviceOf(each) : name
+    if (service === name && names.includes(name)) continue
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `\`stubs.${name}\` is a stub of '${serviceOf(each)}'`,
+      detail: isStub(each)
+        ? `\`stubs.${name}\` is a stub of '${service}'`
+        : `\`stubs.${name}\` does not name an external service`,
       fix: `List each stub under the name of its contract. These services can have a stub: ${names.join(', ') || 'none'}.`,
     })
   }
@@ -158,7 +172,7 @@ function throwMissingStub(name: string): never {
   })
 }
 
-function createPersistentAccessor(): RawStubContext['persistent'] {
+function createPersistentAccessor(): CustomServerContext['persistent'] {
   const disk = new Map<string, unknown>()
   return <T>(key: string, initial: () => T): T => {
     if (!disk.has(key)) disk.set(key, initial())
