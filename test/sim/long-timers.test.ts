@@ -5,7 +5,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, type Duration, external, system } from 'holdfast'
-import { type Check, explain, type SimulateOptions, simulate, type CustomServer } from 'holdfast-dev/sim'
+import {
+  type Check,
+  explain,
+  type SimulateOptions,
+  simulate,
+  type CustomServer,
+} from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { renderReport, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { createReminderSystem, every, reminders } from './reminder-system.ts'
