@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, external, query, system } from 'holdfast'
-import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { type CustomServer, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { bank, smallSystem, sleep } from './small-system.ts'
 
@@ -13,6 +13,7 @@ const stripe = contract('stripe', {
   look: query({ input: z.object({}), output: z.object({}), http: { route: 'GET /look' } }),
 })
 const withStripe = system('small', { services: smallSystem.services, external: [external(stripe)] })
+const emptyServer: CustomServer = () => ({ fetch: () => new Response() })
 
 test('a stub that throws at startup is reported with its error', async () => {
   const { violations } = await simulate(withStripe, {
@@ -30,8 +31,7 @@ test('a stub that throws at startup is reported with its error', async () => {
 })
 
 test('a custom server for an unknown service is rejected, because it would never run', async () => {
-  const server = () => ({ fetch: () => new Response() })
-  const options = { seeds: 1, stubs: { stripe: server, strpie: server }, workload: () => {} }
+  const options = { seeds: 1, stubs: { strpie: emptyServer }, workload: () => {} }
 
   await assert.rejects(simulate(withStripe, options), /`stubs.strpie` does not name an external/)
 })
