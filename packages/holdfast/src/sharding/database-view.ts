@@ -9,16 +9,21 @@ const TIMEOUT_MS_DEFAULT = 5_000
 /** The view does not own `base`, so closing it does nothing. */
 export class DatabaseView implements Database {
   readonly '~schema' = 'hf'
-  readonly base: Database
   readonly exclusive: boolean
   readonly isServer: boolean
   readonly transaction: Database['transaction']
+  readonly #findBase: () => Database
 
-  constructor(base: Database, transaction: Database['transaction']) {
-    this.base = base
-    this.exclusive = base.exclusive
-    this.isServer = base.isServer === true
+  /** `findBase` is called on each use, because a bucket can move while the view exists. */
+  constructor(findBase: () => Database, transaction: Database['transaction']) {
+    this.#findBase = findBase
+    this.exclusive = this.base.exclusive
+    this.isServer = this.base.isServer === true
     this.transaction = transaction
+  }
+
+  get base(): Database {
+    return this.#findBase()
   }
 
   async query<Row>(

@@ -93,8 +93,9 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     const { bucket } = target
     const owner = (): ServiceContext => (this.#linkOf(bucket) ?? this.#first()).context
     const base = owner()
-    const database = new DatabaseView(base.database, (options, work) =>
-      this.#runOnOwner(target, options, work),
+    const database = new DatabaseView(
+      () => owner().database,
+      (options, work) => this.#runOnOwner(target, options, work),
     )
     const sagas = base.sagas?.forBucket?.({ bucket, database, shards: this })
     const wake: ServiceContext['wake'] = (edges) => owner().wake(edges)

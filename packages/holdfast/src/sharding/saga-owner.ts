@@ -29,7 +29,8 @@ export async function databaseOfSaga(
   assert(shards[0] !== undefined, 'a service has a database')
   if (found === undefined || found.bucket < 0) return found?.database ?? shards[0]
   const { database, bucket } = found
-  return new DatabaseView(database, (options, work) =>
-    database.transaction({ ...options, bucket }, work),
+  return new DatabaseView(
+    () => database,
+    (options, work) => database.transaction({ ...options, bucket }, work),
   )
 }
