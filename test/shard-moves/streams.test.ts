@@ -7,6 +7,7 @@ import { serviceContextOf } from '../../packages/holdfast/src/host/index.ts'
 import {
   forgetProjection,
   listProjections,
+  onAppended,
   Projector,
   rebuildProjection,
   registerProjection,
@@ -25,6 +26,14 @@ import { eventually, type MoveRig, startLoad } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
 const DEFERRED = { name: 'deferred', version: 1 }
+
+const FAILING = 'select name from hf.projection where attempts > 0'
+
+const HELD_BUCKETS = `
+  select from pg_locks where classid = 'hf.shard_bucket'::regclass and mode = 'ExclusiveLock' and granted`
+
+const BLOCKED_PROJECTORS = `
+  select from pg_stat_activity where wait_event_type = 'Lock' and query like '%enter_bucket_to_project%'`
 
 function open(beforeDeferred?: () => Promise<void> | void): Promise<MoveRig> {
   return openOnServers(2, {
@@ -71,6 +80,14 @@ async function assertExact(rig: MoveRig): Promise<void> {
     )
   }
   await rig.assertIntact()
+}
+
+async function suspendDeferred(rig: MoveRig): Promise<void> {
+  await rig.column('a', `update hf.projection set retry_at = 'infinity' where name = 'deferred'`)
+}
+
+async function resumeDeferred(rig: MoveRig): Promise<void> {
+  await rig.column('a', 'update hf.projection set retry_at = null')
 }
 
 async function rebuildAll(rig: MoveRig): Promise<void> {
@@ -123,34 +140,86 @@ test('streams from before sharding get their bucket, and move', async () => {
   await assertExact(rig)
 })
 
-test('a projection that stalls during the pause ends it, and a failing one prevents a move', async () => {
-  const state = { isStalled: false, isFailing: false }
-  await using rig = await open(() => {
-    if (state.isFailing) throw new RangeError('no such currency')
-  })
+test('V4: the verification holds a lagging projection back instead of waiting for it', async () => {
+  await using rig = await open()
   await deposit(rig, [1])
   await assertExact(rig)
-  const { id } = await rig.start({ buckets: [1], to: 'b', method: 'held', maxPauseMs: 1_000 })
-  // The projection stops, and one more event is appended, after the projections have caught up.
-  const mover = rig.mover(async (sent) => {
-    if (state.isStalled || !sent.includes('projection_backlog')) return
-    state.isStalled = true
-    await rig.column('a', `update hf.projection set retry_at = 'infinity' where name = 'deferred'`)
-    await deposit(rig, [1])
+  const { id } = await rig.start({ buckets: [1], to: 'b', method: 'logical', maxCatchUpMs: 20_000 })
+  assert.ok(await rig.runAndKill(id, (sent) => sent.includes('"verify"')))
+  await suspendDeferred(rig)
+  await deposit(rig, [1])
+  const has = async (text: string): Promise<boolean> => (await rig.column('a', text)).length > 0
+  const isApplied = (): Promise<boolean> => has(`select from deferred where versions = '{1,2}'`)
+  let wasAppliedInPause: boolean | undefined
+  const mover = rig.mover(async (_, shard) => {
+    if (wasAppliedInPause !== undefined || shard !== 'b' || !(await has(HELD_BUCKETS))) return
+    await resumeDeferred(rig)
+    await eventually(async () => (await has(BLOCKED_PROJECTORS)) || isApplied())
+    wasAppliedInPause = await isApplied()
   })
 
   const { status, error } = await mover.run(id)
 
-  assert.equal(status, 'reverted')
-  assert.match(error ?? '', /did not apply the last events in time|did not fit into a pause/)
+  assert.deepEqual([status, error, wasAppliedInPause], ['completed', undefined, false])
+  await assertExact(rig)
+})
+
+test('P10: a projection that hangs during the pause does not prolong it', async () => {
+  const state = { isAppended: false, isSealed: false, batches: 0 }
+  const hang = Promise.withResolvers<void>()
+  await using rig = await open(async () => {
+    if (!state.isSealed) return
+    state.batches += 1
+    await hang.promise
+  })
+  const { id } = await rig.start({ buckets: [1], to: 'b', method: 'held', maxPauseMs: 1_000 })
+  // An event is appended after the projections have caught up, and its batch starts after the seal.
+  const mover = rig.mover(async (sent) => {
+    if (!state.isAppended && sent.includes('projection_backlog')) {
+      state.isAppended = true
+      await suspendDeferred(rig)
+      await deposit(rig, [1])
+    } else if (!state.isSealed && sent.includes(`set phase = 'sealed'`)) {
+      state.isSealed = true
+      await resumeDeferred(rig)
+      await eventually(() => state.batches > 0)
+    }
+  })
+
+  const { status, error } = await mover.run(id)
   await deposit(rig, [1])
-  state.isFailing = true
-  await rig.column('a', 'update hf.projection set retry_at = null')
-  await eventually(
-    async () => (await rig.column('a', 'select from hf.projection where attempts > 0')).length > 0,
-  )
+  const failed = await rig.column('a', FAILING)
+  hang.resolve()
+
+  assert.deepEqual([status, state.batches, failed], ['reverted', 1, []])
+  assert.match(error ?? '', /did not apply the last events in time|did not fit into a pause/)
+  await assertExact(rig)
+})
+
+test('an append that follows its bucket wakes the projector of the new shard', async () => {
+  await using rig = await open()
+  const woken: string[] = []
+  for (const { name, context } of serviceContextOf(rig.host).shards?.all ?? [])
+    onAppended(context.database, () => woken.push(name))
+  await rig.move({ buckets: [1], to: 'b', method: 'held' })
+
+  await deposit(rig, [1])
+
+  assert.deepEqual(new Set(woken), new Set(['b']))
+})
+
+test('a failing projection prevents a move', async () => {
+  let isFailing = true
+  await using rig = await open(() => {
+    if (isFailing) throw new RangeError('no such currency')
+  })
+  await deposit(rig, [1])
+  await eventually(async () => (await rig.column('a', FAILING)).length > 0)
+
   await assert.rejects(rig.start({ buckets: [1], to: 'b' }), /deferred@1 is failing/)
-  state.isFailing = false
+
+  isFailing = false
+  await resumeDeferred(rig)
   await assertExact(rig)
 })
 

@@ -6,7 +6,8 @@
  *
  * Invariants:
  *   P10. A batch gives `apply` the events of one bucket at a time, and commits only while the shard
- *        has not handed that bucket over.
+ *        has not handed that bucket over. The fence is sent with COMMIT, so a slow `apply` never
+ *        keeps a move from sealing or reopening the bucket.
  *   P11. Only the first pass of a build reads events that another shard has appended.
  *   P12. While a shard takes part in a move, no version is cleared or built there. A version that
  *        is added meanwhile waits, and so has no rows on either shard.
@@ -23,7 +24,11 @@ export const PREVENT_JOINING: Statement = {
   params: [],
 }
 
-/** Calls `work` for the rows of each bucket, behind its fence (P10). Without shards, it is called once. */
+const SET_BUCKET = `select set_config('holdfast.bucket', $1, true)`
+
+const FENCE = 'select count(hf.enter_bucket_to_project(bucket)) from unnest($1::int[]) as bucket'
+
+/** Calls `work` for the rows of each bucket, and fences the commit (P10). Without shards, it is called once. */
 export async function forEachBucket(
   { shards }: ServiceContext,
   tx: Transaction,
@@ -36,12 +41,15 @@ export async function forEachBucket(
     assert(stream !== undefined, 'a projection reads only the streams that it declares')
     return placeStream(shards, { stream, tenant, id }).bucket
   })
+  // A move locks buckets in the same order.
+  const groups = [...byBucket].toSorted(([one], [other]) => one - other)
   // oxlint-disable no-await-in-loop -- A transaction runs one statement at a time.
-  for (const [bucket, own] of [...byBucket].toSorted(([one], [other]) => one - other)) {
-    await tx.frameworkQuery('select hf.enter_bucket_to_project($1)', [bucket])
+  for (const [bucket, own] of groups) {
+    await tx.frameworkQuery(SET_BUCKET, [String(bucket)])
     await work(own)
   }
   // oxlint-enable no-await-in-loop
+  tx.beforeCommit({ text: FENCE, params: [groups.map(([bucket]) => bucket)] })
   return undefined
 }
 

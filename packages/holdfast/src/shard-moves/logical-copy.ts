@@ -29,7 +29,7 @@ import { MoveAborted, onShard } from './errors.ts'
 import type { Copier, MoveRun } from './move-run.ts'
 import type { Part, Participant } from './participant.ts'
 import { until, withPause } from './pause.ts'
-import { catchUpProjections, drainProjections } from './projections.ts'
+import { holdProjections } from './projections.ts'
 import {
   IS_OWN_SUBSCRIPTION,
   objectName,
@@ -118,13 +118,12 @@ export class LogicalCopier implements Copier {
       isolation: 'repeatable read',
     } as const
     await this.catchUp()
-    await catchUpProjections(run)
     await whileOpen(source.database, scan, (original) =>
       whileOpen(target.database, scan, async (copy) => {
         await withPause(run, ({ deadline, lockTimeoutMs }) =>
           whileOpen(source.database, { ...until(deadline), lockTimeoutMs }, async (tx) => {
             await lockBuckets(tx, move.buckets)
-            await drainProjections(run, deadline)
+            await holdProjections(tx, move.buckets)
             await this.#drain(await this.#writeMarker(deadline), deadline)
             // The first statement of each transaction takes its snapshot.
             await Promise.all([original, copy].map(pinSettings))

@@ -4,12 +4,14 @@
  * Invariants:
  *   V1. A move copies nothing unless both shards have the same versions, and all are live. Once both
  *       have joined the move, that cannot change (P12).
- *   V2. Rows are compared, and buckets handed over, only when writes are held and every live version
- *       has applied all events of the buckets. The service's instances apply them, not the mover.
- *   V3. A pause begins only after the projections have been fast enough for it.
+ *   V2. Buckets are handed over only when they are sealed and every live version has applied all of
+ *       their events. The service's instances apply them, not the mover.
+ *   V3. The buckets are sealed only after the projections have been fast enough for the pause.
+ *   V4. The verification holds projections back, and never waits for them. Its pause makes requests
+ *       wait with their connections, so a projector might not get one.
  */
 /* oxlint-disable no-await-in-loop -- This module polls. */
-import type { Database } from '../db/index.ts'
+import type { Database, Transaction } from '../db/index.ts'
 import { type ProjectionId, projectionLabel, type Service } from '../model/index.ts'
 import { Deadline } from '../time/index.ts'
 import { sleep } from '../world/index.ts'
@@ -108,10 +110,17 @@ export async function catchUpProjections(run: MoveRun): Promise<void> {
   }
 }
 
-/** Waits, while the buckets' writes are held, until all their events are applied (V2). */
+/** Waits, while the buckets are sealed, until all their events are applied (V2). */
 export async function drainProjections(run: MoveRun, deadline: Deadline): Promise<void> {
-  if (run.service.projections.length === 0) return
   await waitWhilePending(run, deadline, async () => (await readBacklogs(run, until(deadline)))[0])
+}
+
+/** Keeps projectors from committing rows of the buckets until `tx` ends (V4). Lock the buckets first. */
+export async function holdProjections(tx: Transaction, buckets: readonly number[]): Promise<void> {
+  await tx.query(
+    'select from hf.shard_bucket where bucket = any($1::int[]) order by bucket for update',
+    [buckets],
+  )
 }
 
 async function readBacklogs(
