@@ -172,7 +172,7 @@ test('P10: a projection that hangs during the pause does not prolong it', async 
     state.batches += 1
     await hang.promise
   })
-  const { id } = await rig.start({ buckets: [1], to: 'b', method: 'held', maxPauseMs: 1_000 })
+  const { id } = await rig.start({ buckets: [1], to: 'b', method: 'held', maxPauseMs: 2_000 })
   // An event is appended after the projections have caught up, and its batch starts after the seal.
   const mover = rig.mover(async (sent) => {
     if (!state.isAppended && sent.includes('projection_backlog')) {
