@@ -1,5 +1,5 @@
 /**
- * Tests the checks of `holdfast doctor` for etcd, NATS and certificates.
+ * Tests the checks of `holdfast doctor` for etcd, NATS, certificates and addresses.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -81,6 +81,12 @@ test('a certificate passes, unless it is untrusted, of another service or missin
   assert.match(await check('certificate', volumes.environment), /^fail: .*valid root/)
   volumes.write('vault', await issueFor('mirror', ca), [ca])
   assert.match(await check('certificate', volumes.environment), /^fail: .*expected spiffe/)
+})
+
+test('a callee needs an address, unless it runs in the same process', async () => {
+  assert.equal(await check('addresses', {}), 'fail: no address for mirror')
+  assert.match(await check('addresses', { HOLDFAST_URL_MIRROR: 'http://mirror:4001' }), /^pass: /)
+  assert.match(await check('addresses', { HOLDFAST_SERVICES: 'vault,mirror' }), /^pass: /)
 })
 
 test('in production, plain text and an embedded database without a quorum fail', async () => {

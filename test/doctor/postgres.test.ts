@@ -23,7 +23,11 @@ const { primary, standby } = cluster
 await queryOnce(primary.url, 'create role app login')
 const appUrl = primary.url.replace('postgres@', `app:${PASSWORD}@`)
 
-const environmentOf = (url: string) => ({ HOLDFAST_SERVICES: 'vault', DATABASE_URL_VAULT: url })
+const environmentOf = (url: string) => ({
+  HOLDFAST_SERVICES: 'vault',
+  HOLDFAST_URL_MIRROR: 'http://mirror:4001',
+  DATABASE_URL_VAULT: url,
+})
 
 /** Returns one check as `status: detail`, followed by its fix. */
 async function check(
@@ -61,6 +65,7 @@ test('a healthy deployment passes every check', async () => {
   // A loaded machine can be too slow for a measurement of the clocks.
   const others = report.checks.filter((each) => each.check !== 'clock-skew')
   assert.deepEqual(others.map((each) => `${each.check} ${each.status}`).toSorted(), [
+    'addresses pass',
     'certificate pass',
     'connection-budget pass',
     'database pass',

@@ -24,11 +24,19 @@ export const HOUR_MS = 3_600_000
 
 const error = new HoldfastError('HF_CONNECTION_LOST', { detail: 'no response' })
 
+const clientError = (status: number): HoldfastError =>
+  new HoldfastError('HF_CALL_CLIENT_ERROR', {
+    detail: `status ${status}`,
+    response: { status, headers: {}, body: '', isTruncated: false },
+  })
+
 const OUTCOMES = {
   ok: { kind: 'ok', value: { room: 'r1', receipt: 'c1' } },
   refused: { kind: 'refused', refusal: { code: 'full', data: { item: 'a' } } },
   failed: { kind: 'failed', error },
   unknown: { kind: 'unknown', error },
+  400: { kind: 'failed', error: clientError(400) },
+  401: { kind: 'failed', error: clientError(401) },
 } as const satisfies Record<string, CallOutcome>
 
 /** How an attempt ends. A local step commits for `ok`, and is otherwise rolled back. */

@@ -186,6 +186,16 @@ test('a pivot that had no effect can still be canceled', async () => {
   assert.deepEqual(await run.completeWith('failed'), ['undo b'])
 })
 
+test('a 400 from a provider makes a saga stuck at once, but a 401 does not', async () => {
+  const [invalid, unauthorized] = [await begin(twoAndPivot), await begin(twoAndPivot)]
+
+  await invalid.completeWith(400)
+  await unauthorized.completeWith(401)
+
+  assert.match(invalid.stuckReason, /failed once and is being retried/)
+  assert.equal(unauthorized.stuckReason, '')
+})
+
 test('P4: a business error after the pivot needs an operator', async () => {
   const run = await beginAtPivot()
   await run.completeWith('ok')

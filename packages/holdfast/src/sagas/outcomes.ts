@@ -32,6 +32,11 @@ const PERMANENT_CODES: ReadonlySet<Code> = new Set([
   'HF_RESPONSE_INVALID',
 ])
 
+/** A 401 from an external service is not permanent, because its credentials can be renewed. */
+function isPermanent({ code, response }: HoldfastError): boolean {
+  return PERMANENT_CODES.has(code) && response?.status !== 401
+}
+
 /** Errors of a local transaction that do not indicate a bug in its handler. */
 const TRANSIENT_CODES: ReadonlySet<Code> = new Set([
   'HF_DB_FULL',
@@ -104,7 +109,7 @@ export async function recordCall(
         retry: step.retry,
         operation: isCompensation ? undefined : step.operation,
         retryAfterMs: error.retryAfterMs,
-        isPermanent: PERMANENT_CODES.has(error.code),
+        isPermanent: isPermanent(error),
       })
     }
   } catch (error) {

@@ -11,13 +11,13 @@
  *       backend, because a probe deletes rows. No other transaction has run in between.
  *   R3. The rehearsal takes no simulated time, and the handler receives the real result.
  */
-import { type BucketTable, findUserLocation } from 'holdfast/internal'
+import type { BucketTable } from 'holdfast/internal'
 import { classifyStatement } from '../database/classify-statement.ts'
 import type { QueryRunner } from '../database/execute.ts'
 import type { Postgres } from '../database/postgres.ts'
 import type { QueryResult } from '../database/transaction-state.ts'
 import { withoutIndexes } from '../sagas/declared-steps.ts'
-import { findSender, type Sender } from '../verdict/source-line.ts'
+import { findSender, findSenderLine, type Sender } from '../verdict/source-line.ts'
 import {
   findReadTables,
   findWrittenTables,
@@ -147,7 +147,7 @@ export class Rehearsal {
     const operation = withoutIndexes(sender.context?.operation ?? this.#options.service)
     const names = tables.map(({ name }) => name.replaceAll('"', '')).join(' and ')
     const statement = sender.text.replaceAll(/\s+/g, ' ').trim().slice(0, STATEMENT_CHARS_MAX)
-    const line = findUserLocation(sender.stack.stack)
+    const line = findSenderLine(sender)
     const suffix = line === undefined ? '' : ` (${line})`
     this.#options.report(
       operation,

@@ -44,12 +44,26 @@ export function findSender({ text, params }: Query): Sender | undefined {
   return sender?.text === text ? sender : undefined
 }
 
+/**
+ * Returns the user's line that sent a statement. A query builder that sends it only when it is
+ * awaited, as Drizzle does, leaves no such line in the stack.
+ */
+export function findSenderLine({ stack }: Sender): string | undefined {
+  return findOwnLine([stack])
+}
+
+/** Returns the first line of the user's code in these stacks, and never a line of a package. */
+function findOwnLine(errors: readonly Error[]): string | undefined {
+  const frames = errors.flatMap(({ stack = '' }) => stack.split('\n'))
+  return findUserLocation(frames.filter((frame) => !frame.includes('/node_modules/')).join('\n'))
+}
+
 /** Returns the handler and the line that sent a statement, or nothing if no handler sent it. */
 export function findStatementOrigin(query: Query): StepInfo {
   const sender = findSender(query)
   if (sender === undefined) return {}
-  const { stack, context } = sender
-  const location = findUserLocation(stack.stack)
+  const { context } = sender
+  const location = findSenderLine(sender)
   return { operation: context?.operation, traceId: context?.trace.traceId, location }
 }
 
@@ -100,10 +114,10 @@ export function findSourceLine(
   operation: string,
 ): string | undefined {
   const errors = chain.filter((each) => each instanceof Error).toReversed()
-  const frames = [...errors.flatMap((each) => statementStacks.get(each) ?? []), ...errors]
-    .flatMap(({ stack = '' }) => stack.split('\n'))
-    .filter((frame) => !frame.includes('/node_modules/'))
-  const line = findUserLocation(frames.join('\n'))
+  const line = findOwnLine([
+    ...errors.flatMap((each) => statementStacks.get(each) ?? []),
+    ...errors,
+  ])
   if (line !== undefined) return line
   const handler = indexHandlers(system).get(operation)
   return handler && findUserLocation(findFunctionLocation(handler))

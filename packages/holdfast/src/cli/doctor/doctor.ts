@@ -9,6 +9,7 @@ import type { System } from '../../model/index.ts'
 import { nodeClock } from '../../world/index.ts'
 import { paint, print, printJson } from '../output.ts'
 import { loadSystem } from '../project/load-system.ts'
+import { checkAddresses } from './addresses.ts'
 import {
   type CheckResult,
   fail,
@@ -96,6 +97,8 @@ export async function diagnose(
     runCheck('node-version', 'process', checkNode),
     ...names.map((name) => runCheck('certificate', name, () => checkCertificate(name, deployment))),
   ]
+  for (const service of services.filter(({ uses }) => uses.length > 0))
+    others.push(runCheck('addresses', service.name, () => checkAddresses(service, system, config)))
   if (etcd !== undefined) others.push(runCheck('etcd-quorum', 'etcd', () => checkEtcd(etcd)))
   if (nats !== undefined) {
     for (const name of names) {
