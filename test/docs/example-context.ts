@@ -26,9 +26,9 @@ const { command, compensation, contract, edge, event, query } = holdfast
 // Contracts and edges
 
 export const Order = z.object({ orderId: z.string(), cents: z.int() })
-export const Charge = Order
+export const Charge = z.object({ orderId: z.string(), cents: z.int() })
 export const Receipt = z.object({ id: z.string() })
-export const Reservation = Receipt
+export const Reservation = z.object({ id: z.string() })
 type Order = z.infer<typeof Order>
 
 const keyed = command({ input: Order, output: Receipt, idempotencyKey: ({ orderId }) => orderId })
@@ -154,7 +154,7 @@ export declare class FakeMailer extends Mailer {}
 export declare class Prices {
   lookUp(sku: string): number
 }
-export declare class PricesModule {}
+export declare const PricesModule: new () => object
 export declare function createShop(prices: Prices): holdfast.System
 export declare function userOf(request: IncomingMessage): object | undefined
 export declare function resolve(service: string): string
