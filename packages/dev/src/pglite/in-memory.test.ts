@@ -44,6 +44,16 @@ suite('PGlite in memory', () => {
     ])
   })
 
+  test('M1: an interval that was read can be passed as a parameter', () => {
+    const [row] = withFrozenClock(() =>
+      database.query(`select interval '-2 days 3s' as i`, []),
+    ).rows
+    const { rows } = withFrozenClock(() =>
+      database.query('select $1::interval::text', [row?.['i']]),
+    )
+    assert.deepEqual(rows, [{ text: '-2 days +00:00:03' }])
+  })
+
   test('M1: an error carries its SQLSTATE, and the next statement works', () => {
     assert.throws(() => withFrozenClock(() => database.query('select 1 / $1::int', [0])), {
       code: '22012',
@@ -93,6 +103,16 @@ suite('PGlite in memory', () => {
     assert.throws(() => withFrozenClock(() => database.query('select * from other', [])), {
       code: '42P01',
     })
+  })
+
+  test('M3: full-text search works after a restore to before its first use', async () => {
+    const stem = (): unknown =>
+      withFrozenClock(() => database.query(`select to_tsvector('english', 'running') as v`, []))
+        .rows
+    const snapshot = await database.takeSnapshot()
+    stem()
+    await database.restore(snapshot)
+    assert.deepEqual(stem(), [{ v: "'run':1" }])
   })
 
   test('M3: several snapshots can be restored in any order', async () => {

@@ -69,6 +69,9 @@ const SETTINGS = {
 /** Uses small WAL segments, because they are part of every snapshot. */
 const INITDB_ARGS = ['--wal-segsize=1']
 
+/** The library of full-text search, which PostgreSQL loads on first use without CREATE EXTENSION. */
+const STEMMERS = 'dict_snowball'
+
 /** How to run a statement for a program's own driver. See `WireRequest` in the simulator. */
 interface WireRequest {
   readonly parameterTypes: readonly number[]
@@ -191,7 +194,7 @@ export class PgliteMemory {
     const { statement } = prepared
     const writer = this.#writer
     if (cached === undefined) writer.parse(statement, text)
-    writer.bind(statement, params.map(encodeParameter))
+    writer.bind(statement, encodeParameters(params))
     if (prepared.columns === undefined) writer.describePortal()
     writer.execute()
     writer.sync()
@@ -216,7 +219,7 @@ export class PgliteMemory {
     const writer = this.#writer
     if (cached === undefined) writer.parse(statement, text, parameterTypes)
     if (describes === undefined) {
-      writer.bind(statement, params.map(encodeParameter), resultFormats)
+      writer.bind(statement, encodeParameters(params), resultFormats)
       writer.describePortal()
       writer.execute()
     } else writer.describeStatement(statement)
@@ -326,7 +329,7 @@ export class PgliteMemory {
     this.#hasExtensionFiles ||= this.#libraries !== undefined
     if (this.#hasExtensionFiles) installExtensions(this.#database)
     // Part of a loaded library's state is outside the memory, so it must precede every snapshot.
-    for (const library of this.#libraries ?? []) this.script(`load '${library}'`)
+    for (const library of [STEMMERS, ...(this.#libraries ?? [])]) this.script(`load '${library}'`)
     this.#snapshotter = this.#isExact ? new Snapshotter(module) : undefined
   }
 
@@ -413,6 +416,12 @@ function getInternals(database: PGlite): ModuleInternals {
   return database.Module as unknown as ModuleInternals
 }
 
+/** Encodes parameters with the function of `pg`, which its types omit (M1). */
+function encodeParameters(params: readonly unknown[]): Parameter[] {
+  const utils: { prepareValue(value: unknown): Parameter } = Reflect.get(pg, 'utils')
+  return params.map((value) => utils.prepareValue(value))
+}
+
 function toColumn({ name, type }: Field): Column {
   const parse: (text: string) => unknown = pg.types.getTypeParser(type, 'text')
   return { name, type, parse }
@@ -451,33 +460,4 @@ function decodeObjectRow(
     row[name] = value === null ? null : parse(value)
   }
   return row
-}
-
-/** Encodes a parameter as `pg` does: byte arrays as binary and everything else as text. */
-function encodeParameter(value: unknown): Parameter {
-  if (value === null || value === undefined) return null
-  if (value instanceof Uint8Array) return value
-  if (isDateLike(value)) return value.toISOString()
-  if (Array.isArray(value)) return toArrayLiteral(value)
-  return isPrimitive(value) ? String(value) : JSON.stringify(value)
-}
-
-function isDateLike(value: unknown): value is { readonly toISOString: () => string } {
-  return typeof value === 'object' && value !== null && 'toISOString' in value
-}
-
-function isPrimitive(value: unknown): value is string | number | bigint | boolean {
-  return ['string', 'number', 'bigint', 'boolean'].includes(typeof value)
-}
-
-function toArrayLiteral(values: readonly unknown[]): string {
-  const elements = values.map((value) => {
-    if (Array.isArray(value)) return toArrayLiteral(value)
-    const element = encodeParameter(value)
-    if (element === null) return 'NULL'
-    const text =
-      typeof element === 'string' ? element : `\\x${Buffer.from(element).toString('hex')}`
-    return `"${text.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`
-  })
-  return `{${elements.join(',')}}`
 }
