@@ -80,6 +80,8 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly environment?: SimulateOptions['environment']
   readonly overrides?: SimulateOptions['overrides']
   readonly instances?: SimulateOptions['instances']
+  /** The connection limit of every database. @defaultValue Determined by the seed. */
+  readonly connectionsMax?: number
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
   readonly replicas?: SimulateOptions['replicas']
@@ -265,7 +267,7 @@ function createDatabaseServer(
     readonly observer: ShardObserver | undefined
   },
 ): DatabaseServer {
-  const { seed, scheduler, faults } = clusterOptions
+  const { seed, scheduler, faults, connectionsMax } = clusterOptions
   const hasProgram = databaseUsers.some((each) => 'program' in each)
   const isSynchronous = databaseUsers.some(needsQuorum)
   const onCommit = (ordinal: number, client: Incarnation): void => {
@@ -289,7 +291,7 @@ function createDatabaseServer(
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     isSynchronous,
     wrapRunner: observer?.wrapRunner,
-    ...((hasProgram || isSynchronous) && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
+    connectionsMax: hasProgram || isSynchronous ? POSTGRES_CONNECTIONS_MAX : connectionsMax,
   })
 }
 

@@ -88,7 +88,7 @@ const ROLLBACK: Query = { text: 'rollback', params: undefined }
 export class Interleaver {
   readonly #run: QueryRunner
   readonly #runAsSuperuser: QueryRunner
-  /** True once a program has changed its role. */
+  /** True once a session has had another role than the superuser. */
   #usesRoles = false
   readonly #nowUs: () => number
   readonly #isInTransaction: () => boolean
@@ -224,6 +224,13 @@ export class Interleaver {
     }
     this.#record(transaction, query, { outcome, context, isCall })
     return outcome
+  }
+
+  /** Makes a new session run as this role. */
+  logIn(transaction: TransactionState, role: string): void {
+    this.#usesRoles = true
+    const query = { text: `set session authorization ${role}`, params: undefined }
+    transaction.sessionState.settings.set('authorization', query)
   }
 
   /** Suspends the backend's owner if possible. Returns true if the backend is now free. */

@@ -60,6 +60,32 @@ export class RoleCatalog {
   }
 }
 
+/** The role of a service's connections, if they must not be the superuser's. */
+export const OWNER = 'holdfast_owner'
+
+/**
+ * Creates `OWNER`. It inherits the ownership of everything that the migrations created, but not the
+ * superuser's exemption from forced policies. Views and `security definer` routines run as their
+ * owner, so they get the new role as well. Objects with an OID below 16384 are built in.
+ */
+export const CREATE_OWNER_SQL: string = `
+  create role ${OWNER} in role ${SUPERUSER};
+  do $$ declare object text; begin
+    for object in
+      select format('routine %s', oid::regprocedure) from pg_proc
+      where prosecdef and proowner = '${SUPERUSER}'::regrole and oid >= 16384
+      union all
+      select format('table %s', oid::regclass) from pg_class
+      where relkind in ('v', 'm') and relowner = '${SUPERUSER}'::regrole and oid >= 16384
+    loop
+      execute format('alter %s owner to ${OWNER}', object);
+    end loop;
+  end $$`
+
+/** Returns a row if a table's policies apply to its owner. */
+export const FORCED_POLICIES_SQL =
+  'select from pg_class where relrowsecurity and relforcerowsecurity limit 1'
+
 /** Matches a statement that changes the current role. */
 export const CHANGES_ROLE: RegExp =
   /\bset\s+(?:(?:local|session)\s+)?(?:role|session\s+authorization)\b|\bset_config\s*\(\s*'role'/i

@@ -42,7 +42,7 @@ import { ConnectionQueue } from './connection-queue.ts'
 import { Replication } from './replication.ts'
 import { chooseErrorQuery, connectionLossWeight, pauseWeight } from './statement-faults.ts'
 import { Notifications } from './notifications.ts'
-import { RoleCatalog } from './roles.ts'
+import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog } from './roles.ts'
 import { Session } from './session.ts'
 import { buildRaiseSql, CANCELED } from './sql-error.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
@@ -106,6 +106,7 @@ export class DatabaseServer {
   #commits = 0
   #changes = 0
   #isUsed = false
+  #connectsAsOwner = false
   /** True while a standby is being promoted. */
   #isUnreachable = false
 
@@ -117,7 +118,7 @@ export class DatabaseServer {
     readonly postgres: Postgres
     readonly clockError: ClockError
     /** @defaultValue Determined by the seed. */
-    readonly connectionsMax?: number
+    readonly connectionsMax?: number | undefined
     /** Called when a commit takes effect, with its ordinal and the client that sent it. */
     readonly onCommit: (ordinal: number, client: Incarnation) => void
     readonly fencing?: FencingMonitor
@@ -216,6 +217,15 @@ export class DatabaseServer {
     const rows = this.peek(text)
     this.#peekCache.set(text, { commits: this.#commits, rows })
     return rows
+  }
+
+  /**
+   * If a table forces row-level security, makes later connections use an ordinary role, to which the
+   * policies apply. The simulated replicas and shards need the superuser.
+   */
+  applyForcedPolicies(): void {
+    this.#connectsAsOwner = this.peek(FORCED_POLICIES_SQL).length > 0
+    if (this.#connectsAsOwner) this.runUnobserved({ text: CREATE_OWNER_SQL, params: undefined })
   }
 
   /** True if the table exists. Call it only while no transaction is open. */
@@ -382,6 +392,7 @@ export class DatabaseServer {
     }
     const { promise, resolve, reject } = Promise.withResolvers<Session>()
     const session = new Session(this, client, resolve, { isUserManaged })
+    if (this.#connectsAsOwner) this.#interleaver.logIn(session.transaction, OWNER)
     const onTimeout = (): void =>
       reject(unreachableError(this.name, `no connection became available within ${waitMsMax} ms`))
     if (this.#hasFreeConnection) this.#connect(session)

@@ -57,6 +57,9 @@ type Row = Record<string, unknown>
 /** Every run has the same seed, so that a test behaves the same each time. */
 const SEED = 1
 
+/** The default pool size in production. With one connection, transactions would never overlap. */
+const CONNECTIONS_MAX = 10
+
 /** Bounds the work between two moments at which no task is pending. It takes about a minute. */
 const EVENTS_MAX = 1_000_000
 
@@ -99,6 +102,7 @@ export class InteractiveRun {
       prepared,
       runningStubs,
       instances: Object.fromEntries(system.services.map(({ name }) => [name, 1])),
+      connectionsMax: CONNECTIONS_MAX,
       network: this.#network,
       broker: undefined,
       rollout: new RollingDeploy(SEED, scheduler, undefined),
@@ -124,6 +128,8 @@ export class InteractiveRun {
       onFencingViolation: ({ check, detail }) => this.#fail(`expected that ${check}: ${detail}`),
       onShardViolation: (_kind, check, detail) => this.#fail(`expected that ${check}: ${detail}`),
     })
+    for (const { name, shards } of prepared)
+      if (shards === undefined) this.#cluster.servers.get(name)?.applyForcedPolicies()
     this.#background = new BackgroundWork({
       system,
       scheduler,

@@ -1,0 +1,57 @@
+/**
+ * Tests that the test kit's database does not hide the bugs that one in production would show.
+ */
+import assert from 'node:assert/strict'
+import { after, beforeEach, suite, test } from 'node:test'
+import { command, contract, query, service, sql, system } from 'holdfast'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { z } from 'zod'
+
+// For this name, the kit's seed would choose a database with only one connection.
+const NAME = 'payments'
+
+const wallets = contract(NAME, {
+  list: query({ input: z.object({ from: z.string() }), output: z.array(z.string()) }),
+  deposit: command({ input: z.object({ id: z.int() }), idempotencyKey: ({ id }) => String(id) }),
+})
+
+const AS_ACME = `select set_config('app.tenant', 'acme', true)`
+const database = sql({ migrations: new URL('./wallets/', import.meta.url) })
+
+const walletService = service(wallets, database, {
+  handlers: {
+    list: async ({ tx, input }) => {
+      await tx.query(AS_ACME)
+      const { rows } = await tx.query<{ tenant: string }>(`select tenant from ${input.from}`)
+      return rows.map(({ tenant }) => tenant)
+    },
+    // It reads without a lock, so concurrent deposits overwrite each other.
+    deposit: async ({ tx }) => {
+      await tx.query(AS_ACME)
+      const { rows } = await tx.query<{ cents: number }>('select cents from wallet')
+      await tx.query('update wallet set cents = $1', [(rows[0]?.cents ?? 0) + 1])
+    },
+  },
+})
+
+suite("a test's database", async () => {
+  const app = await startTestSystem(system('bank', { services: [walletService] }))
+  const client = app.client(wallets)
+  beforeEach(() => app.reset())
+  after(() => app.stop())
+
+  test('forced policies apply to handlers, views and functions, but not to `sql`', async () => {
+    const sources = ['wallet', 'wallet_view', 'all_wallets()']
+    const visible = await Promise.all(sources.map(async (from) => client.list({ from })))
+
+    assert.deepEqual(visible, [['acme'], ['acme'], ['acme']])
+    assert.equal((await app.sql(NAME)`select from wallet`).length, 2)
+  })
+
+  test('concurrent calls have overlapping transactions, so a lost update shows', async () => {
+    await Promise.all(Array.from({ length: 10 }, async (_, id) => client.deposit({ id })))
+
+    const [row] = await app.sql(NAME)`select cents from wallet where tenant = 'acme'`
+    assert.ok(Number(row?.['cents']) < 10)
+  })
+})
