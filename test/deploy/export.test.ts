@@ -8,8 +8,13 @@ import { client, system } from 'holdfast'
 import marketSettings from '../../examples/market/holdfast.deploy.json' with { type: 'json' }
 import { market } from '../../examples/market/system.ts'
 import { shop as withWebhook } from '../../examples/mount/system.ts'
-import { generateCompose, generateDockerfile } from '../../packages/dev/src/deploy/index.ts'
+import {
+  generateCompose,
+  generateDockerfile,
+  generateKubernetes,
+} from '../../packages/dev/src/deploy/index.ts'
 import { runCli } from '../support/command-line.ts'
+import { hotel } from '../testing/system.ts'
 import {
   manifestsOf,
   ofKind,
@@ -185,6 +190,11 @@ test('secrets appear only as references', () => {
   )
   const { A, B } = variablesOf(manifestsOf(shop, { environment: { A: '$(B)', B: 'no' } }), 'orders')
   assert.deepEqual([A, B], ['$$(B)', 'no'])
+})
+
+test("the notes say that a dependency's variables must be listed", () => {
+  for (const generate of [generateCompose, generateKubernetes])
+    assert.match(generate(hotel, {}, '.').notes.join(), /desk has the dependencies greeting/)
 })
 
 test('invalid settings are reported by name, without their values', () => {

@@ -9,13 +9,13 @@ import type { DeploySettings } from './settings.ts'
 import {
   assertUniqueNames,
   baseEnvironment,
-  jwtNotes,
   listWorkloads,
   migrationCommand,
   networkEnvironment,
   PORTS,
   toDnsLabel,
   USER_ID,
+  variableNotes,
   type Workload,
 } from './workloads.ts'
 
@@ -80,7 +80,7 @@ export function generateCompose(
     files: { 'compose.yaml': headerFor('compose') + toYaml([document]) },
     notes: [
       `Before \`docker compose up\`, run \`holdfast export docker\` and \`holdfast certs\`, and set ${[...variables].join(', ')}.`,
-      ...jwtNotes(workloads),
+      ...variableNotes(workloads),
     ],
   }
 }

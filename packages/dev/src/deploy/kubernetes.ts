@@ -12,10 +12,10 @@ import { migrationPod, migrationSecretOf, type Release, secretOf, servicePod } f
 import type { DeploySettings } from './settings.ts'
 import {
   assertUniqueNames,
-  jwtNotes,
   listWorkloads,
   PORTS,
   toDnsLabel,
+  variableNotes,
   type Workload,
 } from './workloads.ts'
 
@@ -85,7 +85,7 @@ export function generateKubernetes(
       ...workloads.flatMap(describeSecrets),
       ...budget.notes,
       ...describeUnrestricted(planned),
-      ...jwtNotes(workloads),
+      ...variableNotes(workloads),
       ...(settings.image === undefined
         ? [`The image is ${image}. Pass --image to name a release.`]
         : []),

@@ -124,15 +124,15 @@ function listEgress(system: System, settings: DeploySettings, workload: Workload
     ...providers.flatMap((name) => {
       const api = environment[urlVariable(name)] ?? UNKNOWN_URL
       const tokens = urlsIn(new RegExp(`^HOLDFAST_OAUTH_URL_${toEnvName(name)}$`))
-      return toUrls(`external.${name}`, external?.[name], [api, ...tokens].join(','))
+      return rulesForUrls(`external.${name}`, external?.[name], [api, ...tokens].join(','))
     }),
-    ...toUrls('proxy', proxy, proxies.join(',')),
+    ...rulesForUrls('proxy', proxy, proxies.join(',')),
     ...(collectors.length > 0 || telemetry
-      ? toUrls('telemetry', telemetry, collectors.join(',') || undefined)
+      ? rulesForUrls('telemetry', telemetry, collectors.join(',') || undefined)
       : []),
-    ...(hasJwt ? toUrls('jwks', jwks, environment['HOLDFAST_JWT_JWKS']) : []),
+    ...(hasJwt ? rulesForUrls('jwks', jwks, environment['HOLDFAST_JWT_JWKS']) : []),
     ...(hasEtcd && service.leaders.length > 0
-      ? toUrls('etcd', etcd, environment['HOLDFAST_ETCD_URL'])
+      ? rulesForUrls('etcd', etcd, environment['HOLDFAST_ETCD_URL'])
       : []),
     ...extraRules(workload.settings.extraEgress),
   ]
@@ -171,6 +171,7 @@ function toPeers({ cidrs = [], namespace, podLabels }: Peer = {}): readonly obje
   return peers.length === 0 ? undefined : peers
 }
 
-function toUrls(setting: string, peer: Peer | undefined, urls = UNKNOWN_URL): Rule[] {
+/** Returns a rule for each port of the comma-separated URLs. */
+function rulesForUrls(setting: string, peer: Peer | undefined, urls = UNKNOWN_URL): Rule[] {
   return portsOf(urls).map((port) => ({ peer, port, setting }))
 }

@@ -226,8 +226,19 @@ export function migrationCommand(folder: string): readonly string[] {
   return ['node', 'node_modules/holdfast/bin/holdfast.js', 'migrate', folder]
 }
 
-/** Warns about services whose `jwt` would probably fail to start. */
-export function jwtNotes(workloads: readonly Workload[]): readonly string[] {
+/** Warns about variables that the services may need but that the generated files do not set. */
+export function variableNotes(workloads: readonly Workload[]): readonly string[] {
+  return [...jwtNotes(workloads), ...workloads.flatMap(dependencyNotes)]
+}
+
+function dependencyNotes({ name, service }: Workload): readonly string[] {
+  const names = service.dependencies.map((each) => each.name)
+  const fix =
+    'Add the variables that they read to `environment` or `secrets`, because its container gets no others.'
+  return names.length === 0 ? [] : [`${name} has the dependencies ${names.join(', ')}. ${fix}`]
+}
+
+function jwtNotes(workloads: readonly Workload[]): readonly string[] {
   const names = workloads
     .filter(({ service }) => service.authenticators.some(({ kind }) => kind === 'jwt'))
     .filter(
