@@ -19,6 +19,6 @@ export async function startExpress({ port, prices, environment }: Settings): Pro
 
   const server = app.listen(port, '127.0.0.1')
   await once(server, 'listening')
-  const stop = () => mounted.drain(() => server[Symbol.asyncDispose]())
+  const stop = () => mounted.drain(server)
   return { port: portOf(server), stop }
 }

@@ -15,6 +15,9 @@ export async function startFastify({ port, prices, environment }: Settings): Pro
   app.get('/ready', async (_, reply) => reply.code((await mounted.isReady()) ? 200 : 503).send())
 
   await app.listen({ port, host: '127.0.0.1' })
-  const stop = () => mounted.drain(() => app.close())
+  const stop = async () => {
+    await mounted.drain(app.server)
+    await app.close()
+  }
   return { port: portOf(app.server), stop }
 }

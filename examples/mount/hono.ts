@@ -27,6 +27,6 @@ export async function startHono({ port, prices, environment }: Settings): Promis
     overrideGlobalObjects: false,
   })
   await once(server, 'listening')
-  const stop = () => mounted.drain(() => server[Symbol.asyncDispose]())
+  const stop = () => mounted.drain(server)
   return { port: portOf(server), stop }
 }

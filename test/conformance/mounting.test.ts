@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { createHmac, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { request as httpRequest } from 'node:http'
+import { Agent, request as httpRequest } from 'node:http'
 import { after, before, describe, test } from 'node:test'
 import { serve } from '@hono/node-server'
 import { type DynamicModule, type Provider, Scope } from '@nestjs/common'
@@ -109,7 +109,8 @@ function testExample(start: (settings: Settings) => Promise<Application>): void 
   let application: Application
   const url = (path: string): string => `http://127.0.0.1:${application.port}${path}`
   before(async () => {
-    application = await start({ port: 0, prices, environment })
+    const delayed = { ...environment, HOLDFAST_SHUTDOWN_DELAY_MS: '200' }
+    application = await start({ port: 0, prices, environment: delayed })
   })
   after(() => prices.released.resolve())
   after(() => application.stop())
@@ -146,18 +147,26 @@ function testExample(start: (settings: Settings) => Promise<Application>): void 
     assert.ok((await post(url('/api/webhooks/paid'), body, sign(body))).ok)
   })
 
-  test('a request in flight at shutdown completes', async () => {
+  test('at shutdown, a request in flight completes and every response closes its connection', async () => {
     await assertResponse(fetch(url('/ready')), 200)
     const inFlight = post(url('/api/orders'), order('slow'), ADA)
     await prices.entered.promise
     const stopped = application.stop()
-    await waitFor('readiness fails', async () => !(await fetch(url('/ready')).catch(() => {}))?.ok)
+    // On a slow machine, the shutdown delay may end before the probe arrives.
+    const probe = await fetch(url('/ready')).catch(() => {})
+    if (probe) assert.deepEqual([probe.status, probe.headers.get('connection')], [503, 'close'])
     prices.released.resolve()
     assert.equal((await inFlight).headers.get('connection'), 'close')
     await assertResponse(inFlight, 200, /1200/)
     await stopped
     await assert.rejects(fetch(url('/ready')))
   })
+}
+
+/** Reads the body, and leaves the `{}` that any parser of Express 4 sets. */
+const discardBody: express.RequestHandler = (request, _, next) => {
+  request.body = {}
+  request.resume().once('end', next)
 }
 
 describe('behind other middleware', () => {
@@ -174,6 +183,7 @@ describe('behind other middleware', () => {
   test('Express: parsed bodies work without the raw bytes, except for webhooks', async () => {
     const app = express()
     app.use('/early', expressMiddleware(mounted, options))
+    app.use('/lost', discardBody, expressMiddleware(mounted, options))
     app.use(express.json({ limit: '5mb' }), express.urlencoded({ extended: true }))
     app.use('/bigint', expressMiddleware(mounted, { user: () => ({ id: 1n }) }))
     app.use('/no-id', expressMiddleware(mounted, { user: () => ({ name: 'ada' }) }))
@@ -187,9 +197,33 @@ describe('behind other middleware', () => {
     await assertResponse(post(`${origin}/orders`, '{"id":"a","sku":"b","c":1e999}'), 400)
     await assertResponse(post(`${origin}/orders`, large), 413, /HF_BODY_TOO_LARGE/)
     await assertResponse(post(`${origin}/webhooks/paid`, paid, sign(paid)), 500, /HF_CONFIG/)
+    await assertResponse(post(`${origin}/lost/orders`, order()), 500, /HF_CONFIG/)
     assert.ok((await post(`${origin}/early/webhooks/paid`, paid, sign(paid))).ok)
     await assertResponse(post(`${origin}/bigint/orders`, order()), 500, /BigInt/)
     await assertResponse(post(`${origin}/no-id/orders`, order()), 401)
+  })
+
+  test('Express: the rest of a body that other middleware has begun to read is rejected', async () => {
+    const hasRead = Promise.withResolvers<void>()
+    const app = express().use((request, _, next) => {
+      request.once('data', () => next()).once('data', hasRead.resolve)
+    })
+    await using server = app.use(expressMiddleware(mounted, options)).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const target = { host: '127.0.0.1', port: portOf(server), path: '/orders', agent: false }
+    const request = httpRequest({ ...target, method: 'POST', headers: FORM_TYPE })
+    const responded = once(request, 'response')
+    request.write('sku=sofa&')
+    await hasRead.promise
+    request.end('id=partial&sku=mug')
+    const [response] = await responded
+    assert.equal(response.resume().statusCode, 500)
+  })
+
+  test('Fastify: a prefix with a parameter is rejected', async () => {
+    await using app = Fastify()
+    const register = async () => app.register(fastifyPlugin(mounted), { prefix: '/:team' })
+    await assert.rejects(register, /prefix must be a path/)
   })
 
   test("Fastify: keeps the hooks' headers, answers preflights and limits the body", async () => {
@@ -235,8 +269,8 @@ describe('behind other middleware', () => {
 })
 
 /** Sends the path as it is. `fetch` would normalize it. */
-async function statusOf(port: number, path: string): Promise<number | undefined> {
-  const request = httpRequest({ host: '127.0.0.1', port, path, agent: false }).end()
+async function statusOf(port: number, path: string, agent?: Agent): Promise<number | undefined> {
+  const request = httpRequest({ host: '127.0.0.1', port, path, agent: agent ?? false }).end()
   const [response] = await once(request, 'response')
   return response.resume().statusCode
 }
@@ -329,17 +363,32 @@ function assertKeepsHeaders({ headers }: Response): void {
   assert.equal(headers.get('vary'), 'accept, origin')
 }
 
-test('the services serve until the server has closed, and stop even if closing fails', async () => {
+test("the services serve until the application's requests have ended, and no connection outlasts them", async (t) => {
   const mounted = await mount(shop, { environment })
+  const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const app = new Hono().use(honoMiddleware(mounted, { user: () => ({ id: 'ada' }) }))
   const place = async (): Promise<Response> =>
     app.request('/orders', { method: 'POST', body: order(), headers: JSON_TYPE })
-  const drained = mounted.drain(async () => {
-    assert.equal(await mounted.isReady(), false)
-    await assertResponse(place(), 200)
-    throw new Error('could not close')
+  app.get('/own', async () => {
+    entered.resolve()
+    await released.promise
+    return place()
   })
-  await assert.rejects(drained, /could not close/)
+  const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1' })
+  await once(server, 'listening')
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  t.after(() => agent.destroy())
+  const port = portOf(server)
+  const inFlight = statusOf(port, '/own', agent)
+  await entered.promise
+
+  const drained = mounted.drain(server)
+  await waitFor('the server stops listening', () => !server.listening)
+  released.resolve()
+
+  assert.equal(await inFlight, 200)
+  await assert.rejects(statusOf(port, '/own', agent))
+  await drained
   await assertResponse(place(), 503, /HF_DRAINING/)
   assert.equal((await mounted.inspect())[0]?.phase, 'stopped')
 })

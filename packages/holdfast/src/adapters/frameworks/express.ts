@@ -48,6 +48,7 @@ export function expressMiddleware(
   const createHandler = async (request: Request): Promise<WireHandler> => {
     const user = await options.user?.(request)
     const readParsed = (bytesMax: number): Uint8Array => {
+      if (!request.readableEnded) throw consumedBodyError(RAW_BODY_FIX)
       const raw = [Reflect.get(request, 'rawBody'), request.body].find((each) =>
         Buffer.isBuffer(each),
       )
@@ -55,7 +56,7 @@ export function expressMiddleware(
       if (isWebhook(request.method, request.url)) throw consumedBodyError(RAW_BODY_FIX)
       return withinLimit(Buffer.from(serializeBody(request)), bytesMax)
     }
-    const readBody = request.readableEnded ? readParsed : undefined
+    const readBody = request.readableEnded || request.readableDidRead ? readParsed : undefined
     // Serialize the user now, so that a failure reaches the application's error handler.
     const replacements = { readBody, user: encodeUser(user) }
     return async (incoming) => mounted.handlePublic(forward(incoming, replacements))
@@ -93,6 +94,7 @@ function serializeBody(request: Request): string {
   const body: unknown = request.body
   // The JSON parser turns an empty body into `{}`.
   if (request.headers['content-length'] === '0' || request.is('*/*') === null) return ''
+  if (isPlaceholder(request)) throw consumedBodyError(RAW_BODY_FIX)
   if (typeof body === 'object' && request.is(['json', '+json']) !== false)
     return serializeJson(body)
   if (request.is('urlencoded') === false || !isPlainObject(body))
@@ -105,6 +107,17 @@ function serializeBody(request: Request): string {
     }
   }
   return form.toString()
+}
+
+/**
+ * Returns true if the body is `{}` although the request is long enough to have a field. The parsers
+ * of Express 4 set that value even if they leave the request to other middleware.
+ */
+function isPlaceholder(request: Request): boolean {
+  const body: unknown = request.body
+  const shortestField = request.is('urlencoded') === false ? '{"":0}' : 'a'
+  const isEmpty = isPlainObject(body) && Object.keys(body).length === 0
+  return isEmpty && Number(request.headers['content-length']) >= shortestField.length
 }
 
 function serializeJson(body: unknown): string {

@@ -7,7 +7,14 @@ import { publicRoutes } from '../../host/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
 import type { WireResponse } from '../../world/index.ts'
 import { NodeRequest } from '../http/mount.ts'
-import { assertAcceptsUser, encodeUser, forward, type UserOf, withinLimit } from './forward.ts'
+import {
+  assertAcceptsUser,
+  assertValidPrefix,
+  encodeUser,
+  forward,
+  type UserOf,
+  withinLimit,
+} from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
 
 /** Options for `fastifyPlugin`. */
@@ -22,6 +29,7 @@ export interface FastifyOptions {
  * `request.body` is a `Buffer` on these routes.
  *
  * @throws HF_CONFIG_INVALID (effect none) if `user` is set but no service lists `applicationUser`.
+ *   Registering the plugin throws it if the prefix has a parameter.
  * @example
  * await fastifyApp.register(fastifyPlugin(mounted), { prefix: '/api' })
  */
@@ -41,6 +49,7 @@ export function fastifyPlugin(
       done(null, body)
     })
     const prefix = app.prefix.replace(/\/$/, '')
+    assertValidPrefix(prefix)
     const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
       const path = request.url.slice(prefix.length)
       if (!request.url.startsWith(prefix) || !mounted.hasRoute(request.method, path)) {

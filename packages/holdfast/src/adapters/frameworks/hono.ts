@@ -26,7 +26,7 @@ export interface HonoOptions<E extends Env = Env> {
 }
 
 const RAW_BODY_FIX =
-  'In earlier middleware, read the body with `c.req.json()`, `text()`, `arrayBuffer()` or `parseBody()`, and not with `c.req.formData()` or `c.req.raw`.'
+  'In earlier middleware, read the body with `c.req.json()`, `text()`, `arrayBuffer()` or `parseBody()`, and not with `c.req.formData()` or `c.req.raw`. If it already does, upgrade Hono: older versions discard the bytes.'
 
 /**
  * Creates middleware that handles the system's routes and passes all other requests on. Earlier

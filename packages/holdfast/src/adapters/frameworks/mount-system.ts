@@ -6,12 +6,14 @@
  *       because such a request may still call another service in this process.
  *   P2. The application's server closes after the shutdown delay and before the services.
  */
+import { Server } from 'node:net'
 import { HoldfastError } from '../../errors/index.ts'
 import type { RunningSystem } from '../../host/index.ts'
 import type { System } from '../../model/index.ts'
 import { createRouter, problemReply } from '../../rpc/index.ts'
-import { type Listener, nodeTimers, type WireHandler } from '../../world/index.ts'
+import type { Listener, WireHandler } from '../../world/index.ts'
 import { type ServeOptions, serveWith } from '../serve.ts'
+import { closeServer, disableKeepAlive } from './application-server.ts'
 
 /** A running system that has no public port of its own. */
 export interface MountedSystem extends Omit<RunningSystem, 'origin' | 'drain'> {
@@ -26,17 +28,17 @@ export interface MountedSystem extends Omit<RunningSystem, 'origin' | 'drain'> {
   /** Returns true if `/readyz` passes. It never rejects. */
   isReady(): Promise<boolean>
   /**
-   * Fails readiness, keeps serving for `HOLDFAST_SHUTDOWN_DELAY_MS`, calls `closeServer` and waits
-   * up to 65 seconds for it, and then finishes the accepted requests and stops. Later requests get
-   * a 503. A repeated call waits for the first.
+   * Fails readiness, keeps serving for `HOLDFAST_SHUTDOWN_DELAY_MS`, closes `server`, and then
+   * finishes the accepted requests and stops. Later requests get a 503. A repeated call waits for
+   * the first.
    *
-   * @throws the error of `closeServer`, after the services have stopped.
+   * Each connection of `server` is closed after its response, or after 65 seconds. Without `server`,
+   * the application must close it.
+   *
+   * @throws TypeError if `server` is not a server of Node.js. The system then keeps running.
    */
-  drain(closeServer?: () => unknown): Promise<void>
+  drain(server?: Server): Promise<void>
 }
-
-/** The longest deadline of a request, and time to write the response. */
-const CLOSE_MS_MAX = 65_000
 
 /**
  * Like `serve`, but opens no public port. Pass the result to `holdfast/express`, `holdfast/fastify`
@@ -46,7 +48,7 @@ const CLOSE_MS_MAX = 65_000
  * @example
  * const mounted = await mount(shop)
  * const server = express().use(expressMiddleware(mounted)).listen(3000)
- * process.once('SIGTERM', () => mounted.drain(() => server[Symbol.asyncDispose]()))
+ * process.once('SIGTERM', () => mounted.drain(server))
  */
 export async function mount(system: System, options: ServeOptions = {}): Promise<MountedSystem> {
   const requests = new PublicRequests()
@@ -54,12 +56,6 @@ export async function mount(system: System, options: ServeOptions = {}): Promise
   const routers = system.services
     .filter(({ name }) => running.services.some((each) => each.name === name))
     .map((service) => createRouter(service, 'public', system.http.basePath))
-  const drain = async (closeServer: (() => unknown) | undefined): Promise<void> => {
-    requests.beginShutdown(closeServer)
-    await running.drain()
-    if (requests.closeFailure !== undefined) throw requests.closeFailure.error
-  }
-  let draining: Promise<void> | undefined
   return {
     system,
     services: running.services,
@@ -77,16 +73,20 @@ export async function mount(system: System, options: ServeOptions = {}): Promise
       const { status } = await requests.handle({ ...probe, readBody: () => new Uint8Array() })
       return status === 200
     },
-    drain: (closeServer) => (draining ??= drain(closeServer)),
+    async drain(server) {
+      if (server !== undefined && !(server instanceof Server))
+        throw new TypeError('pass the result of `listen` to `drain`, or `app.server` in Fastify')
+      requests.beginShutdown(server)
+      return running.drain()
+    },
   }
 }
 
 /** Tracks the requests that the application passes on, as the public port does for connections. */
 class PublicRequests {
-  closeFailure: { readonly error: unknown } | undefined
   readonly #inFlight = new Set<Promise<unknown>>()
   #gateway: WireHandler | undefined
-  #closeServer: (() => unknown) | undefined
+  #server: Server | undefined
   #isStopping = false
 
   listen(gateway: WireHandler): Listener {
@@ -94,9 +94,11 @@ class PublicRequests {
     return { origin: '', close: async () => this.#close() }
   }
 
-  beginShutdown(closeServer: (() => unknown) | undefined): void {
+  beginShutdown(server: Server | undefined): void {
+    if (this.#isStopping) return
     this.#isStopping = true
-    this.#closeServer = closeServer
+    this.#server = server
+    if (server !== undefined) disableKeepAlive(server)
   }
 
   readonly handle: WireHandler = async (request) => {
@@ -110,14 +112,7 @@ class PublicRequests {
   }
 
   async #close(): Promise<void> {
-    const { promise: timeout, resolve } = Promise.withResolvers<void>()
-    const cancel = nodeTimers.after(CLOSE_MS_MAX, resolve)
-    try {
-      await Promise.race([this.#closeServer?.(), timeout])
-    } catch (error) {
-      this.closeFailure = { error }
-    }
-    cancel()
+    if (this.#server !== undefined) await closeServer(this.#server)
     this.#gateway = undefined
     await Promise.allSettled(this.#inFlight)
   }

@@ -26,6 +26,7 @@ import type { FastifyInstance } from 'fastify'
 import { HoldfastError } from '../../errors/index.ts'
 import { assertKnownOptions, type System } from '../../model/index.ts'
 import type { ServeOptions } from '../serve.ts'
+import { disableKeepAlive } from './application-server.ts'
 import { expressMiddleware } from './express.ts'
 import { fastifyPlugin } from './fastify.ts'
 import { assertValidPrefix, type UserOf } from './forward.ts'
@@ -229,6 +230,7 @@ function drainBeforeClose(adapter: AbstractHttpAdapter, mounted: MountedSystem):
   const original = adapter.beforeClose?.bind(adapter)
   Object.assign(adapter, {
     async beforeClose() {
+      disableKeepAlive(adapter.getHttpServer())
       await mounted.drain()
       return original?.()
     },
