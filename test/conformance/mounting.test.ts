@@ -372,7 +372,7 @@ test("the services serve until the application's requests have ended, and no con
   app.get('/own', async () => {
     entered.resolve()
     await released.promise
-    return place()
+    return new Response(null, { status: (await place()).status })
   })
   const server = serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1' })
   await once(server, 'listening')
