@@ -16,7 +16,7 @@ export interface Module {
 }
 
 const UNUSED = /^TS(6133|6192|6196|6198):/
-/** Also allows an interface to be imported without the keyword `type`. */
+/** Also allows a type to be imported without the keyword `type`. */
 const UNUSED_OR_TYPE_IMPORT = /^TS(6133|6192|6196|6198|1484|1485):/
 const FILE_NAME = /^\/\/ file: ([\w./-]+\.ts)$/m
 const EXAMPLE_CONTEXT = 'test/docs/example-context.ts'
@@ -91,7 +91,7 @@ function publicExports(): readonly Export[] {
 }
 
 function exportsOf({ path, text }: Source): readonly Export[] {
-  const declaration = /^export (?:declare |async )?(?:const|function|class|interface) (\w+)/gm
+  const declaration = /^export (?:declare |async )?(?:const|function|class|interface|type) (\w+)/gm
   const reexport = /^export \{ (?:\w+ as )?([a-z]\w*) \}/gm
   const matches = [...text.matchAll(declaration), ...text.matchAll(reexport)]
   return matches.map(([, name = '']) => [name, resolve(path)])
