@@ -1,9 +1,10 @@
 /**
- * Tests that the test kit's database does not hide the bugs that one in production would show.
+ * Tests that the databases of the test kit and the simulator do not hide the bugs that one in production would show.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, suite, test } from 'node:test'
 import { command, contract, query, service, sql, system } from 'holdfast'
+import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 
@@ -32,6 +33,24 @@ const walletService = service(wallets, database, {
       await tx.query('update wallet set cents = $1', [(rows[0]?.cents ?? 0) + 1])
     },
   },
+})
+
+test('forced policies apply in a simulation with faults, but not to its invariants', async () => {
+  const visible = new Set<string>()
+
+  const { violations } = await simulate(system('bank', { services: [walletService] }), {
+    seeds: 4,
+    workload: async (w) =>
+      w.concurrently(6, async (id) => {
+        await w.client(wallets).deposit({ id })
+        for (const tenant of await w.client(wallets).list({ from: 'wallet' })) visible.add(tenant)
+      }),
+    finally: {
+      'both wallets exist': async (c) => (await c.sql(NAME)`select from wallet`).length === 2,
+    },
+  })
+
+  assert.deepEqual([violations, [...visible]], [[], ['acme']])
 })
 
 suite("a test's database", async () => {

@@ -157,6 +157,8 @@ export function buildCluster(options: ClusterOptions): Cluster {
     const { server, shards } = createServers(options, prepared, { users, servers, addProcess })
     if (shards !== undefined) sharded.push(shards)
     if (shards === undefined) readReplicas.attach(server)
+    if (shards === undefined && canApplyPolicies(prepared, server, options))
+      server.applyForcedPolicies()
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
     for (const tenant of prepared.users) {
@@ -194,6 +196,17 @@ export function buildCluster(options: ClusterOptions): Cluster {
     createTelemetryListener,
     listRunning: () => services.flatMap(({ alive }) => findRunning(started, alive)),
   }
+}
+
+/** Programs log in as their own users, and simulated replicas need the superuser. */
+function canApplyPolicies(
+  { name, users }: PreparedDatabase,
+  server: DatabaseServer,
+  { replicas = {} }: ClusterOptions,
+): boolean {
+  const hasReplica =
+    server.observer !== undefined || Object.values(replicas).some(({ of }) => of === name)
+  return !hasReplica && users.every((user) => 'service' in user)
 }
 
 /** Adds the server of a database to `servers`, and those of all shards if its service has any. */

@@ -128,8 +128,6 @@ export class InteractiveRun {
       onFencingViolation: ({ check, detail }) => this.#fail(`expected that ${check}: ${detail}`),
       onShardViolation: (_kind, check, detail) => this.#fail(`expected that ${check}: ${detail}`),
     })
-    for (const { name, shards } of prepared)
-      if (shards === undefined) this.#cluster.servers.get(name)?.applyForcedPolicies()
     this.#background = new BackgroundWork({
       system,
       scheduler,
