@@ -88,6 +88,7 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly readReplicas: ReadReplicas
   readonly access?: SimulateOptions['access']
   readonly allow?: SimulateOptions['allow']
+  readonly keepTrace?: SimulateOptions['keepTrace']
   readonly onTelemetry: SimulateOptions['onTelemetry']
   /** Decides which version of a service each process runs. */
   readonly rollout: RollingDeploy
@@ -382,6 +383,7 @@ function createMain(
     service: tenant.program,
     server: environment.server,
     replicas: environment.replicas,
+    keepsTrace: clusterOptions.keepTrace === true,
     ready: (incarnation) => environment.ready.add(incarnation),
   })
 }

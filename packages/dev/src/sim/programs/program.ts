@@ -33,6 +33,7 @@ import {
 import type { Replica } from '../database/replica.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import { servePostgres } from '../postgres-wire/serve.ts'
+import { trackProgramStatements } from '../verdict/program-statements.ts'
 
 /** An unmodified program that runs as a process in the simulation. */
 export interface Program extends LaunchOptions {
@@ -82,11 +83,13 @@ export function createProgramMain(options: {
   readonly service: Program | Script
   readonly server: DatabaseServer
   readonly replicas: readonly Replica[]
+  readonly keepsTrace: boolean
   readonly ready: (incarnation: Incarnation) => void
 }): ProcessMain {
-  const { service, server, replicas, ready } = options
+  const { service, server, replicas, keepsTrace, ready } = options
   return async (incarnation) => {
     servePostgres(incarnation, server, replicas)
+    if (keepsTrace) trackProgramStatements(incarnation)
     const listening = Promise.withResolvers<void>()
     const environment = createEnvironment(incarnation, {
       env: readVariables(service),
