@@ -128,7 +128,7 @@ async function runSeeds(
     ? installModuleHooks(options.isolatedPackages ?? [])
     : () => {}
   try {
-    if (!pool.hasWarmupStatements)
+    if (!pool.hasWarmupStatements && system.services.length > 0)
       pool.setWarmupStatements(
         await withWatchdog(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
       )
@@ -162,9 +162,13 @@ export async function resetDatabases(
   plans: readonly DatabasePlan[],
 ): Promise<readonly PreparedDatabase[]> {
   const forShards = plans.flatMap(({ shardNames = [], migrations }) =>
-    shardNames.map(() => migrations),
+    shardNames.map(() => ({ migrations, isForService: true })),
   )
-  const all = await pool.resetDatabases([...plans.map((each) => each.migrations), ...forShards])
+  const own = plans.map(({ migrations, users }) => ({
+    migrations,
+    isForService: users.some((user) => 'service' in user),
+  }))
+  const all = await pool.resetDatabases([...own, ...forShards])
   const spare = all.slice(plans.length)
   const prepared = plans.flatMap((plan, index) => {
     const { shardNames: names = [] } = plan

@@ -52,8 +52,15 @@ interface Instance {
   readonly learned: readonly string[]
   readonly postgres: Postgres
   readonly empty: DatabaseSnapshot
-  /** Snapshots keyed by the text of all migrations, least recently used first. */
+  /** Snapshots keyed by their migrations and whether they are warmed up, least recently used first. */
   readonly migrated: Map<string, DatabaseSnapshot>
+}
+
+/** What a database contains at the start of a run. */
+export interface DatabaseContents {
+  readonly migrations: readonly Migration[]
+  /** True for the database of a Holdfast service, in which the warm-up statements are prepared. */
+  readonly isForService: boolean
 }
 
 /** The PostgreSQL instances of this process. */
@@ -72,15 +79,11 @@ export class InstancePool {
     this.#open = open
   }
 
-  /**
-   * Returns one database for each list of migrations, with those migrations applied and no other
-   * data.
-   */
-  async resetDatabases(
-    migrationLists: readonly (readonly Migration[])[],
-  ): Promise<readonly Postgres[]> {
+  /** Returns one database for each entry, with its migrations applied and no other data. */
+  async resetDatabases(contents: readonly DatabaseContents[]): Promise<readonly Postgres[]> {
     const databases: Postgres[] = []
-    for (const [index, migrations] of migrationLists.entries()) {
+    for (const [index, { migrations, isForService }] of contents.entries()) {
+      const statements = (isForService ? this.#statements : undefined) ?? []
       const libraries = this.#librariesOf(migrations)
       const existing = this.#instances[index]
       const isSame = existing !== undefined && existing.libraries?.join() === libraries?.join()
@@ -90,7 +93,7 @@ export class InstancePool {
       const instance = isSame && late.length === 0 ? existing : await this.#boot(libraries, learned)
       this.#instances[index] = instance
       // oxlint-disable-next-line no-await-in-loop -- Restoring uses a whole core.
-      databases.push(await resetInstance(instance, migrations, this.#statements ?? []))
+      databases.push(await resetInstance(instance, migrations, statements))
     }
     return databases
   }
@@ -100,10 +103,9 @@ export class InstancePool {
     return this.#statements !== undefined
   }
 
-  /** Sets the statements to prepare in every later snapshot of a migrated database. */
+  /** Sets the statements to prepare in every later snapshot of a service's database. */
   setWarmupStatements(statements: readonly string[]): void {
     this.#statements = statements
-    for (const { migrated } of this.#instances) migrated.clear()
   }
 
   #librariesOf(migrations: readonly Migration[]): Libraries {
@@ -149,7 +151,7 @@ async function resetInstance(
   statements: readonly string[],
 ): Promise<Postgres> {
   const { postgres, empty, migrated } = instance
-  const key = JSON.stringify(migrations)
+  const key = JSON.stringify([migrations, statements.length > 0])
   const cached = migrated.get(key)
   migrated.delete(key)
   if (cached !== undefined) {

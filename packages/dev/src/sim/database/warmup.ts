@@ -5,7 +5,7 @@
  * A freshly restored database has no prepared statements, so in every run the first use of each
  * statement costs 1 to 4 ms of parsing, planning and catalog reads. Before the first seed, a
  * warm-up service therefore handles a command, emits an event and consumes it. The statements that
- * it sends are prepared in every later database snapshot.
+ * it sends are prepared in every later snapshot of a service's database.
  *
  * Invariants:
  *   H1. The statements depend only on the framework, not on the user's system or on earlier seeds.
@@ -64,7 +64,7 @@ const warmupSystem: System = system('rehearsal', {
 /** Runs the warm-up service and returns the text of its statements in order of first use. */
 export async function collectFrameworkStatements(pool: InstancePool): Promise<readonly string[]> {
   const texts = new Set<string>()
-  const [database] = await pool.resetDatabases([[]])
+  const [database] = await pool.resetDatabases([{ migrations: [], isForService: true }])
   const [warmupService] = warmupSystem.services
   if (database === undefined || warmupService === undefined) return []
   const { name } = warmupService
