@@ -10,6 +10,8 @@ const program = (name: string): Program => ({
 
 export const scenario: Scenario = {
   programs: { feed: program('feed'), reader: program('reader') },
+  // A failing run lasts this long, and the reader polls 20 times in each second of it.
+  recoveryTimeout: '30s',
   workload: async (w) =>
     w.concurrently(6, async (client) => {
       for (let n = 0; n < 5; n += 1) {

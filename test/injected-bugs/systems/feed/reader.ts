@@ -8,7 +8,9 @@ const pool = new pg.Pool()
 
 async function copyNextPage(): Promise<void> {
   const { rows } = await pool.query('select coalesce(max(number), 0)::int as last from copies')
-  const response = await fetch(`http://feed/entries?after=${rows[0].last}`)
+  const response = await fetch(`http://feed/entries?after=${rows[0].last}`, {
+    signal: AbortSignal.timeout(2_000),
+  })
   if (!response.ok) return
   await pool.query(
     `insert into copies select number, id from jsonb_to_recordset($1) as entry (number int, id text)
