@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { CPU_MS_MAX, SAMPLE_INTERVAL_MS } from '../../packages/dev/src/sim/patch/watchdog-thread.ts'
 
 interface BadProgram {
   /** Code placed before the server (`top`) and in its request handler (`body`). */
@@ -24,6 +25,9 @@ interface BadProgram {
   readonly output: RegExp
   readonly exit: number
 }
+
+/** Long enough for the watchdog to notice the program and inspect its stack. */
+const HEAVY_CPU_MS = CPU_MS_MAX + 4 * SAMPLE_INTERVAL_MS
 
 /** The cases by file name. The case that ends the process must be last. */
 const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
@@ -74,7 +78,9 @@ const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
   },
   // This program is valid, because the CPU limit does not apply while a module loads.
   heavy: {
-    top: `for (let n = 0; n < 8e9; n += 1);`,
+    // A program cannot read the real CPU time itself.
+    outside: `const { cpuUsage } = process; Reflect.set(globalThis, 'readCpuMs', () => cpuUsage().user / 1_000)`,
+    top: `const { readCpuMs } = globalThis as any; for (const end = readCpuMs() + ${HEAVY_CPU_MS}; readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`,
     output: /no violation/,
     exit: 0,
   },
@@ -90,6 +96,7 @@ const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
 const TIMEOUT_MS = 600_000
 
 const PROGRAM = fileURLToPath(new URL('bad-input/run-all.ts', import.meta.url))
+const SHARED_WORKER = new URL('../support/shared-sim-worker.ts', import.meta.url).href
 
 suite('bad input', () => {
   let folder = ''
@@ -150,7 +157,7 @@ async function run(
   cwd: string,
   files: readonly string[],
 ): Promise<{ output: string; exit: unknown }> {
-  const flags = ['--conditions=holdfast-src', PROGRAM, ...files]
+  const flags = ['--conditions=holdfast-src', '--import', SHARED_WORKER, PROGRAM, ...files]
   return new Promise((resolve) => {
     execFile(process.execPath, flags, { cwd, timeout: TIMEOUT_MS }, (error, stdout, stderr) =>
       resolve({ output: `${stdout}${stderr}`, exit: error?.code ?? 0 }),
