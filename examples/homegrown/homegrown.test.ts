@@ -16,7 +16,7 @@ interface Report {
 }
 
 const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
-const SHARED_WORKER = new URL('../../test/support/shared-sim-worker.ts', import.meta.url).href
+const REUSE_WORKER = new URL('../../test/support/reuse-sim-worker.ts', import.meta.url).href
 const SEEDS = 20
 
 /**
@@ -25,7 +25,7 @@ const SEEDS = 20
 async function runSimulator(folder: string): Promise<Report> {
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-homegrown-'))
   const path = fileURLToPath(new URL(folder, import.meta.url))
-  const nodeFlags = ['--conditions=holdfast-src', '--import', SHARED_WORKER]
+  const nodeFlags = ['--conditions=holdfast-src', '--import', REUSE_WORKER]
   const flags = [...nodeFlags, CLI, 'sim', path, '--json', '--workers', '1']
   try {
     const text = await new Promise<string>((resolve) => {

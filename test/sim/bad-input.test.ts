@@ -96,7 +96,7 @@ const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
 const TIMEOUT_MS = 600_000
 
 const PROGRAM = fileURLToPath(new URL('bad-input/run-all.ts', import.meta.url))
-const SHARED_WORKER = new URL('../support/shared-sim-worker.ts', import.meta.url).href
+const REUSE_WORKER = new URL('../support/reuse-sim-worker.ts', import.meta.url).href
 
 suite('bad input', () => {
   let folder = ''
@@ -157,7 +157,7 @@ async function run(
   cwd: string,
   files: readonly string[],
 ): Promise<{ output: string; exit: unknown }> {
-  const flags = ['--conditions=holdfast-src', '--import', SHARED_WORKER, PROGRAM, ...files]
+  const flags = ['--conditions=holdfast-src', '--import', REUSE_WORKER, PROGRAM, ...files]
   return new Promise((resolve) => {
     execFile(process.execPath, flags, { cwd, timeout: TIMEOUT_MS }, (error, stdout, stderr) =>
       resolve({ output: `${stdout}${stderr}`, exit: error?.code ?? 0 }),

@@ -356,7 +356,14 @@ function createMain(
   tenant: DatabaseUser,
   clusterOptions: Pick<
     ClusterOptions,
-    'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
+    | 'rollout'
+    | 'keepTrace'
+    | 'system'
+    | 'broker'
+    | 'modules'
+    | 'access'
+    | 'environment'
+    | 'overrides'
   > &
     ServiceObservers,
   environment: ServiceEnvironment,

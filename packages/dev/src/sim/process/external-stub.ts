@@ -45,7 +45,7 @@ export interface CustomServerContext {
  * @example
  * const mailer: CustomServer = ({ persistent }) => {
  *   const queue = persistent('queue', () => new Array<string>())
- *   setInterval(() => void sendReceipts(queue), 1_000)
+ *   setInterval(() => console.log('sent', queue.splice(0)), 1_000)
  *   return { fetch: async (request) => Response.json({ id: queue.push(await request.text()) }) }
  * }
  */
