@@ -160,8 +160,8 @@ export function buildCluster(options: ClusterOptions): Cluster {
     if (shards === undefined) readReplicas.attach(server)
     if (shards === undefined && canApplyPolicies(prepared, server, options))
       server.applyForcedPolicies()
-    primaries.set(prepared.name, { server, postgres: prepared.postgres })
-    const { migrations } = prepared
+    const { migrations, postgres } = prepared
+    primaries.set(prepared.name, { server, postgres })
     for (const tenant of prepared.users) {
       const program = createMain(tenant, options, { ...shared, migrations, server, shards })
       const kind = 'service' in tenant ? 'service' : 'program'
@@ -177,7 +177,6 @@ export function buildCluster(options: ClusterOptions): Cluster {
     (name) => addProcess(name, options.runningStubs.createMain(name, ready)),
   )
   network.hosts.add(options.hosts ?? {})
-  const crashable = [...services, ...stubs]
   return {
     servers,
     replicas,
@@ -192,7 +191,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
       return process
     },
     describeUnavailable: () =>
-      crashable.flatMap((each) => explainUnavailability(each, ready, options)),
+      [...services, ...stubs].flatMap((each) => explainUnavailability(each, ready, options)),
     resolve,
     createTelemetryListener,
     listRunning: () => services.flatMap(({ alive }) => findRunning(started, alive)),
