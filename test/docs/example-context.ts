@@ -164,4 +164,3 @@ export declare function markPaid(tx: holdfast.SqlExecutor, orderId: string): Pro
 export declare function book(...args: unknown[]): Promise<void>
 export declare function writeNextReport(lease: holdfast.LeaderLease): Promise<void>
 export declare function checkPayments(sql: unknown): Promise<boolean>
-export declare function sendReceipts(queue: string[]): Promise<void>
