@@ -194,7 +194,7 @@ test('secrets appear only as references', () => {
 
 test("the notes say that a dependency's variables must be listed", () => {
   for (const generate of [generateCompose, generateKubernetes])
-    assert.match(generate(hotel, {}, '.').notes.join(), /desk has the dependencies greeting/)
+    assert.match(generate(hotel, {}, '.').notes.join(), /lodging has the dependencies greeting/)
 })
 
 test('invalid settings are reported by name, without their values', () => {

@@ -33,8 +33,8 @@ export const mail = contract('mail', {
   bounced: event({ payload: z.object({ address: z.string() }) }),
 })
 
-export const desk = contract(
-  'desk',
+export const lodging = contract(
+  'lodging',
   {
     book: command({
       input: Booking,
@@ -58,7 +58,7 @@ const toBank = edge(bank, { only: ['charge'], deadline: '2s' })
 const toMail = edge(mail, { only: ['check'], deadline: '2s' })
 const INSERT = 'insert into log (line) values ($1)'
 
-const stay = saga(desk, database, {
+const stay = saga(lodging, database, {
   name: 'stay',
   state: Booking,
   id: ({ id }) => id,
@@ -71,12 +71,12 @@ const stay = saga(desk, database, {
       .local('end', async ({ tx, id }) => void (await tx.query(INSERT, [`ended ${id}`]))),
 })
 
-const deskService = service(desk, database, {
+const lodgingService = service(lodging, database, {
   uses: [toBank, toMail],
   dependencies: [greeting],
   sagas: [stay],
   authenticate: jwt({
-    audience: 'desk',
+    audience: 'lodging',
     toPrincipal: ({ sub, org }) => ({ id: sub, tenant: org }),
   }),
   authorize: { book: 'authenticated', whoami: 'authenticated' },
@@ -116,10 +116,10 @@ const mailService = service(mail, database, {
   handlers: { check: () => true },
   subscriptions: [
     subscribe(
-      desk.booked,
+      lodging.booked,
       async ({ tx, event: { id } }) => void (await tx.query(INSERT, [`booked ${id}`])),
     ),
-    subscribe(desk.reminded, async ({ tx, event: { id } }) => {
+    subscribe(lodging.reminded, async ({ tx, event: { id } }) => {
       if (id === 'poison') throw new SyntaxError('cannot remind')
       await tx.query(INSERT, [`reminded ${id}`])
     }),
@@ -127,6 +127,6 @@ const mailService = service(mail, database, {
 })
 
 export const hotel = system('hotel', {
-  services: [deskService, mailService],
+  services: [lodgingService, mailService],
   external: [external(bank, { stub: new URL('./bank-stub.ts', import.meta.url) })],
 })

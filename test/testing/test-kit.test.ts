@@ -6,14 +6,14 @@ import { after, beforeEach, suite, test } from 'node:test'
 import { override } from 'holdfast'
 import { startTestSystem, stub } from 'holdfast-dev/testing'
 import { bankStub } from './bank-stub.ts'
-import { desk, greeting, hotel, mail } from './system.ts'
+import { lodging, greeting, hotel, mail } from './system.ts'
 
 const principal = { id: 'ada', tenant: 'acme' }
 const booking = { id: 'b1', cents: 100 }
 
 suite('a whole system', async () => {
   const app = await startTestSystem(hotel)
-  const ada = app.client(desk, { principal })
+  const ada = app.client(lodging, { principal })
   const lines = async (service: string): Promise<unknown[]> =>
     (await app.sql(service)`select line from log order by id`).map(({ line }) => line)
   beforeEach(() => app.reset())
@@ -26,7 +26,7 @@ suite('a whole system', async () => {
     assert.equal(await (await app.fetch('/me', { headers })).json(), 'hello ben of beta')
     assert.equal((await app.fetch('/bookings', { method: 'POST', json: booking })).status, 401)
     assert.ok((await app.fetch('/bookings', { method: 'POST', json: booking, headers })).ok)
-    const internal = await app.fetch('/desk/verify', {
+    const internal = await app.fetch('/lodging/verify', {
       method: 'POST',
       json: { id: 'b1' },
       headers,
@@ -35,9 +35,9 @@ suite('a whole system', async () => {
   })
 
   test('a mistyped or undefined principal does not give a client that skips authorization', () => {
-    assert.throws(() => app.client(desk, Object.fromEntries([['user', principal]])), /user/)
+    assert.throws(() => app.client(lodging, Object.fromEntries([['user', principal]])), /user/)
     assert.throws(
-      () => app.client(desk, Object.fromEntries([['principal', undefined]])),
+      () => app.client(lodging, Object.fromEntries([['principal', undefined]])),
       /`principal` is undefined/,
     )
   })
@@ -48,7 +48,7 @@ suite('a whole system', async () => {
     await app.settle()
 
     assert.deepEqual(await lines('mail'), ['booked b1'])
-    assert.deepEqual(await lines('desk'), ['paid b1'])
+    assert.deepEqual(await lines('lodging'), ['paid b1'])
     assert.deepEqual(app.state(bankStub).charged, [100])
   })
 
@@ -65,9 +65,9 @@ suite('a whole system', async () => {
     await assert.rejects(ada.fail({ how: 'throw' }))
     await Promise.all([ada.book(booking), ada.book(booking)])
 
-    assert.deepEqual(app.events(desk.noted), [{ id: 'b1' }])
-    assert.deepEqual(app.events(desk.reminded), [{ id: 'b1' }])
-    assert.ok(app.events(desk.booked)[0]?.at.toISOString().startsWith('2026-01-05T00:00'))
+    assert.deepEqual(app.events(lodging.noted), [{ id: 'b1' }])
+    assert.deepEqual(app.events(lodging.reminded), [{ id: 'b1' }])
+    assert.ok(app.events(lodging.booked)[0]?.at.toISOString().startsWith('2026-01-05T00:00'))
   })
 
   test('advance runs delayed events, schedules and saga timers, each at its time', async () => {
@@ -78,7 +78,7 @@ suite('a whole system', async () => {
     assert.deepEqual(await lines('mail'), ['booked b1', 'reminded b1'])
     await app.advance(new Date('2026-01-09T00:00:00Z'))
 
-    const rows = await app.sql('desk')`
+    const rows = await app.sql('lodging')`
       select concat(to_char(at, 'DD HH24:MI '), line) as line from log order by id`
     assert.deepEqual(
       rows.map(({ line }) => line),
@@ -100,12 +100,14 @@ suite('a whole system', async () => {
     await app.advance('1h')
     await app.reset()
 
-    assert.deepEqual([app.events(desk.booked), app.state(bankStub).charged], [[], []])
+    assert.deepEqual([app.events(lodging.booked), app.state(bankStub).charged], [[], []])
     assert.match(app.now().toISOString(), /^2026-01-05T00:00/)
-    const inserted = await app.sql('desk', 'insert into log (line) values ($1) returning id', ['x'])
+    const inserted = await app.sql('lodging', 'insert into log (line) values ($1) returning id', [
+      'x',
+    ])
     assert.deepEqual(inserted, [{ id: 1 }])
     await ada.book(booking)
-    assert.equal(app.events(desk.booked).length, 1, 'the idempotency key is forgotten')
+    assert.equal(app.events(lodging.booked).length, 1, 'the idempotency key is forgotten')
   })
 
   test('a failing handler or subscriber throws its own error, with its stack', async () => {
@@ -131,9 +133,9 @@ test('one service runs with stubs for the others, and with replaced dependencies
   await using app = await startTestSystem(hotel, {
     stubs: { mail: mailStub },
     overrides: [override(greeting, () => 'hi')],
-    allow: { errors: [{ operation: 'desk.fail', error: /out of range/ }] },
+    allow: { errors: [{ operation: 'lodging.fail', error: /out of range/ }] },
   })
-  const ada = app.client(desk, { principal })
+  const ada = app.client(lodging, { principal })
 
   assert.deepEqual(
     [await ada.verify({ id: 'good' }), await ada.verify({ id: 'bad' })],
@@ -145,17 +147,17 @@ test('one service runs with stubs for the others, and with replaced dependencies
 })
 
 test('a service that does not run discards events, cannot be called, and can be impersonated', async () => {
-  await using app = await startTestSystem(hotel, { only: ['desk'] })
-  const ada = app.client(desk, { principal })
+  await using app = await startTestSystem(hotel, { only: ['lodging'] })
+  const ada = app.client(lodging, { principal })
   await ada.book(booking)
   await app.settle()
   await app.deliver(mail.bounced, { address: 'a' }, { id: 'e1', principal })
   await app.deliver(mail.bounced, { address: 'a' }, { id: 'e1', principal })
 
-  const rows = await app.sql('desk')`select line from log where line like 'bounced%'`
+  const rows = await app.sql('lodging')`select line from log where line like 'bounced%'`
   assert.deepEqual(rows, [{ line: 'bounced a for ada' }])
   await assert.rejects(ada.verify({ id: 'b1' }), /the stub of 'mail' has no handler/)
-  await assert.rejects(app.deliver(desk.reminded, { id: 'b1' }), /no running service subscribes/)
+  await assert.rejects(app.deliver(lodging.reminded, { id: 'b1' }), /no running service subscribes/)
 })
 
 test('wrong options and a failed startup are reported with their cause', async () => {

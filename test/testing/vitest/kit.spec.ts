@@ -5,14 +5,14 @@ import { override } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { bankStub } from '../bank-stub.ts'
-import { desk, greeting, hotel } from '../system.ts'
+import { lodging, greeting, hotel } from '../system.ts'
 
 const createGreeting = vi.fn<() => string>(() => 'hi')
 const app = await startTestSystem(hotel, {
-  only: ['desk'],
+  only: ['lodging'],
   overrides: [override(greeting, createGreeting)],
 })
-const ada = app.client(desk, { principal: { id: 'ada', tenant: 'acme' } })
+const ada = app.client(lodging, { principal: { id: 'ada', tenant: 'acme' } })
 beforeEach(() => app.reset())
 afterEach(() => void vi.useRealTimers())
 afterAll(() => app.stop())
@@ -22,9 +22,9 @@ test.for([1, 2])('a saga runs on a fresh system, run %i', async () => {
   await app.settle()
 
   expect(app.state(bankStub).charged).toEqual([100])
-  expect(app.events(desk.booked)).toStrictEqual([{ id: 'b1', cents: 100, at: expect.any(Date) }])
+  expect(app.events(lodging.booked)).toStrictEqual([{ id: 'b1', cents: 100, at: expect.any(Date) }])
   await app.advance('4d')
-  expect(await app.sql('desk')`select line from log`).toContainEqual({ line: 'ended b1' })
+  expect(await app.sql('lodging')`select line from log`).toContainEqual({ line: 'ended b1' })
 })
 
 test('mocks and fake timers do not disturb the system', async () => {
