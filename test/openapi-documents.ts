@@ -52,5 +52,4 @@ async function measure(path: string): Promise<void> {
   if (!(passed / total >= RATIO_MIN)) process.exitCode = 1
 }
 
-// oxlint-disable-next-line no-await-in-loop -- each type check uses all cores.
 for (const path of paths) await measure(path)

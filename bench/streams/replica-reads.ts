@@ -33,7 +33,6 @@ function subject(name: string, query: string, role: Role): Subject {
         registers.routes.length = 0
         const startedMs = performance.now()
         for (let done = 0; done < count; done += 1)
-          // oxlint-disable-next-line no-await-in-loop -- latency is measured without concurrency.
           await registers.call(session ?? {}, `store/${query}`, 'name')
         const durationMs = performance.now() - startedMs
         const served = registers.routes.filter(({ replica }) => replica !== undefined).length

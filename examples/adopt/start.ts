@@ -12,9 +12,7 @@ const MODES = ['healthy', 'unresponsive', 'lossy', 'malformed'] as const
 
 const carrier = await startCarrier(4000)
 for (const [index, [name, serve]] of Object.entries(frameworks).entries()) {
-  // oxlint-disable-next-line no-await-in-loop -- keeps the output in order.
   const withEdge = await serve(shippingWithEdge(carrier.origin), 4001 + index)
-  // oxlint-disable-next-line no-await-in-loop -- keeps the output in order.
   const withFetch = await serve(shippingWithFetch(carrier.origin), 4011 + index)
   console.log(
     `${name.padEnd(8)} with an edge ${withEdge.origin}   with plain fetch ${withFetch.origin}`,

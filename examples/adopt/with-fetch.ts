@@ -22,7 +22,6 @@ export function shippingWithFetch(origin: string, send: typeof fetch = fetch): S
     async ship(shipment: Shipment): Promise<{ readonly parcelId: string }> {
       for (let attempt = 1; ; attempt += 1) {
         try {
-          // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
           return await postShipment(`${origin}/parcels`, shipment, send)
         } catch (error) {
           if (attempt === MAX_ATTEMPTS) throw error

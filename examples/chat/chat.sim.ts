@@ -24,7 +24,6 @@ export const scenario: Scenario = {
     observed = { acknowledged: new Set(), orderingError: '' }
     await w.concurrently(USERS, async (n) => {
       for (let message = 0; message < MESSAGES; message += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- a user writes one message at a time.
         await reply(w, n, `p${n}-${message}`)
       }
     })

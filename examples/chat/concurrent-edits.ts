@@ -20,7 +20,6 @@ export const concurrentEdits = {
     await w.retryUntilResolved(() => w.client(berlin).write.outcome(message))
     await w.concurrently(SITES.length, async (n) => {
       for (let count = 0; count < EDITS; count += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- a user makes one edit at a time.
         await edit(w, SITES[n] ?? berlin, `edit ${n}-${count}`)
       }
     })
@@ -33,7 +32,6 @@ export const concurrentEdits = {
         .toSorted()
         .join(', ')
       for (const name of ['berlin', 'lima', 'tokyo']) {
-        // oxlint-disable-next-line no-await-in-loop -- the first difference ends the check.
         const [row] = await sql(name, 'select versions from edits')
         const { values } = editedBody.read(editedBody.parse(row?.['versions'] ?? editedBody.empty))
         const shown = values.toSorted().join(', ')

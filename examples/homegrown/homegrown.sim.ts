@@ -79,13 +79,11 @@ export const scenario: Scenario = createScenario({
 /** Retries an order until it is acknowledged. Reusing the idempotency key should make this safe. */
 async function placeOrder(w: WorkloadContext, n: number): Promise<void> {
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     const orderId = await tryToOrder(w, n)
     if (orderId !== undefined) {
       acknowledged.add(orderId)
       return
     }
-    // oxlint-disable-next-line no-await-in-loop -- waits between attempts.
     await w.sleep('200ms')
   }
 }

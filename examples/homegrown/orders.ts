@@ -62,11 +62,9 @@ async function sendOutbox(): Promise<void> {
   )
   for (const { id, order_id: orderId } of rows) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- rows are sent in order.
       await pay(orderId)
     } catch {
       // Release the row so that the next poll retries it.
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       await pool.query('update outbox set sent_at = null where id = $1', [id])
     }
   }

@@ -175,14 +175,12 @@ async function restock(w: WorkloadContext): Promise<void> {
 async function move(w: WorkloadContext): Promise<void> {
   const customer = w.client(profiles, { principal: { id: 'customer-0', isStaff: false } })
   for (const address of ['1 Old Road', '2 New Street', '3 High Street']) {
-    /* oxlint-disable no-await-in-loop -- A customer makes one request at a time. */
     await customer.update.outcome(
       { name: 'Ada', address },
       { idempotencyKey: address.replaceAll(' ', '-') },
     )
     await customer.get.outcome({})
     await w.sleep(RETRY_DELAY)
-    /* oxlint-enable no-await-in-loop */
   }
 }
 

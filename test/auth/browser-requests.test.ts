@@ -65,7 +65,6 @@ async function flood(headersOf: (index: number) => Record<string, string>): Prom
   const { send } = await start()
   const statuses: number[] = []
   for (let index = 0; index <= 100; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the budget is charged when a check has failed.
     statuses.push((await send('GET /me', headersOf(index))).status)
   }
   return statuses.slice(-2)

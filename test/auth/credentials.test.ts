@@ -143,7 +143,6 @@ test('A2: a flood of invalid keys is verified 100 times, and active users are un
 
   const statuses: number[] = []
   for (let index = 0; index < 300; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the budget is charged when a check has failed.
     const responses = await Promise.all([send('GET /me', bearer(`k${index}`)), send('GET /me')])
     statuses.push(responses[0].status)
   }

@@ -155,7 +155,6 @@ async function sendAs(
   const responses: unknown[] = []
   for (const user of users) {
     const headers = { 'idempotency-key': 'k', ...(user === '' ? {} : bearer(user)) }
-    // oxlint-disable-next-line no-await-in-loop -- the order determines which request runs first.
     const { status, text } = await send(route, headers)
     responses.push(status === 200 ? JSON.parse(text) : status)
   }
@@ -177,7 +176,6 @@ for (const engine of engines) {
     const users = Array.from({ length: 16 }, (_, index) => `u${index % 8}`)
 
     for (const route of ['POST /chosen', 'GET /cached']) {
-      // oxlint-disable-next-line no-await-in-loop -- one route at a time.
       const responses = await Promise.all(
         users.map(async (id) => send(route, { 'idempotency-key': 'k', ...bearer(`a/${id}`) })),
       )

@@ -66,7 +66,6 @@ export async function assertNoLeaksSince(
   }
   const untilMs = performance.now() + closeMsMax
   // The pause is itself a timer, but it has fired by the time of the next check.
-  // oxlint-disable-next-line no-await-in-loop -- polling.
   while (findLeaks().length > 0 && performance.now() < untilMs) await pause(20)
   assert.deepEqual(findLeaks(), [], 'leaked resources keep the process alive')
 }

@@ -79,13 +79,10 @@ export async function waitUntilReady(
   getOutput: () => string = () => '',
 ): Promise<void> {
   for (let tries = 0; tries < READY_TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- polling.
     const response = await fetch(`${origin}/readyz`).catch(() => undefined)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await response?.body?.cancel()
     if (response?.ok) return
     assert.equal(process?.exitCode, null, `the process exited during startup:\n${getOutput()}`)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await pause(100)
   }
   assert.fail(`the process was not ready in time:\n${getOutput()}`)

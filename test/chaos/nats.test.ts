@@ -93,9 +93,7 @@ class Producer {
       this.#emitted += 1
       const n = this.#emitted
       const steps = Array.from({ length: KEYS }, (_, key) => ({ key: `k${key}`, n }))
-      // oxlint-disable-next-line no-await-in-loop -- the transactions are sequential.
       await this.#rig.emit('placed', steps)
-      // oxlint-disable-next-line no-await-in-loop -- limits the CPU load.
       await pause(EMIT_INTERVAL_MS)
     }
   }

@@ -95,7 +95,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     const endMs = performance.now() + forMs
     while (performance.now() < endMs) {
       const startMs = performance.now()
-      // oxlint-disable-next-line no-await-in-loop -- the requests are sequential.
       const response = await network.send(listener.origin, {
         method: 'POST',
         path: '/payments/authorize',
@@ -107,7 +106,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
       })
       assert.equal(response.status, 201, Buffer.from(response.body).toString())
       latencies.push(performance.now() - startMs)
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       await sleep(20)
     }
     return latencies
@@ -115,7 +113,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
 
   async function waitUntilIdle(): Promise<void> {
     for (let attempt = 0; attempt < 100 && shop.inFlight() > 0; attempt += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- polling.
       await sleep(20)
     }
     assert.equal(shop.inFlight(), 0)

@@ -49,6 +49,5 @@ async function runEntry(entry: Entry): Promise<EntryResult> {
 const [group = '', ...names] = process.argv.slice(2)
 for (const entry of await loadGroup(group)) {
   if (names.length > 0 && !names.includes(entry.name)) continue
-  // oxlint-disable-next-line no-await-in-loop -- a process runs one simulation at a time.
   console.log(JSON.stringify(await runEntry(entry)))
 }

@@ -64,7 +64,6 @@ async function withShop(
 /** Polls until the condition holds, and fails after `CLIENT_TIMEOUT_MS`. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   const timeout = AbortSignal.timeout(CLIENT_TIMEOUT_MS)
-  // oxlint-disable-next-line no-await-in-loop -- each check follows the previous one.
   while (!(await condition())) await sleep(10, undefined, { signal: timeout })
 }
 

@@ -71,7 +71,6 @@ test('M2, M3: a message goes to one consumer at a time and is redelivered before
   const { signal } = new AbortController()
   try {
     for (const id of ['first', 'second']) {
-      // oxlint-disable-next-line no-await-in-loop -- the order matters.
       await one.put(queue, { id, type: 'text/plain', body: Buffer.from(id) })
     }
 
@@ -96,7 +95,6 @@ test('S2: a server that can lose acknowledged messages is rejected as misconfigu
     [['--maxmemory', '50mb', '--maxmemory-policy', 'allkeys-lru'], /evicts data when it is full/],
   ] as const
   for (const [settings, expectedMessage] of lossyConfigs) {
-    // oxlint-disable no-await-in-loop -- the servers run one at a time.
     const lossyServer = await RedisServer.start(settings)
     try {
       const failure = await failureOfStart(redis({ url: lossyServer.url }))
@@ -106,7 +104,6 @@ test('S2: a server that can lose acknowledged messages is rejected as misconfigu
     } finally {
       await lossyServer.stop()
     }
-    // oxlint-enable no-await-in-loop
   }
 })
 

@@ -139,7 +139,6 @@ async function start(
     )
   const untilBlocked = async (): Promise<void> => {
     const waiting = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
-    // oxlint-disable-next-line no-await-in-loop -- polling.
     while ((await database.query(waiting)).rowCount === 0) await sleep(10)
   }
   return { database, hooks, outputs, downstream, send, entries, untilBlocked }
@@ -363,7 +362,6 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
         }
 
         for (let round = 0; round < 15; round += 1) {
-          // oxlint-disable-next-line no-await-in-loop -- each round is one race.
           await Promise.all([
             race(`r${round}`, ['reserve', 'release', 'reserve', 'release']),
             race(`b${round}`, ['book', 'unbook', 'book', 'unbook']),

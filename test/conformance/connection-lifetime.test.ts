@@ -38,7 +38,6 @@ for (const transport of ['http', 'mux'] as const) {
     for (let n = 0; n < 300; n += 1) {
       // Leading zeros in the port produce distinct origins that all reach the same listener.
       const origin = `http://${HOST}:${'0'.repeat(n)}${port}`
-      // oxlint-disable-next-line no-await-in-loop -- this simulates successive deployments.
       statuses.push((await network.send(origin, { ...request, transport })).status)
     }
 
@@ -64,10 +63,8 @@ test('http: a connection is not reused after five minutes, because the instances
 
   for (const atMs of [1, 200_000, 302_000]) {
     mock.timers.setTime(atMs)
-    // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
     await network.send(origin, request)
     // The connection returns to the pool one event-loop iteration after the response.
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await settle()
     counts.push(connections)
   }

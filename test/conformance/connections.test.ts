@@ -35,9 +35,7 @@ async function startServer(
 test('sequential calls reuse their connections', async () => {
   await using listener = await startServer('HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n')
 
-  for (let call = 0; call < 5; call += 1)
-    // oxlint-disable-next-line no-await-in-loop -- this tests sequential calls.
-    assert.equal((await send(listener.origin)).status, 200)
+  for (let call = 0; call < 5; call += 1) assert.equal((await send(listener.origin)).status, 200)
 
   // A connection may not be back in the pool yet when the next call starts.
   assert.ok(listener.connections() <= 2, `${listener.connections()} connections`)

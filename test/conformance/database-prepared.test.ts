@@ -124,7 +124,6 @@ test('a parameter that cannot be converted commits nothing, and leaves the state
   await database.transaction(bounds, async (tx) => {
     for (const a of [1, invalid, 3]) {
       const insert = async () => ({ keep: true, value: await tx.query(text, [a]) })
-      // oxlint-disable-next-line no-await-in-loop -- one savepoint at a time.
       await tx.savepoint(insert).catch(() => undefined)
     }
   })

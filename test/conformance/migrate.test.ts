@@ -253,11 +253,9 @@ testOnEachEngine(
     ]
 
     for (const sql of scripts) {
-      // oxlint-disable-next-line no-await-in-loop -- Each attempt stands for one start.
       const error = await migrate(database, [table, { number: 2, name: 'cents', sql }]).catch(
         (cause: unknown) => cause,
       )
-      // oxlint-disable-next-line no-await-in-loop -- As above.
       assert.deepEqual((await database.query('table price')).rows, [{ cents: 1 }])
       assert.ok(failsWith('HF_MIGRATION_INVALID', /ends its transaction/)(error))
     }

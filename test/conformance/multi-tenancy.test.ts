@@ -57,7 +57,6 @@ async function start(t: TestContext, system = notesSystem()): Promise<Running> {
 }
 
 async function until(isDone: () => Promise<boolean>): Promise<void> {
-  // oxlint-disable-next-line no-await-in-loop -- polling.
   while (!(await isDone())) await sleep(50)
 }
 

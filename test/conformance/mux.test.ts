@@ -314,7 +314,6 @@ test('a mux connection is replaced at its maximum age, and its in-flight calls c
 
   // The first call starts a new upgrade. Calls use the old connection until it completes.
   let last = await channel.send(muxRequest())
-  // oxlint-disable-next-line no-await-in-loop -- repeat until the new connection is used.
   while (last.status === 200) last = await channel.send(muxRequest())
   end()
 
@@ -338,7 +337,6 @@ test('a rejected upgrade is remembered for exactly one minute', async () => {
   const counts: number[] = []
   for (const ms of [0, 59_999, 1]) {
     advance(ms)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     await channel.send(muxRequest())
     counts.push(requests)
   }
@@ -352,7 +350,6 @@ test('h2c and WebSocket upgrade requests get an ordinary HTTP response', async (
   await using peer = await startListener(echo)
 
   for (const upgrade of ['h2c', 'websocket']) {
-    // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
     const received = await sendRaw(
       peer.origin,
       `GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade, close\r\nupgrade: ${upgrade}\r\n\r\n`,

@@ -129,7 +129,6 @@ describe('stream replicas', () => {
 
       const seen = [await next()]
       while (seen.at(-1) !== 'c') {
-        // oxlint-disable-next-line no-await-in-loop -- messages are read in order.
         seen.push(await next())
       }
       assert.deepEqual(
@@ -153,7 +152,6 @@ describe('stream replicas', () => {
     const write = async (partition: number): Promise<void> => {
       for (const id of ids) {
         const message = { id, type: 'text/plain', body: Buffer.from(id) }
-        // oxlint-disable-next-line no-await-in-loop -- messages are written in order.
         await waitUntil(`the stream accepts message ${id}`, async () => {
           try {
             await queues.put({ edge: EDGE, partition }, message, PUT_MS_MAX)
@@ -168,7 +166,6 @@ describe('stream replicas', () => {
     }
     const read = async (part: number): Promise<string[]> => {
       const seen: string[] = []
-      // oxlint-disable-next-line no-await-in-loop -- messages are read in order.
       while (seen.length < messageCount) seen.push(await consumeNext(queues, part))
       return seen
     }

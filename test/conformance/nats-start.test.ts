@@ -40,9 +40,7 @@ async function takeFirstMessage(connection: NatsConnection, stream: string): Pro
   const client = jetstream(connection)
   for (;;) {
     for (let part = 0; part < PARTITIONS; part += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- partitions are polled in turn.
       const consumer = await client.consumers.get(stream, `part-${part}`)
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       const found = await consumer.next({ expires: 1_000 })
       if (found !== null) return found
     }
@@ -220,7 +218,6 @@ describe('NATS startup and recovery', () => {
       // delivered.
       await manager.consumers.update(name, `part-${part}`, { max_ack_pending: 5 })
       for (const n of [2, 3]) {
-        // oxlint-disable-next-line no-await-in-loop -- each event needs its own broker message.
         await rig.emit('placed', [{ key: 'a', n }])
       }
 

@@ -25,7 +25,6 @@ for (const engine of engines) {
     const waits: number[] = []
 
     for (let count = 0; count < 5; count += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
       waits.push(await takeQuota(database, request, 5_000))
     }
     const other = await takeQuota(database, { ...request, caller: 'shop' }, 5_000)

@@ -37,7 +37,6 @@ async function sendCharges(
       JSON.stringify({ ...charge, orderId: `${transport}${count}` }),
     )
     const headers = { 'content-type': 'application/json', 'holdfast-caller': 'shop' }
-    // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
     responses.push(await http.send(listener.origin, muxRequest({ transport, headers, body })))
   }
   await listener.close()

@@ -21,7 +21,6 @@ for (const transport of ['http', 'mux'] as const) {
     })
 
     for (const text of ['{"n":1}', '{"n":2}']) {
-      // oxlint-disable-next-line no-await-in-loop -- the second request reuses the connection.
       const { body } = await http.send(
         listener.origin,
         muxRequest({ transport, body: Buffer.from(text) }),

@@ -162,7 +162,6 @@ test('a webhook whose tenant is not found fails, and takes effect when it is red
   await using shop = await start({ webhooks })
 
   for (const customer of ['cus_new', 'throws', 'tenantless', 'empty'])
-    // oxlint-disable-next-line no-await-in-loop -- The requests share an event ID.
     assert.equal(await shop.deliver('e1', customer), 500, customer)
   assert.ok(shop.hasLogged('tenancy.webhooks.paid returned no principal'))
   await shop.db.query(`update invoice set customer = 'cus_new' where tenant = 'b'`)

@@ -41,7 +41,6 @@ test('1: a slot is released when the work finishes, not when the caller stops wa
   const calls: Promise<AnyOutcome>[] = []
   for (let wave = 0; wave < 6; wave += 1) {
     calls.push(wrapped.balance.outcome(account), wrapped.balance.outcome(account))
-    // oxlint-disable-next-line no-await-in-loop -- the waves must be sequential.
     await world.advance(150)
   }
   await world.run(Promise.all(calls))

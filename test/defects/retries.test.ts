@@ -110,9 +110,7 @@ test("13: `Retry-After` is honored in full and is not capped at the client's max
   const paymentsEdge = edge(payments, { only: 'all', deadline: '1s' })
 
   for (let second = 0; second < 125; second += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one call per second.
     await world.run(call.outcome(paymentsEdge.balance, account))
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await world.advance(1_000)
   }
 

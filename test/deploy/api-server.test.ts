@@ -20,7 +20,6 @@ after(() => server[Symbol.asyncDispose]())
 /** cert-manager is not available, so the server cannot validate its resources. */
 async function applyAll(all: readonly Manifest[]): Promise<void> {
   for (const manifest of all.filter(({ apiVersion }) => !apiVersion.startsWith('cert-manager'))) {
-    // oxlint-disable-next-line no-await-in-loop -- the order matters.
     const { status, body, warnings } = await server.apply(manifest)
     assert.ok(status === 200 || status === 201, body)
     assert.deepEqual(warnings, [])

@@ -181,7 +181,6 @@ for (const engine of engines) {
       const first = deliver([message(1), message(2)])
       await started.promise
       const second = deliver([message(1), message(2), message(3)])
-      // oxlint-disable-next-line no-await-in-loop -- until the second delivery waits for the first.
       while ((await database.query(lockWaits)).rowCount === 0) continue
       mayEnd.resolve()
       await Promise.all([first, second])

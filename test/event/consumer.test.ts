@@ -340,7 +340,6 @@ for (const engine of engines) {
       const first = post(serviceContext, placed)
       await started.promise
       const second = post(serviceContext, placed)
-      // oxlint-disable-next-line no-await-in-loop -- polls until the second delivery waits for the first one's inbox row.
       while ((await database.query(WAITING_FOR_LOCK)).rowCount === 0) continue
       mayEnd.resolve()
       const responses = await Promise.all([first, second])

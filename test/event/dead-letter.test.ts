@@ -118,7 +118,6 @@ for (const engine of engines) {
         // An expired event may have been consumed by an earlier attempt whose response was lost.
         [redrive, 'HF_EVENT_EXPIRED: 10 days old', 0],
       ] as const) {
-        // oxlint-disable no-await-in-loop -- the cases share one database.
         await clear(database)
         const id = await createDeadLetter()
         await database.query(
@@ -133,7 +132,6 @@ for (const engine of engines) {
 
         const { rows } = await database.query(`select 1 from hf.outbox where headers ? 'since'`)
         assert.equal(rows.length, expected, error)
-        // oxlint-enable no-await-in-loop
       }
     })
 
@@ -158,7 +156,6 @@ for (const engine of engines) {
 
     test('Q2: a dead letter blocks its key, unless the subscription sets onDeadLetter to skip', async () => {
       for (const onDeadLetter of ['block', 'skip'] as const) {
-        // oxlint-disable no-await-in-loop -- the cases share one database.
         await clear(database)
         await createDeadLetter()
         const world = manualWorld()
@@ -182,7 +179,6 @@ for (const engine of engines) {
 
         const placed = sentSteps(broker, EDGE).filter(({ n }) => n < 9)
         assert.deepEqual(placed, onDeadLetter === 'block' ? [] : numberedSteps('k', 3).slice(1))
-        // oxlint-enable no-await-in-loop
       }
     })
   })

@@ -22,13 +22,11 @@ const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const databases = new Map<string, Database>()
 const environment: Record<string, string> = { HOLDFAST_SHARDS_CART: 'a' }
 for (const service of market.services) {
-  // oxlint-disable no-await-in-loop -- one database after the other.
   const url = await freshPostgresUrl()
   const database = openDatabase(connectPostgres({ url }), world)
   await migrate(database, await readMigrations(service))
   environment[`DATABASE_URL_${service.name.toUpperCase()}`] = url
   databases.set(service.name, database)
-  // oxlint-enable no-await-in-loop
 }
 after(() => Promise.all([...databases.values()].map((each) => each.close())))
 
@@ -93,7 +91,6 @@ test('if no service has ever run, nothing is created and the error names the set
   const unmigrated = { DATABASE_URL_ORDERS: await freshPostgresUrl(), HOLDFAST_SERVICES: 'orders' }
 
   for (const variables of [{ HOLDFAST_DIR: folder }, { HOLDFAST_DIR: folder, ...unmigrated }]) {
-    // oxlint-disable-next-line no-await-in-loop -- the commands share a folder.
     const { code, errors } = await runCli(['dead-letters', 'list', 'examples/market'], variables)
 
     assert.notEqual(code, 0)

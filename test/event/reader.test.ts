@@ -138,7 +138,6 @@ for (const engine of engines) {
         ["clock_timestamp() - interval '1 minute'", "'no'"],
         ["'-infinity'", 'null'],
       ]) {
-        // oxlint-disable no-await-in-loop -- the cases share one database.
         await clear(database)
         await write(['a', 'a'])
         await database.query(
@@ -152,7 +151,6 @@ for (const engine of engines) {
         const next = await read(first, 1)
 
         assert.deepEqual([idsOf(first), idsOf(next)], [['m1'], ['m0']])
-        // oxlint-enable no-await-in-loop
       }
     })
 

@@ -93,7 +93,6 @@ for (const engine of engines) {
       // crash.
       for (let crashes = 0; crashes < 13; crashes += 1) {
         assert.deepEqual(await listDeadLetters(database, { edge: EDGE }), [])
-        // oxlint-disable-next-line no-await-in-loop -- each process starts after the previous one crashes.
         await relays.runUntilCrash(({ edge, payload }) => edge === EDGE && isPoison(payload))
       }
 

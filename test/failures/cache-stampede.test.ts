@@ -39,9 +39,7 @@ async function sendWaves(mode: CallMode | 'naive cache'): Promise<{
           await world.request('page', { method: 'POST', path: '/page/count', body })
           if (wave > 0) durationsMs.push(performance.now() - startMs)
         }
-        // oxlint-disable-next-line no-await-in-loop -- waves are sequential.
         await Promise.all(Array.from({ length: CLIENTS }, send))
-        // oxlint-disable-next-line no-await-in-loop -- waits for the entry to expire.
         await world.sleep('2s')
       }
     },

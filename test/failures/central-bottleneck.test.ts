@@ -120,7 +120,6 @@ async function countSales(shop: (name: string) => Service): Promise<readonly [nu
       for (const index of [0, 1] as const) {
         isStopped = index === 1
         for (const name of SHOPS) {
-          // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
           const outcome = await world.client(shopContract(name)).sell.outcome({ sku: 'plum' })
           if (outcome.kind === 'ok' && outcome.value.cents === 30) sold[index] += 1
         }

@@ -65,7 +65,6 @@ async function runCalls(
   })
   const results: CallResult[] = []
   for (let n = 0; n < 10; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- calls are sequential.
     const { kind } = await world.run(call.outcome(pay.balance, { account: `a${n}` }))
     results.push({ kind, atMs: world.clock.monotonicMs() })
   }

@@ -77,7 +77,6 @@ async function measureAvailability(chain: System): Promise<number> {
     },
     workload: async (world) => {
       for (let down = 0; down < 2 ** SERVICES; down += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- each request needs an idle system.
         const { status } = await world.request('s0', { path: `/s0?down=${down}` })
         if (status === 200) availability += probabilityOf(down)
       }

@@ -84,12 +84,10 @@ async function withdrawUntilResolved(
     body: { id: `${n}.${owner}`, account: `a${n}`, cents: 60 },
   }
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const response = await world
       .request('accounts', { ...request, deadline: '1s' })
       .catch(() => undefined)
     if (response !== undefined && response.status < 500) return
-    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
     await world.sleep('200ms')
   }
   assert.fail(`No definite response after ${MAX_ATTEMPTS} attempts.`)

@@ -24,11 +24,9 @@ async function simulateSale(levels: Parameters<typeof buildTicketShop>[0]) {
     workload: async (w) => {
       const [office, visitor] = [w.client(tickets), w.client(tickets)]
       for (let n = 0; n < 2 * SEATS; n += 1) {
-        /* oxlint-disable no-await-in-loop -- The box office serves one customer at a time. */
         if ((await office.sold({})) < SEATS) await office.sell({ id: `t${n}` })
         await Promise.all([1, 2, 3, 4].map(async () => visitor.poster({})))
         await w.sleep('200ms')
-        /* oxlint-enable no-await-in-loop */
         reads.all += 5
       }
     },

@@ -28,10 +28,8 @@ async function loadWhileCatalogHangs(
     workload: async (world) => {
       const show = world.client(orders)[page]
       for (let n = 0; n < BOOKS; n += 1) {
-        // oxlint-disable no-await-in-loop -- books are added in sequence.
         await world.client(catalog).rename({ isbn: `i${n}`, title: `title ${n}` })
         await world.client(orders).buy({ id: `o${n}`, customer: 'c', isbn: `i${n}` })
-        // oxlint-enable no-await-in-loop
       }
       await world.sleep('1s')
       disk.hangs = true

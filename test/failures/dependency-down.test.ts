@@ -39,7 +39,6 @@ async function measurePage(mode: CallMode): Promise<PageStats> {
       for (let n = 0; n < CLIENTS; n += 1) {
         const startMs = performance.now()
         const body = { sku: `s${n}` }
-        // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         const response = await world.request('page', { method: 'POST', path: '/page/count', body })
         if (response.status === 200) successes += 1
         durationsMs.push(performance.now() - startMs)

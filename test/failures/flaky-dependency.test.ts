@@ -27,14 +27,12 @@ async function measurePage(
     workload: async (world) => {
       for (let n = 0; n < CLIENTS; n += 1) {
         const body = { sku: `s${n}` }
-        // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         const { status } = await world.request('page', {
           method: 'POST',
           path: '/page/count',
           body,
         })
         if (status === 200) successes += 1
-        // oxlint-disable-next-line no-await-in-loop -- spreads the requests over a minute.
         await world.sleep('600ms')
       }
     },

@@ -37,7 +37,6 @@ const toStock = edge(stock, { deadline: '2s', ops: { count: { maxAttempts: 1 } }
 async function countSequentially(getCount: GetCount): Promise<number> {
   let sum = 0
   for (let n = 0; n < CALLS; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- sequential calls are the failure under test.
     sum += (await getCount(`s${n}`)).count
   }
   return sum

@@ -43,9 +43,7 @@ async function simulateCrawl(quota?: Parameters<typeof pageWithQuota>[0]): Promi
   }
   const visit = async (world: WorkloadContext): Promise<void> => {
     for (let n = 0; n < REQUESTS; n += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the shop sends one request at a time.
       if ((await send(world, 'shop', `s${n}`)).status === 200) shopServed += 1
-      // oxlint-disable-next-line no-await-in-loop -- spreads the requests over the crawl.
       await world.sleep('50ms')
     }
   }

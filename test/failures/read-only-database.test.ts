@@ -27,7 +27,6 @@ describe('a database that becomes read-only', () => {
     order: (typeof ORDERS)[number],
   ): ReturnType<TestHost['send']> => {
     let response = await authorize(order)
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     for (let attempt = 1; response.status === 503 && attempt < 5; attempt += 1)
       response = await authorize(order)
     return response

@@ -31,7 +31,6 @@ async function countUpstreamRequests(
     workload: async (world) => {
       for (let n = 0; n < customers; n += 1) {
         const body = { sku: `s${n}` }
-        // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         await world.request('page', { method: 'POST', path: '/page/count', body })
       }
     },

@@ -60,7 +60,6 @@ async function measureSuccessRates(createCall: CreateCall): Promise<readonly num
         }
         for (let atMs = 0; atMs < END_MS; atMs += INTERVAL_MS) {
           callers.push(countCall(Math.floor(atMs / 1_000)))
-          // oxlint-disable-next-line no-await-in-loop -- callers arrive at a steady rate.
           await world.sleep(`${INTERVAL_MS}ms`)
         }
         await Promise.all(callers)
@@ -74,7 +73,6 @@ async function measureSuccessRates(createCall: CreateCall): Promise<readonly num
 const callNaively: CreateCall = (world) => async () => {
   for (let attempt = 1; attempt <= 3; attempt += 1) {
     const request = { method: 'POST', path: '/stock/count', body: { sku: 's' } }
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const response = await world
       .request('stock', { ...request, deadline: `${TIMEOUT_MS}ms` })
       .catch(() => undefined)

@@ -2,7 +2,6 @@
  * C6: a replica serves old data after the user's own write. The history checkers judge every level
  * on a real primary with a delayed and a paused replica, and after a promotion that loses writes.
  */
-// oxlint-disable no-await-in-loop -- a session makes one request at a time.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkSessions, type SessionEntry } from '../../packages/dev/src/check/index.ts'

@@ -60,7 +60,6 @@ async function measureSuccessRates(
   }
   for (let atMs = 0; atMs < END_MS; atMs += INTERVAL_MS) {
     calls.push(send(Math.floor(atMs / 10_000)))
-    // oxlint-disable-next-line no-await-in-loop -- callers arrive at a steady rate.
     await world.advance(INTERVAL_MS)
   }
   await world.run(Promise.all(calls))

@@ -77,9 +77,7 @@ test('the bytes on a mux connection match the golden file', async () => {
   const parts: string[] = []
   for (const [name, runExchange] of Object.entries(exchanges)) {
     const pair = new MuxPair(echo)
-    // oxlint-disable-next-line no-await-in-loop -- the exchanges run in order.
     await pair.flush()
-    // oxlint-disable-next-line no-await-in-loop -- the exchanges run in order.
     await runExchange(pair)
     parts.push(
       `# ${name}`,

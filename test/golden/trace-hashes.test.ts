@@ -16,12 +16,10 @@ const MULTI_INSTANCE_SEEDS = [1, 2, 3, 4]
 test('simulation runs produce the recorded trace hashes', async () => {
   const actual: string[] = []
   for (const seed of SINGLE_INSTANCE_SEEDS) {
-    // oxlint-disable-next-line no-await-in-loop -- a process runs one simulation at a time.
     const { traceHash, events } = await runForHash([seed])
     actual.push(`seed ${seed}: ${events} events, ${traceHash}`)
   }
   for (const seed of MULTI_INSTANCE_SEEDS) {
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     const { traceHash, events } = await runForHash([seed], { isMultiInstance: true })
     actual.push(`seed ${seed}, several instances: ${events} events, ${traceHash}`)
   }

@@ -12,7 +12,6 @@ export async function runBaseline(only: readonly string[], seeds: number): Promi
   const folders = new Set(bugs.map(({ folder }) => folder))
   for (const folder of only.length === 0 ? folders : only) {
     const path = fileURLToPath(new URL(`../../${folder}`, import.meta.url))
-    // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
     const failed = await collectFailures(path, seeds)
     if (failed.length > 0) process.exitCode = 1
     console.log(`${failed.length === 0 ? '✓' : '✗'} ${folder}  ${seeds} seeds`)
@@ -24,7 +23,6 @@ async function collectFailures(path: string, seeds: number): Promise<readonly st
   const { system, scenario } = await loadTarget(path)
   const failed: string[] = []
   for (let seed = 1; seed <= seeds; seed += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- as above; this also bounds memory use.
     const [result] = await simulateEach(system, {
       ...scenario,
       seeds: [seed],

@@ -91,7 +91,6 @@ async function findBug(name: string): Promise<SearchResult> {
 
 async function findFirstViolation(run: RunSeeds): Promise<Violation | undefined> {
   for (let seed = 1; cpuSeconds() < CPU_SECONDS_MAX; seed += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
     const [violation] = await run([seed])
     if (violation === undefined) continue
     if (!SETUP_VIOLATIONS.has(violation.kind)) return violation

@@ -49,7 +49,6 @@ async function main(): Promise<void> {
   const unknown = positionals.find((name) => !known.has(name))
   if (unknown !== undefined) throw new Error(`unknown bug '${unknown}'`)
   for (const name of positionals.length === 0 ? known : positionals) {
-    // oxlint-disable-next-line no-await-in-loop -- one at a time, because CPU time is measured.
     const result = await searchForBug(name)
     if (!isFoundAndShrunk(result)) process.exitCode = 1
     console.log(values.json === true ? JSON.stringify(result) : formatResult(result))

@@ -43,7 +43,6 @@ async function isKilled(mutant: Mutant): Promise<boolean> {
 const selected = argv.slice(2)
 for (const mutant of mutants) {
   if (selected.length > 0 && !selected.includes(mutant.number)) continue
-  // oxlint-disable-next-line no-await-in-loop -- mutants run one at a time.
   const killed = await isKilled(mutant)
   if (!killed) process.exitCode = 1
   console.log(

@@ -119,10 +119,8 @@ test('D1: a failed round leaves neither rows nor a cursor, and the next process 
     })
 
   for (const last of [3, 5]) {
-    // oxlint-disable no-await-in-loop -- one process after the other.
     await using _ = await startHost(url, countTo(last))
     await waitFor('the lines are written', async () => (await lines(url)).length >= last)
-    // oxlint-enable no-await-in-loop
   }
 
   assert.deepEqual(await lines(url), [1, 2, 3, 4, 5])

@@ -92,7 +92,6 @@ function randomSystem(seed: number, onWait: WaitListener): System {
             try {
               for (const each of edges) {
                 // The map assumes that calls are sequential.
-                // oxlint-disable-next-line no-await-in-loop
                 await call(each.get, input)
               }
             } finally {
@@ -171,7 +170,6 @@ test('with injected faults, waits, requests and retries stay within the bounds o
       waits.set(name, Math.max(waits.get(name) ?? 0, durationMs)),
     )
     const map = buildMap(generated)
-    // oxlint-disable-next-line no-await-in-loop -- one simulation at a time in one process.
     const result = await run(generated, { seeds: [seed], faults, workload: createWorkload(40) })
 
     retried += countRetried(result)
@@ -271,7 +269,6 @@ test('the availability on the map matches the result of trying every combination
     const stores = generated.services.map(({ name }) => [`db(${name})`, 1] as const)
     const map = buildMap(generated, { availability: Object.fromEntries([...up, ...stores]) })
     let successRate = 0
-    // oxlint-disable-next-line no-await-in-loop -- one simulation at a time in one process.
     await run(generated, {
       seeds: [seed],
       faults: [],
@@ -284,7 +281,6 @@ test('the availability on the map matches the result of trying every combination
       workload: async (w) => {
         for (let down = 0; down < 2 ** up.size; down += 1) {
           // Sequential, so that the requests do not add load to each other.
-          // oxlint-disable-next-line no-await-in-loop
           const { status } = await w.request('s0', { path: `/s0?down=${down}`, deadline: '60s' })
           if (status === 200) successRate += outageProbability([...up.values()], down)
         }

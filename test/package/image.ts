@@ -110,7 +110,6 @@ async function build(context: string): Promise<Stage> {
     assert.ok(stage !== undefined)
     const source = stages.get(/--from=(\S+)/.exec(line)?.[1] ?? 'context')?.project.folder
     if (instruction === 'COPY') copy(source ?? context, args, stage.project.folder)
-    // oxlint-disable-next-line no-await-in-loop -- instructions run in order.
     else if (instruction === 'RUN') await stage.project.run(text.replace(/^--mount=\S+ /, ''))
     else if (instruction === 'ENV')
       Object.assign(stage.env, Object.fromEntries(args.map((each) => each.split('='))))

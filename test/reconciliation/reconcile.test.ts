@@ -21,7 +21,6 @@ describe('reconciliation', { concurrency: 3 }, () => {
     const write = async (writer: number): Promise<void> => {
       // oxlint-disable-next-line no-unmodified-loop-condition -- the test ends the load.
       for (let n = 0; isLoading; n += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- one request at a time per writer.
         await mirror.put(`w${writer}-${n}`, 1_500)
       }
     }

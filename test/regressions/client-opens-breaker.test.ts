@@ -2,7 +2,6 @@
  * One public client's deadline, disconnect or input does not open a circuit breaker or drain the
  * retry budget for other clients. A callee that is down, hung or broken still opens the breaker.
  */
-/* oxlint-disable no-await-in-loop -- requests are sent one after another. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { z } from 'zod'

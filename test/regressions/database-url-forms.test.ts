@@ -58,7 +58,6 @@ test('each form of URL reaches the database of the service', async (t) => {
     assert.ok(options !== undefined)
     const database = openDatabase(connectPostgres(options), world)
     t.after(() => database.close())
-    // oxlint-disable-next-line no-await-in-loop -- one form at a time.
     const { rows } = await database.query('select current_database() as name', [], {
       timeoutMs: 30_000,
     })

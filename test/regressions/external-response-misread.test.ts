@@ -34,7 +34,6 @@ test('a declined card is a typed business error that is not retried and opens no
   const { outcome, sent } = await externalService(json(402, { ...declined, internal: 1 }))
 
   for (let calls = 1; calls <= 50; calls += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the breaker must see each result before the next call.
     const result = await outcome(apiEdge.charge, {})
     assert.ok(result.kind === 'refused' && result.refusal.code === 'declined')
     assert.deepEqual(result.refusal.data satisfies { message: string }, declined)

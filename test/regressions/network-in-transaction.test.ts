@@ -80,7 +80,6 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   // `insert` sends SQL and an event, and `reactsToFailure` calls another service.
   const others = ['insert', 'reactsToFailure', 'fetchesInPrepare']
   for (const operation of [...others, ...IN_TRANSACTION, ...IN_TRANSACTION]) {
-    // oxlint-disable-next-line no-await-in-loop -- the reports are compared in order.
     assert.equal(await post(`/reports/${operation}`), 200, operation)
   }
   await Promise.race([consumed.promise, closed])

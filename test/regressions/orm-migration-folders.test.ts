@@ -284,7 +284,6 @@ if (engines.includes(pglite)) {
     ]
 
     for (const shop of shops) {
-      // oxlint-disable-next-line no-await-in-loop -- simulations share their databases.
       assert.deepEqual(await queryInSimulation(shop, 'select cents from orders'), [[]])
     }
   })

@@ -150,9 +150,7 @@ const WAITING_FOR_STANDBY = `from pg_stat_activity where wait_event = 'SyncRep'`
 /** Returns once that many commits wait for the standby, or once `work` has ended without waiting. */
 async function untilWaiting(count: number, work: Promise<unknown>): Promise<void> {
   const hasEnded = work.then(() => true)
-  // oxlint-disable-next-line no-await-in-loop -- polling.
   while ((await queryOnce(primary.url, `select ${WAITING_FOR_STANDBY}`)).length < count) {
-    // oxlint-disable-next-line no-await-in-loop -- polling.
     if (await Promise.race([hasEnded, sleep(20, false)])) return
   }
 }

@@ -214,7 +214,6 @@ test("an event handler's row locks are released before the next event starts", a
   })
   await holdsA.promise
   const delivered = deliver(['b', 'a'].map((name) => ({ id: newId(), statements: [update(name)] })))
-  // oxlint-disable-next-line no-await-in-loop -- until the second event waits for A.
   while ((await database.query(isWaiting)).rowCount === 0) continue
   secondEventWaits.resolve()
 

@@ -1,7 +1,6 @@
 /**
  * Slow and idle public connections take no capacity from internal traffic or from other addresses.
  */
-/* oxlint-disable no-await-in-loop -- requests and connections are made one after another. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'

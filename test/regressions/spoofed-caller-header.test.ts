@@ -1,7 +1,6 @@
 /**
  * A public client cannot act under an internal caller's name, and cannot leave the rate limit of its address.
  */
-/* oxlint-disable no-await-in-loop -- requests are sent one after another. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'

@@ -1,5 +1,4 @@
 /** Tests replica routing while servers hang or fail over, and behind a pooler. */
-// oxlint-disable no-await-in-loop -- the requests depend on each other.
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { waitFor } from '../support/leaders/wait-for.ts'

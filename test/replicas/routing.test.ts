@@ -1,5 +1,4 @@
 /** Tests replica routing and the position token on real servers. Each test has its own database. */
-// oxlint-disable no-await-in-loop -- the requests depend on each other.
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { checkReplicas } from '../../packages/holdfast/src/cli/doctor/replicas.ts'

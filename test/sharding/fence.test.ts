@@ -146,13 +146,11 @@ describe('the bucket of a key', () => {
     const database = rig.database('a')
     for (const [keyType, type, keys] of KEYS) {
       const scheme = { keyType, buckets: 4_096 }
-      /* oxlint-disable no-await-in-loop -- The cases are independent, but few. */
       await database.query(
         `create table of_${type} (key ${type}, bucket int generated always as (${bucketSql(scheme, 'key')}) stored)`,
       )
       const statement = `insert into of_${type} select unnest($1::text[])::${type} returning bucket`
       const { rows } = await database.query<{ bucket: number }>(statement, [keys.map(String)])
-      /* oxlint-enable no-await-in-loop */
       assert.deepEqual(
         keys.map((key) => bucketOf(scheme, key)),
         rows.map(({ bucket }) => bucket),

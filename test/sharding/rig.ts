@@ -54,7 +54,6 @@ export class Rig implements AsyncDisposable {
 
   static async create(names: readonly string[] = ['a', 'b']): Promise<Rig> {
     const urls = new Map<string, string>()
-    // oxlint-disable-next-line no-await-in-loop -- Databases are created one at a time.
     for (const name of names) urls.set(name, await freshPostgresUrl())
     return new Rig(urls)
   }

@@ -218,7 +218,6 @@ describe('a sharded service', () => {
       database.transaction({ timeoutMs: 20_000 }, (tx) => tx.application.query(text))
 
     for (const write of [`insert into setting values ('x')`, 'truncate setting'])
-      // oxlint-disable-next-line no-await-in-loop -- the second needs an exclusive lock.
       await assert.rejects(run(write), /wrote to the unsharded table setting/)
 
     assert.deepEqual((await run('select from setting for share')).rows, [])

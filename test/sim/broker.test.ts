@@ -80,7 +80,6 @@ async function runDeposits(
 
 test('B1: a reliable broker loses no events under any fault, in either acknowledgement mode', async () => {
   for (const ack of ['broker', 'end-to-end'] as const) {
-    // oxlint-disable-next-line no-await-in-loop -- one simulation at a time.
     const { violations } = await runDeposits(ack, { broker: 'reliable' })
     assert.deepEqual(violations, [])
   }

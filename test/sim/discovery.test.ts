@@ -53,7 +53,6 @@ test('every call reaches an instance with spare capacity while service discovery
       for (let n = 0; n < (SECONDS * 1_000) / EVERY_MS; n += 1) {
         const response = world.client(page).show({ sku: `s${n}` })
         calls.push(response.catch((error: unknown) => failed.add(String(error))))
-        // oxlint-disable-next-line no-await-in-loop -- clients arrive at a steady rate.
         await world.sleep(`${EVERY_MS}ms`)
       }
       await Promise.all(calls)

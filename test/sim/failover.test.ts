@@ -30,10 +30,8 @@ async function runDeposits(options: Partial<SimulateOptions>): Promise<DepositRu
     workload: async (world) => {
       done.length = 0
       for (let index = 0; index < DEPOSITS; index += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- the deposits must be sequential.
         const { kind } = await world.client(bank).deposit.outcome({ id: `d${index}`, cents: 5 })
         if (kind === 'ok') done.push(index)
-        // oxlint-disable-next-line no-await-in-loop -- as above.
         await world.sleep('50ms')
       }
     },
@@ -108,7 +106,6 @@ test('A3: a failover that outlasts the workload completes before the final check
   const failedOver: string[] = []
   const promoted: string[] = []
   for (let seed = 1; seed <= 12; seed += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one simulation at a time.
     const { trace = [] } = await simulate(smallSystem, {
       seeds: [seed],
       faults: ['failover'],

@@ -31,7 +31,6 @@ test('the simulator can pause a leader before a call, a transaction and a commit
     )
     assert.ok(point, effect)
     const changes: string[] = []
-    // oxlint-disable-next-line no-await-in-loop -- runs share databases.
     const [run] = await simulateEach(books, {
       ...options,
       plan: [point],

@@ -117,7 +117,6 @@ async function runUnsafeRetries(faults: readonly FaultKind[]): Promise<Simulatio
     workload: async (world) =>
       staggerClients(world, async () => {
         for (let tries = 0; tries < 5; tries += 1) {
-          // oxlint-disable-next-line no-await-in-loop -- each retry follows a failed attempt.
           const response = await world.request('bank', tick).catch(() => undefined)
           if (response?.status === 200 && isReadable(response.text)) return
         }

@@ -70,7 +70,6 @@ async function runLoad(
         const isSpike = atMs >= SPIKE.fromMs && atMs < SPIKE.untilMs
         const gapMs = isSpike ? SPIKE.everyMs : EVERY_MS
         atMs += gapMs
-        // oxlint-disable-next-line no-await-in-loop -- clients arrive at a steady rate.
         await context.sleep(`${gapMs}ms`)
       }
       await Promise.all(callers)
@@ -87,7 +86,6 @@ async function runLoad(
 /** A typical handwritten retry loop, without backoff or a budget. */
 async function callWithRetryLoop(context: WorkloadContext): Promise<boolean> {
   for (let tries = 1; tries <= ATTEMPTS; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- each retry follows a failed attempt.
     const response = await context
       .request('shelf', { path: '/', deadline: `${TIMEOUT_MS}ms` })
       .catch(() => undefined)
@@ -122,7 +120,6 @@ test('an unmodified program stays busy with abandoned requests long after the sp
 test('behind the server pipeline, the same service recovers after the spike', async () => {
   const spikeRatios: number[] = []
   for (const seed of [1, 2, 3, 4]) {
-    // oxlint-disable-next-line no-await-in-loop -- one simulation at a time.
     const { successRatios, rejected } = await runLoad(declared, { seeds: [seed] }, callOverEdge)
     spikeRatios.push(...successRatios.slice(3, 5))
 

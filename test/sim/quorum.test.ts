@@ -73,13 +73,11 @@ const run = (seed: number) => storeItems('quorum', { seeds: [seed], keepTrace: t
 
 test('R1: commits wait for the standby, and a long outage makes writes fail fast', async () => {
   for (let seed = 5; seed <= SEEDS_MAX; seed += 1) {
-    // oxlint-disable no-await-in-loop -- The search stops at the first seed with a long outage.
     const { result } = await run(seed)
     const trace = result.trace?.join('\n') ?? ''
     if (!trace.includes('HF_DB_NO_QUORUM')) continue
     assert.match(trace, /committed locally but not replicated/)
     assert.equal((await run(seed)).result.traceHash, result.traceHash)
-    // oxlint-enable no-await-in-loop
     return
   }
   assert.fail('no seed lost the quorum')

@@ -19,12 +19,10 @@ function sellAndRead(tickets: Tickets): Scenario['workload'] {
     await w.concurrently(2, async (n) => {
       const client = w.client(tickets)
       for (let round = 0; round < 8; round += 1) {
-        /* oxlint-disable no-await-in-loop -- A session is sequential. */
         await client.sell.outcome({ id: `${n}-${round}` })
         await w.sleep(`${w.random.integer(300)}ms`)
         await client.sold.outcome({})
         await client.poster.outcome({})
-        /* oxlint-enable no-await-in-loop */
       }
     })
   }

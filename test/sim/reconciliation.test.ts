@@ -55,11 +55,9 @@ const inFlight: SimulateOptions = {
   faults: [],
   workload: async (w) => {
     for (let n = 0; n < 20; n += 1) {
-      // oxlint-disable no-await-in-loop -- the changes are spread over time.
       await put(w, { id: `item${n}`, value: 'a', delayMs: 5_000 })
       await put(w, { id: 'busy', value: `v${n}`, delayMs: 5_000 })
       await w.sleep('1s')
-      // oxlint-enable no-await-in-loop
     }
   },
   always: {

@@ -40,9 +40,7 @@ async function notes(options: Partial<Scenario>, seed = 1): Promise<ReplicaRun> 
       const getJson = async (path: string): Promise<unknown> =>
         (await w.request('notes', { path })).json()
       for (let n = 0; n < NOTES; n += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
         found.push(Number(await getJson(`/add/${n}`)))
-        // oxlint-disable-next-line no-await-in-loop -- as above.
         await w.sleep('50ms')
       }
       await w.sleep('2s')
@@ -74,7 +72,6 @@ test('a replica does not show uncommitted writes', async () => {
   const responses: string[] = []
   const workload: Scenario['workload'] = async (w) => {
     for (let n = 0; n < 5; n += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
       responses.push((await w.request('notes', { path: `/inside/${n}` })).text)
     }
   }

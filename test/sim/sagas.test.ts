@@ -58,7 +58,6 @@ test('a correct saga passes under all faults, on several instances, during a dep
 /** Returns the first violation under all kinds of fault. */
 async function findViolation(bug: Bug) {
   for (let seed = 1; seed <= 10; seed += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- The search stops at the first failure.
     const { violations } = await simulate(createCheckout(bug), { ...scenario, seeds: [seed] })
     if (violations[0] !== undefined) return violations[0]
   }

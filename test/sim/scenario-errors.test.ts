@@ -55,7 +55,6 @@ test('a program that polls with setImmediate is reported as stalled, because sim
 async function untilReady(): Promise<void> {
   const ready = new Set<string>()
   void sleep(5).then(() => ready.add('all'))
-  // oxlint-disable-next-line no-await-in-loop -- this is the mistake under test.
   while (ready.size === 0) await new Promise((resolve) => setImmediate(resolve))
 }
 

@@ -178,7 +178,6 @@ export class Rig {
   /** Makes failed events due now. If `attempts` is given, also sets their attempt count. */
   async retryNow(attempts?: number): Promise<void> {
     for (const { database } of [this.orders, this.inventory]) {
-      // oxlint-disable-next-line no-await-in-loop -- two small statements.
       await database.query(
         `update hf.outbox set due_at = clock_timestamp(), attempts = coalesce($2, attempts)
          where edge = $1 and last_error is not null and due_at < 'infinity'`,

@@ -46,7 +46,6 @@ export class VirtualTime {
       const [first] = this.#loops.toSorted((one, other) => one.nextMs() - other.nextMs())
       if (first === undefined || first.nextMs() >= untilMs) return
       this.nowMs = Math.max(this.nowMs, first.nextMs())
-      // oxlint-disable-next-line no-await-in-loop -- tasks run one at a time.
       if (first.step()) await followed()
     }
   }

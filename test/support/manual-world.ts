@@ -64,7 +64,6 @@ export class ManualWorld implements World {
     await settle()
     for (let due = this.#next(); due !== undefined && due.atMs <= untilMs; due = this.#next()) {
       this.#fire(due)
-      // oxlint-disable-next-line no-await-in-loop -- timers must fire in order
       await settle()
     }
     this.#nowMs = untilMs
@@ -82,7 +81,6 @@ export class ManualWorld implements World {
       const due = this.#next()
       if (due === undefined) throw new Error('the work is still pending, but no timers remain')
       this.#fire(due)
-      // oxlint-disable-next-line no-await-in-loop -- timers must fire in order
       await settle()
     }
     return work
@@ -122,7 +120,6 @@ export class ManualWorld implements World {
 /** Runs all pending work that does not wait for a timer. */
 export async function settle(): Promise<void> {
   for (let iteration = 0; iteration < 3; iteration += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- each iteration can schedule work for the next
     await setImmediate()
   }
 }

@@ -94,7 +94,6 @@ export class MemoryBroker {
     for (let waited = 0; waited < waitMs && !signal.aborted; waited += POLL_INTERVAL_MS) {
       const [first] = waiting
       if (first !== undefined && !first.isTaken) return this.#deliver(waiting, first)
-      // oxlint-disable-next-line no-await-in-loop -- polling.
       await new Promise<void>((resolve) => {
         const cancel = this.#world.timers.after(POLL_INTERVAL_MS, resolve)
         signal.addEventListener('abort', () => resolve(cancel()), { once: true })

@@ -82,7 +82,6 @@ export class MuxPair {
 
   /** Runs ticks until no bytes or callbacks are pending. */
   async flush(): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- ticks run in order
     while (await this.tick());
   }
 
@@ -94,7 +93,6 @@ export class MuxPair {
     for (const run of this.#callbacks.splice(0)) {
       run()
       // Let the callback's promises settle before the next callback runs, as Node does.
-      // oxlint-disable-next-line no-await-in-loop -- callbacks run in order
       await setImmediate()
     }
     const toServer = this.#transfer(this.toServer, this.server.connection, this.client.connection)

@@ -59,11 +59,9 @@ export class RedisServer {
       },
     )
     for (let attempts = 0; attempts < 200; attempts += 1) {
-      // oxlint-disable no-await-in-loop -- polling.
       const reply = await this.command('PING').catch(() => undefined)
       if (replyToString(reply) === 'PONG') return
       await pause(50)
-      // oxlint-enable no-await-in-loop
     }
     assert.fail('redis-server did not respond within 10 s')
   }

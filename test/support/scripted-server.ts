@@ -92,7 +92,6 @@ export async function startInstancesIn(
 ): Promise<Instances> {
   const origins = handlers.map((_, index) => `http://payments:${index + 1}`)
   for (const [index, handler] of handlers.entries())
-    // oxlint-disable-next-line no-await-in-loop -- the instances start in order
     await world.network.listen({ host: 'payments', port: index + 1 }, handler)
   const call = createClient({ world, resolve: () => origins })
   const sentTo = (): string => world.network.sent.map(({ origin }) => origin.slice(-1)).join('')

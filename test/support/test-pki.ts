@@ -92,7 +92,6 @@ export async function eventually(
   condition: () => boolean | Promise<boolean>,
 ): Promise<void> {
   for (let polls = 0; polls < 1_200; polls += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- polling.
     if ((await condition()) || (await sleep(50, false))) return
   }
   assert.fail(`timed out waiting until ${description}`)

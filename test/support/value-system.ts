@@ -57,7 +57,6 @@ export async function startServices(...services: readonly Service[]): Promise<Va
 
 /** Waits until the list has `count` items, for at most a minute. */
 export async function received<T>(list: readonly T[], count: number): Promise<readonly T[]> {
-  // oxlint-disable-next-line no-await-in-loop -- polling.
   for (let polls = 0; list.length < count && polls < 3_000; polls += 1) await sleep(20)
   return list
 }

@@ -45,7 +45,6 @@ export async function runJobs(
   const queue = [...jobs]
   const drain = async (): Promise<void> => {
     for (let job = queue.shift(); job !== undefined; job = queue.shift()) {
-      // oxlint-disable-next-line no-await-in-loop -- one process at a time for each core.
       await runProcess(job, queue, report)
     }
   }

@@ -11,13 +11,11 @@ test('files', async () => {
   let next = process.argv[2]
   while (next !== undefined) {
     const file = next
-    // oxlint-disable no-await-in-loop -- one file at a time.
     await describe(file, async () => {
       await import(pathToFileURL(file).href)
     })
     // The pool replies to the reporter's message about this file.
     const [message] = await once(process, 'message')
     next = (message as { file?: string }).file
-    // oxlint-enable no-await-in-loop
   }
 })

@@ -72,9 +72,7 @@ async function sendOutbox(): Promise<void> {
     [BATCH],
   )
   for (const { id, order_id: orderId, cents } of rows) {
-    // oxlint-disable-next-line no-await-in-loop -- rows are sent in order.
     await pay(orderId, cents)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await pool.query(
       `with sent as (update outbox set sent_at = now() where id = $1)
        update orders set status = 'paid' where id = $2`,

@@ -22,7 +22,6 @@ export const shoppers = {
     // The query does not say which shard has the cart.
     'a cart has each addition once, or is empty after an order': async ({ sql }) => {
       for (const [id, lines] of expected) {
-        // oxlint-disable-next-line no-await-in-loop -- the first difference ends the check.
         const rows = await sql('cart')`
           select sku, quantity from cart_lines where customer_id = ${id} order by sku`
         assert.deepEqual(rows, lines)

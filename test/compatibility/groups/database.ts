@@ -24,10 +24,8 @@ async function placeOrders(w: WorkloadContext): Promise<void> {
     const order = index % ORDERS
     const request = { method: 'POST', path: `/orders/${order}`, deadline: '5s' } as const
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
       const response = await w.request('shop', request).catch(() => undefined)
       if (response?.status === 201) return
-      // oxlint-disable-next-line no-await-in-loop -- waits between attempts.
       await w.sleep('200ms')
     }
     assert.fail(`order ${order} was never accepted`)

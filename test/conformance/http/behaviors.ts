@@ -2,7 +2,6 @@
  * What the public API of `notes.ts` must do wherever it is served: on its own port, mounted in
  * another framework, and in the simulator.
  */
-/* oxlint-disable no-await-in-loop -- each request depends on the state that earlier ones left. */
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { signWebhook } from 'holdfast-dev/sim'

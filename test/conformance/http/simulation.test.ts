@@ -1,7 +1,6 @@
 /**
  * Runs `behaviors.ts` in the simulator, and redelivers webhooks under faults.
  */
-/* oxlint-disable no-await-in-loop -- requests are sent one after another. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { signWebhook, simulate, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'

@@ -51,7 +51,6 @@ async function run(
     const described = client
       .query(query)
       .then((result) => [result].flat().map(describeResult), describeError)
-    // oxlint-disable-next-line no-await-in-loop -- the queries run in order.
     const [outcome, [{ status }]] = await Promise.all([described, ready])
     log.push({ outcome, status })
   }
@@ -264,7 +263,6 @@ export const CASE_NAMES: readonly string[] = Object.keys({ ...pgCases, ...postgr
 export async function runScript(url: string): Promise<string> {
   const results: Record<string, unknown> = {}
   for (const [name, runCase] of Object.entries({ ...pgCases, ...postgresJsCases }))
-    // oxlint-disable-next-line no-await-in-loop -- the cases share the tables.
     results[name] = await withClients(url, runCase)
   return JSON.stringify(results)
 }

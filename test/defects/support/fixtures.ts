@@ -42,9 +42,7 @@ export async function callRepeatedly(
   call: () => Promise<AnyOutcome>,
 ): Promise<readonly string[]> {
   const codes: string[] = []
-  for (let index = 0; index < count; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
-    codes.push(codeOf(await world.run(call())))
+  for (let index = 0; index < count; index += 1) codes.push(codeOf(await world.run(call())))
   return codes
 }
 
@@ -75,7 +73,6 @@ export async function startInstances(...handlers: readonly WireHandler[]): Promi
   const world = new ManualWorld()
   const origins = handlers.map((_, index) => `http://payments:${index + 1}`)
   for (const [index, handler] of handlers.entries())
-    // oxlint-disable-next-line no-await-in-loop -- the instances start in order.
     await world.network.listen({ host: 'payments', port: index + 1 }, handler)
   return { world, call: createClient({ world, resolve: () => origins }) }
 }

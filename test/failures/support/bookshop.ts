@@ -51,7 +51,6 @@ const UPSERT_BOOK = `insert into book (isbn, title) values ($1, $2)
 export const disk = { hangs: false }
 
 async function waitForDisk(): Promise<void> {
-  // oxlint-disable-next-line no-await-in-loop -- polls until the disk recovers.
   while (disk.hangs) await sleep(100)
 }
 

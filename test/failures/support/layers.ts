@@ -95,7 +95,6 @@ async function fetchWithRetries(
 ): Promise<z.infer<typeof Count>> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
       return await fetchOnce(name, input)
     } catch (error) {
       if (attempt === NAIVE_ATTEMPTS) throw error

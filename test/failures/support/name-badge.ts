@@ -114,9 +114,7 @@ async function retryUntilTrue(
   attempt: () => Promise<boolean>,
 ): Promise<void> {
   for (let tries = 0; tries < 1_000; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     if (await attempt()) return
-    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
     await world.sleep('20ms')
   }
   throw new Error('The request did not succeed after 1,000 attempts.')

@@ -20,12 +20,10 @@ export async function postUntilAccepted(
   request: PostRequest,
 ): Promise<void> {
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const response = await world
       .request(service, { method: 'POST', deadline: '1s', ...request })
       .catch(() => undefined)
     if (response !== undefined && response.status < 300) return
-    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
     await world.sleep('200ms')
   }
   throw new Error(`${request.path} was not accepted after ${MAX_ATTEMPTS} attempts.`)

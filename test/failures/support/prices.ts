@@ -106,7 +106,6 @@ export async function importPrices(
         await world.client(prices)[operation].outcome({ sku: String(n) })
       })
       for (const sku of responses.keys()) {
-        // oxlint-disable-next-line no-await-in-loop -- preserves the order of the responses.
         outcomes.push(describeOutcome(await world.client(list).price.outcome({ sku: String(sku) })))
       }
     },

@@ -65,7 +65,6 @@ export const waitForBlockedPeer: BeforeCommit = async (tx) => {
   const waiting = `
     select 1 from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))`
   for (let polls = 0; polls < MAX_POLLS; polls += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- polls until the other instance is blocked.
     if ((await tx.query(waiting)).rowCount > 0) return
   }
   assert.fail(`The other instance was not blocked after ${MAX_POLLS} polls.`)

@@ -13,7 +13,6 @@ export async function sendUntilAdmitted(
   request: RequestOptions,
 ): Promise<ParsedResponse> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const response = await shop.send(request)
     if (response.json['code'] !== 'HF_OVERLOADED') return response
   }

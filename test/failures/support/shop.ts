@@ -169,9 +169,7 @@ export async function sixOrders(world: WorkloadContext): Promise<void> {
   await Promise.all(
     ORDERS.map(async (orderId) => {
       for (const n of LINES) {
-        // oxlint-disable-next-line no-await-in-loop -- a client adds its lines in sequence.
         await world.sleep(`${1 + world.random.integer(400)}ms`)
-        // oxlint-disable-next-line no-await-in-loop -- a client adds its lines in sequence.
         await postUntilAccepted(world, 'orders', { path: '/orders/add', body: { orderId, n } })
       }
     }),

@@ -25,9 +25,7 @@ export const ordersInOneQueue: CustomServer = (machine) => {
 async function deliverQueue(queue: string[]): Promise<never> {
   for (;;) {
     const [oldest] = queue
-    // oxlint-disable-next-line no-await-in-loop -- the queue delivers in order.
     if (oldest !== undefined && (await sendToWarehouse(oldest))) queue.shift()
-    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
     else await sleep(RETRY_MS)
   }
 }

@@ -75,7 +75,6 @@ const tillService = service(till, sql({ migrations: new URL('./till/', import.me
     paySwiping: withPrepare(
       async ({ input, call }) => {
         for (let attempt = 1; ; attempt += 1) {
-          // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
           const { kind } = await call.outcome(toCard.swipe, input)
           if (kind === 'ok') return
           if (attempt === MAX_ATTEMPTS) throw new Error('The card could not be charged.')

@@ -12,7 +12,6 @@ for (const file of process.argv.slice(2)) {
   process.stdout.write(`== ${basename(file)}\n`)
   process.exitCode = 0
   try {
-    // oxlint-disable-next-line no-await-in-loop -- the runs share the databases.
     await sim(file, { seeds: '1', seed: '1', workers: '1', mode: 'random' })
   } catch (error) {
     reportFailure(error, false)

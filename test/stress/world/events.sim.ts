@@ -61,10 +61,8 @@ export const scenario: Scenario = {
 async function write(w: WorkloadContext, id: string): Promise<void> {
   const keys = ['k0', `k${1 + w.random.integer(KEYS - 1)}`]
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     const { kind } = await w.client(writers).write.outcome({ id, keys })
     if (kind === 'ok' || kind === 'refused') return
-    // oxlint-disable-next-line no-await-in-loop -- waits between attempts.
     await w.sleep('200ms')
   }
   throw new Error(`write ${id} never received a response`)

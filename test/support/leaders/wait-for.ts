@@ -11,10 +11,8 @@ export async function waitFor(
 ): Promise<void> {
   const untilMs = performance.now() + WAIT_MS_MAX
   while (performance.now() < untilMs) {
-    // oxlint-disable no-await-in-loop -- polling.
     if (await isTrue()) return
     await pause(25)
-    // oxlint-enable no-await-in-loop
   }
   assert.fail(`timed out waiting until ${what}`)
 }

@@ -61,10 +61,8 @@ export async function startMirror(contents: Contents, options: MirrorOptions = {
     /** Waits until `count` more comparisons have ended. */
     async comparisons(count: number): Promise<void> {
       for (let done = 0; done < count; done += 1) {
-        // oxlint-disable no-await-in-loop -- one after another.
         const before = await finishedAt()
         await waitFor('a comparison ends', async () => (await finishedAt()) !== before)
-        // oxlint-enable no-await-in-loop
       }
     },
     /** Waits for a status, and returns it. */

@@ -74,7 +74,6 @@ async function write(outputs: readonly OutputFile[], force: boolean): Promise<vo
   for (const { path, text, state } of outputs) {
     if (state !== 'up to date') {
       accessFile(path, () => mkdirSync(dirname(path), { recursive: true }))
-      // oxlint-disable-next-line no-await-in-loop -- the first failure must stop the command.
       await writeOutputFile(path, text)
     }
     print(state === 'up to date' ? `${path} is up to date` : `Wrote ${path}`)

@@ -129,7 +129,6 @@ suite('PGlite in memory', () => {
 
     const states: unknown[] = []
     for (const snapshot of [full, empty, full, empty]) {
-      // oxlint-disable-next-line no-await-in-loop -- the order is what is being tested.
       await database.restore(snapshot)
       states.push(readState())
     }

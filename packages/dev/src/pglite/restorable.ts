@@ -53,7 +53,6 @@ export async function restorable(options: RestorableOptions = {}): Promise<Resto
   const texts = await loadMigrations(options.migrations ?? [])
   const database = await open(options.pglite, undefined)
   for (const text of texts) {
-    // oxlint-disable-next-line no-await-in-loop -- migrations must run in order.
     await database.exec(text)
   }
   return Restorable.of(database, options)
@@ -159,7 +158,6 @@ async function takeVerifiedSnapshot(database: PGlite): Promise<SavedState | unde
     const snapshot = snapshotter.take()
     const fingerprints: string[] = []
     for (let attempt = 0; attempt < 2; attempt += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the second run depends on the first restore.
       fingerprints.push(await fingerprint(database))
       snapshotter.restore(snapshot)
     }

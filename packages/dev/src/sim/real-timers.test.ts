@@ -17,7 +17,6 @@ for (const [name, flush] of Object.entries({
       void new Response('{"a":1}').json().then(() => done.push('body'))
       void readAll(ReadableStream.from(['a', 'b', 'c'])).then(() => done.push('stream'))
 
-      // oxlint-disable-next-line no-await-in-loop -- the test is about consecutive calls.
       await flush()
 
       assert.deepEqual(

@@ -451,7 +451,6 @@ export class Run {
     let activeAtUs = scheduler.nowUs
     do {
       const stepUs = Math.min(scheduler.nowUs + SLEEP_CHECK_US, untilUs)
-      // oxlint-disable-next-line no-await-in-loop -- Simulated time advances in steps.
       await this.#runUntilUs(stepUs, () => this.#isWorkloadFinished)
       if (this.#isOver || this.#isWorkloadFinished) return
       if (skipIdleTime === false || this.#workloadState !== 'asleep') activeAtUs = scheduler.nowUs
@@ -487,19 +486,16 @@ export class Run {
       await this.#runUntil(chooseIdlePeriodMs(this.#seed), isDone)
     recovery.begin()
     while (!this.#isOver && !isDone() && this.#scheduler.nowUs < recovery.deadlineUs)
-      // oxlint-disable-next-line no-await-in-loop -- The deadline moves while the system waits.
       await this.#runUntilUs(recovery.deadlineUs, isDone)
   }
 
   async #runRecoveryPhase(): Promise<void> {
     this.#heal()
     for (let nth = 1; ; nth += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- The phases of a run are sequential.
       await this.#recover()
       const wakeupUs = this.#isOver ? undefined : this.#recovery.skipIfIdle(this.#endUs)
       if (wakeupUs === undefined || this.#isOver) break
       if (hasFaultWindow(this.#seed, nth, this.#options.plan !== undefined))
-        // oxlint-disable-next-line no-await-in-loop -- As above.
         await this.#runFaultWindow(nth, wakeupUs)
     }
     // A polling process may have a transaction open right now, so give it time to finish.

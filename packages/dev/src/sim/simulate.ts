@@ -133,12 +133,10 @@ async function runSeeds(
         await withWatchdog(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
       )
     for (const seed of seeds) {
-      // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
       const prepared = await withWatchdog(DATABASE_STARTUP, async () =>
         resetDatabases(pool, preparations),
       )
       const run = new Run(seed, system, prepared, { ...options, stubs, sagaTests })
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       results.push(await withWatchdog(`seed ${seed} to finish`, async () => run.finish()))
       if (hasReachedViolationLimit(results)) break
     }
@@ -180,7 +178,6 @@ export async function resetDatabases(
     }
     return postgres === undefined ? [] : [{ ...plan, postgres, shards }]
   })
-  // oxlint-disable-next-line no-await-in-loop -- runs share globals.
   for (const database of prepared) await applySetup(database)
   return prepared
 }

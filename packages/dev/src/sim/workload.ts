@@ -398,7 +398,6 @@ async function retryUntilResolved<Op>(
   delayMs: number,
 ): Promise<ResolvedOutcome<Op>> {
   for (let attempts = 1; ; attempts += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     const outcome = await attempt()
     if (outcome.kind === 'ok' || outcome.kind === 'refused') return outcome
     // This is not a `HoldfastError`, because `concurrently` would count that instead of rethrowing
@@ -407,7 +406,6 @@ async function retryUntilResolved<Op>(
       throw new Error(`the call was still unresolved after ${ATTEMPTS_MAX} attempts`, {
         cause: outcome.error,
       })
-    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     await sleep(timers, delayMs)
   }
 }

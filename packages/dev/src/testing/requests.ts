@@ -90,7 +90,6 @@ export async function deliverEvent(
     ...(principal === undefined ? {} : { principal: encodePrincipal(principal) }),
   }
   for (const { name } of subscribers) {
-    // oxlint-disable-next-line no-await-in-loop -- The first rejection ends the delivery.
     const { status, text } = await context.request(name, {
       method: 'POST',
       path: EVENTS_PATH,

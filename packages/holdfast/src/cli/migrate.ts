@@ -81,7 +81,6 @@ async function initializeShards(system: System, migrated: readonly Result[]): Pr
   for (const service of system.services) {
     const { sharding } = service.db
     if (sharding === undefined || !migrated.some((each) => each.service === service.name)) continue
-    // oxlint-disable-next-line no-await-in-loop -- Services are handled one at a time.
     await withShardDatabases(system, service, async (reachable) => {
       const setup = {
         service: service.name,

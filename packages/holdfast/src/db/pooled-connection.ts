@@ -158,9 +158,7 @@ export async function runSequentially<Row>(
   const results: Rows<Row>[] = []
   for (const { text, params, rowMode, isApplication, isSetting = false } of statements) {
     if (isSetting) results.push(NO_ROWS)
-    // oxlint-disable-next-line no-await-in-loop -- a connection runs one statement at a time.
     else if (params === undefined) results.push(await connection.script(text).then(() => NO_ROWS))
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     else results.push(await connection.query<Row>(text, params, rowMode, isApplication))
   }
   return results

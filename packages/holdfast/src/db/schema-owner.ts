@@ -127,7 +127,6 @@ async function assertNotElsewhere(tx: Transaction, service: string): Promise<voi
   for (const { name } of rows) {
     // The quotes keep the transaction from replacing `hf` with its own schema.
     const text = qualify(SELECT_OWNER, name).replace(' hf.', ' "hf".')
-    // oxlint-disable-next-line no-await-in-loop -- A connection runs one statement at a time.
     const [owner] = (await tx.query<Owner>(text)).rows
     if (owner?.service !== service) continue
     if (name === tx.schema) return

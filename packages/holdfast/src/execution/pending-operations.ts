@@ -36,7 +36,6 @@ export class PendingOperations {
   /** Waits for all operations. Throws the first error that the handler did not await. */
   async settle(): Promise<void> {
     for (const { work, given } of this.#operations) {
-      // oxlint-disable-next-line no-await-in-loop -- The operations are already running.
       await (given.isObserved ? work.catch(() => undefined) : work)
     }
   }

@@ -37,7 +37,6 @@ export async function applyToStream(
   let position = before
   for (const entry of entries) {
     if (entry.version !== position + 1) continue
-    // oxlint-disable-next-line no-await-in-loop -- Events are applied in order.
     await runHandler(scope, tx, entry)
     position = entry.version
   }
@@ -52,10 +51,8 @@ export async function applyPage(
   remainingMs: () => number,
 ): Promise<void> {
   for (const ofTenant of Map.groupBy(entries, ({ tenant }) => tenant).values()) {
-    // oxlint-disable-next-line no-await-in-loop -- The backfill uses one connection.
     await executeTransaction(scope.serviceContext, remainingMs(), async (tx) => {
       for (const [first, ...rest] of Map.groupBy(ofTenant, (each) => each.streamId).values()) {
-        // oxlint-disable-next-line no-await-in-loop -- The streams share the transaction.
         if (first !== undefined) await applyToStream(scope, tx, [first, ...rest])
       }
     })

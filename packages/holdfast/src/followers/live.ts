@@ -95,7 +95,6 @@ async function fill(
   let after = applied
   while (after.version < delivered - 1) {
     if (deadline.remainingMs() < reserveMs) throw unavailable(scope, 'it is still catching up')
-    // oxlint-disable-next-line no-await-in-loop -- Each page follows the previous one.
     const { entries } = await fetchPage(scope, call, { after, isSingleStream: true }).catch(
       (cause: unknown) => {
         throw unavailable(scope, isHoldfastError(cause) ? cause.message : 'the call failed', cause)
@@ -103,7 +102,6 @@ async function fill(
     )
     const last = entries.at(-1)
     if (last === undefined) throw unavailable(scope, "the owner's history does not have them")
-    // oxlint-disable-next-line no-await-in-loop -- Each page follows the previous one.
     await applyPage(scope, entries, () => deadline.remainingMs())
     after = positionOf(last)
   }

@@ -100,7 +100,6 @@ export class DatabaseHost {
   /** Refuses a release that cannot continue the work of earlier ones, and otherwise registers it. */
   async activate(): Promise<void> {
     await this.#explained(async () => {
-      // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
       for (const worker of this.#workers) await worker.verify?.()
       await verifyKeyScopes(this.context.service, this.context.database)
       await this.context.replicas?.start()

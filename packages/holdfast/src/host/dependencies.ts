@@ -83,7 +83,6 @@ export class ServiceDependencies {
     await this.#opening?.catch(() => {})
     const failed: string[] = []
     for (const [dependency, instance] of [...this.#instances].toReversed()) {
-      // oxlint-disable-next-line no-await-in-loop -- an instance may need earlier ones to close.
       await this.#closeInstance(instance).catch(() => failed.push(dependency.name))
       this.#instances.delete(dependency)
     }
@@ -93,7 +92,6 @@ export class ServiceDependencies {
   async #createAll(running: ServiceContext | undefined): Promise<void> {
     for (const dependency of this.#service.dependencies) {
       const source = sourceOf(dependency, this.#sources)
-      // oxlint-disable-next-line no-await-in-loop -- a dependency may use earlier ones (D1).
       this.#instances.set(dependency, await this.#createInstance(source, running))
     }
   }

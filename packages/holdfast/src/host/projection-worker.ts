@@ -44,7 +44,6 @@ class ProjectionWorker implements BackgroundWorker {
     onAppended(context.database, () => this.#wakeup.signal())
   }
 
-  // oxlint-disable no-await-in-loop -- The worker uses one connection at a time.
   async verify(): Promise<void> {
     for (const { projection } of this.#projectors)
       await registerProjection(this.#context.database, projection)
@@ -100,7 +99,6 @@ class ProjectionWorker implements BackgroundWorker {
     }
     return pauses.length === 0 ? BATCHING_DELAY_MS : Math.min(...pauses)
   }
-  // oxlint-enable no-await-in-loop
 
   /** Returns, for the label of each declared version that is stored, whether it needs a batch. */
   async #poll(): Promise<ReadonlyMap<string, boolean>> {

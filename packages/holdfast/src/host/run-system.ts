@@ -131,7 +131,6 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     }
     for (const [name, port] of config.servicePorts) {
       const address = { host: config.internalHost, port, isPublic: false }
-      // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
       origins.set(
         name,
         await listen(address, forwardToHost(hosts, name), options.networks?.get(name)),
@@ -146,7 +145,6 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     })
     for (const host of hosts.values()) options.onHostStarted?.(host)
     for (const [name, found] of origins)
-      // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
     return {
@@ -289,7 +287,6 @@ async function openDatabases(
   const connections = await connect(service, first?.name)
   const shards = new Map([[first?.name ?? '', connections]])
   try {
-    // oxlint-disable-next-line no-await-in-loop -- A failure must find every pool that is open.
     for (const { name } of others) shards.set(name, await connect(service, name))
     const migrations = await migrationsFor(service, connections)
     return { connections, migrations, shards: first && shards }

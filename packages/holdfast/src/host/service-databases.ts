@@ -132,7 +132,6 @@ export class ServiceDatabases {
   }
 
   async #retry(shards: ShardSet): Promise<void> {
-    /* oxlint-disable no-await-in-loop -- This retries. */
     while (this.#members.some(({ link }) => !link.isReady)) {
       await this.#stopped.wait(this.#options.world.timers, RETRY_MS)
       if (this.#isStopping) return
@@ -140,7 +139,6 @@ export class ServiceDatabases {
       await this.#prepareShards(shards).catch((error: unknown) => this.#report(error))
       for (const { host, link } of waiting) if (link.isReady && !this.#isStopping) host.start()
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   /** Makes the reachable shards ready, and returns the errors of the others. */
@@ -169,7 +167,6 @@ export class ServiceDatabases {
     )
     for (const { host, link } of reachable) {
       if (link.isReady || !usable.includes(link.name)) continue
-      // oxlint-disable-next-line no-await-in-loop -- The first refusal ends the start.
       await host.activate()
       link.isReady = true
     }

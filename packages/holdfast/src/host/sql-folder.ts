@@ -36,7 +36,6 @@ export async function listMigrationFiles(folder: URL): Promise<readonly string[]
   const root = fileURLToPath(folder)
   const files: string[] = []
   const paths = await readdir(root)
-  /* oxlint-disable no-await-in-loop -- the list grows as folders are found. */
   for (const path of paths) {
     if (paths.length > ENTRIES_MAX) throw new Error(`it has more than ${ENTRIES_MAX} entries`)
     // A broken link is treated as a file, so that one named like a migration causes an error
@@ -48,7 +47,6 @@ export async function listMigrationFiles(folder: URL): Promise<readonly string[]
       paths.push(...(await readdir(join(root, path))).map((name) => `${path}/${name}`))
     }
   }
-  /* oxlint-enable no-await-in-loop */
   return files.toSorted()
 }
 

@@ -18,7 +18,6 @@ export async function applyEvents(
 ): Promise<void> {
   const { service } = serviceContext
   const shared = { use: useOf(serviceContext), log: createLogger(serviceContext) }
-  // oxlint-disable no-await-in-loop -- A transaction runs one statement at a time.
   for (const [tenant, own] of Map.groupBy(rows, (row) => row.tenant)) {
     const events: StoredEvent[] = []
     for (const row of own) {
@@ -32,7 +31,6 @@ export async function applyEvents(
     // The projection was declared for these events and this database.
     await projection.apply({ ...context, tenant: tenant === '' ? undefined : tenant } as never)
   }
-  // oxlint-enable no-await-in-loop
 }
 
 /** The errors that say nothing about the event or the projection's code. */

@@ -43,12 +43,10 @@ export async function forEachBucket(
   })
   // A move locks buckets in the same order.
   const groups = [...byBucket].toSorted(([one], [other]) => one - other)
-  // oxlint-disable no-await-in-loop -- A transaction runs one statement at a time.
   for (const [bucket, own] of groups) {
     await tx.frameworkQuery(SET_BUCKET, [String(bucket)])
     await work(own)
   }
-  // oxlint-enable no-await-in-loop
   tx.beforeCommit({ text: FENCE, params: [groups.map(([bucket]) => bucket)] })
   return undefined
 }

@@ -35,7 +35,6 @@ export async function projectAppended(
   appended: readonly EventRow[],
 ): Promise<void> {
   const { service, database } = serviceContext
-  // oxlint-disable no-await-in-loop -- A transaction runs one statement at a time.
   for (const projection of service.projections) {
     const rows = appended.filter((row) =>
       projection.streams.some(({ name }) => name === row.stream),
@@ -52,7 +51,6 @@ export async function projectAppended(
         : projectionFailedError(projection, due, error)
     })
   }
-  // oxlint-enable no-await-in-loop
 }
 
 /** Advances the stream's position, and returns the events to apply. There may be none. */

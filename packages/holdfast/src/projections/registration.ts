@@ -80,7 +80,6 @@ async function verifyTables(tx: Transaction, projection: Projection): Promise<vo
   const [other] = (await tx.query<ProjectionId>(SELECT_SHARING, [name, version, tables])).rows
   if (other !== undefined)
     throw refusal(projection, `has a table that belongs to ${projectionLabel(other)}`)
-  // oxlint-disable no-await-in-loop -- A transaction runs one statement at a time.
   for (const table of tables) {
     const quoted = quoteTable(table)
     const [found] = (await tx.query<{ canRead: boolean }>(INSPECT_TABLE, [quoted])).rows
@@ -89,7 +88,6 @@ async function verifyTables(tx: Transaction, projection: Projection): Promise<vo
     if (found.canRead && (await tx.application.query(`select from ${quoted} limit 1`)).rowCount > 0)
       throw refusal(projection, `is new, but its table ${table} already has rows`)
   }
-  // oxlint-enable no-await-in-loop
 }
 
 const SELECT_SHARING = `

@@ -42,10 +42,8 @@ export async function applyPlan(
       if (signal?.aborted) return { isComplete: false, moves }
       const batch = formatBuckets(remaining.slice(0, size))
       const movedBefore = moved
-      // oxlint-disable no-await-in-loop -- One move at a time limits the load on the servers.
       const started = await operations.start({ ...request, buckets: batch, to })
       const move = await followMove(operations, started, (each) => onProgress?.(each, movedBefore))
-      // oxlint-enable no-await-in-loop
       moves.push(move)
       if (move.status !== 'completed') return { isComplete: false, moves }
       moved += move.buckets.length
@@ -65,7 +63,6 @@ export async function followMove(
   let move = started
   onProgress(move)
   while (isUnfinished(move) && move.hasMover) {
-    // oxlint-disable-next-line no-await-in-loop -- It polls.
     move = await operations.watch({ id: move.id })
     onProgress(move)
   }

@@ -66,7 +66,6 @@ export class ShardOperator implements ShardOperations {
     const moves: CheckedMove[] = []
     for (const move of plan.moves) {
       const { buckets, to } = move
-      // oxlint-disable-next-line no-await-in-loop -- Each check uses the service's connections.
       const check = await this.#mover.check({ buckets, to, method, maxPauseMs, maxCatchUpMs })
       moves.push({
         ...move,

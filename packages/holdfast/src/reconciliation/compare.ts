@@ -44,7 +44,6 @@ export async function compare(
   const records = Math.max(...digests.map(countRecords))
   const mismatches: Mismatch[] = []
   for (const partitions of groupDifferingPartitions(...digests)) {
-    // oxlint-disable-next-line no-await-in-loop -- one group at a time is held in memory (C2).
     const values = await readBoth(expected, actual, (side) => readValues(side, partitions))
     for (const mismatch of findMismatches(...values)) {
       if (!isIgnored(mismatch)) mismatches.push(mismatch)

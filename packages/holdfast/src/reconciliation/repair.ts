@@ -67,7 +67,6 @@ async function callRepair(
     if (isDryRun) return { state: 'confirmed', detail: `dry run: would call ${name}` }
     const idempotencyKey = keyOf(reconciliation, stored)
     const options = principal === undefined ? { idempotencyKey } : { idempotencyKey, principal }
-    // oxlint-disable-next-line no-await-in-loop -- the loop ends after this call.
     const outcome = await calls.outcome(command, given, options)
     if (outcome.kind === 'ok') return { state: 'repaired', detail: `called ${name}` }
     if (outcome.kind !== 'refused') throw outcome.error

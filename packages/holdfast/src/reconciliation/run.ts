@@ -96,7 +96,6 @@ async function run(
     return { outcome: 'stopped', detail, records, differences: judged }
   }
   const differences: StoredDifference[] = []
-  // oxlint-disable-next-line no-await-in-loop -- one repair at a time keeps the load low.
   for (const each of judged) differences.push(await repair(context, each))
   const repairs = differences.filter(({ state }) => state === 'repaired').length
   const followUp = planFollowUp(progress, differences)

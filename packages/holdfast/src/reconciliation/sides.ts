@@ -35,7 +35,6 @@ function openQuery(query: EdgeOperation<RecordsQuery>, calls: ComparisonCalls, a
   async function* readPages(partitions: readonly number[] | null): AsyncIterable<RecordsPage> {
     let after: string | null = null
     do {
-      // oxlint-disable-next-line no-await-in-loop -- each page starts where the previous one ended.
       const output: unknown = await calls.readPage(query, { asOf, after, partitions })
       // The query's output schema has checked the page.
       const page = output as RecordsPage
@@ -93,7 +92,6 @@ async function* readListing(
   // `pagedRecords` has checked that these functions and the query have the same types.
   let input = first(toDate(Number(parseDateMs(asOf)))) as never
   for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- each page starts where the previous one ended.
     const output = (await calls.readPage(query, input)) as never
     const page = records(output)
     if (!Array.isArray(page) || !page.every(isRecord)) {

@@ -56,7 +56,6 @@ export class CheckpointWriter {
       const group = this.#pending
       this.#pending = []
       try {
-        // oxlint-disable-next-line no-await-in-loop -- The next group forms during this write.
         const saved = await saveUnlocked(this.#database, group)
         for (const write of group) write.resolve(saved.has(write))
       } catch (error) {

@@ -177,7 +177,6 @@ class Planner {
       if (isBehindPivot && !isAlreadyPassed) continue
       const record = draft.reach(step.name, path)
       if (isAlreadyPassed) draft.end(record, 'skipped', 'Added after the saga had passed it')
-      // oxlint-disable-next-line no-await-in-loop -- A step starts after the one before it.
       if (record.status === 'running') await this.#step(step, record, scope)
       if (record.status === 'running') return false
     }
@@ -270,7 +269,6 @@ class Planner {
       if (signal === undefined) continue
       const { event: declared, save } = signal
       const what = `the event ${stored.event}`
-      // oxlint-disable-next-line no-await-in-loop -- The loop ends after the first match.
       const event = await parseStored(
         declared.payload,
         declared,
@@ -280,7 +278,6 @@ class Planner {
       )
       // Several waits can expect the same event, and each selects its own with `id`.
       if (signal.id(event as never) !== draft.id) continue
-      // oxlint-disable-next-line no-await-in-loop -- The loop ends after the first match.
       await draft.applyUpdate(record, save && draft.evaluate(save, item, { event }))
       draft.signals = draft.signals.filter((each) => each !== stored)
       return draft.end(record, 'done', `Received ${stored.event} ${stored.eventId}`)
@@ -298,7 +295,6 @@ class Planner {
     scope: Scope,
   ): Promise<void> {
     let isDone = true
-    // oxlint-disable-next-line no-await-in-loop -- Planning does no I/O, and must be deterministic.
     for (const branch of branches) isDone = (await this.#sequence(branch, scope)) && isDone
     if (isDone) this.#draft.end(record, 'done')
   }
@@ -320,7 +316,6 @@ class Planner {
     }
     for (let index = record.iterations ?? 0; index < (record.items?.length ?? step.max); index++) {
       const item = record.items === undefined ? scope.item : record.items[index]
-      // oxlint-disable-next-line no-await-in-loop -- An iteration starts after the one before it.
       if (!(await this.#sequence(step.steps, { suffix: `${scope.suffix}[${index}]`, item }))) return
       const isLast = step.kind === 'repeat' && this.#test(step.control, scope)
       record.iterations = index + 1

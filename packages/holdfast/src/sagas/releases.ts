@@ -189,7 +189,6 @@ export class Release {
     const problems: string[] = []
     for (const other of this.others) {
       if (this.#isExempt(other)) continue
-      // oxlint-disable-next-line no-await-in-loop -- Each check can be a long scan.
       problems.push(...(await this.#findStranded(other)))
     }
     if (problems.length > 0)
@@ -315,7 +314,6 @@ export class Release {
     const problems: string[] = []
     for (const { step, problem } of findIncompatibilities(other, saga)) {
       const [condition, values] = step === undefined ? ['true', []] : [HAS_STARTED, [step]]
-      // oxlint-disable-next-line no-await-in-loop -- Each check can be a long scan.
       problems.push(...(await count(condition, values, problem)))
     }
     if (problems.length > 0 || saga === undefined) return problems
@@ -331,7 +329,6 @@ export class Release {
     )
     for (const row of rows) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- The first invalid state ends the check.
         await loadState(saga, row)
       } catch (error) {
         if (!isHoldfastError(error)) throw error

@@ -160,7 +160,6 @@ class SagaRun {
     let actions = problem === undefined ? await this.#save(recordInterruptions) : []
     while (actions.length > 0) {
       this.#rounds += 1
-      // oxlint-disable-next-line no-await-in-loop -- Each round depends on the one before it.
       actions = await this.#perform(actions)
     }
     const { status, next } = this.#saved ?? { status: this.#claimed.status, next: undefined }
@@ -270,7 +269,6 @@ class SagaRun {
   /** Saves a change and returns the next actions. There are none if the claim has been lost. */
   async #save(change: Change): Promise<readonly Action[]> {
     const { checkpoints } = this.#options
-    /* oxlint-disable no-await-in-loop -- An attempt follows only after a conflict. */
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const prepared = await this.#prepare(change)
       if (this.#canSkip(prepared)) return this.#accept(prepared)
@@ -284,7 +282,6 @@ class SagaRun {
         return this.#acceptSaved(prepared)
       if (!(await this.#refresh())) break
     }
-    /* oxlint-enable no-await-in-loop */
     return []
   }
 
@@ -344,7 +341,6 @@ class SagaRun {
       })),
     )
     return this.#save(async (draft) => {
-      // oxlint-disable-next-line no-await-in-loop -- Each outcome updates the state in turn.
       for (const { action, outcome } of results) await recordCall(draft, action, outcome)
     })
   }

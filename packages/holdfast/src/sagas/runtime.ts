@@ -104,7 +104,6 @@ export class SagaRuntime implements SagaAccess {
       )
       for (const [id, selecting] of Map.groupBy(addressees, (each) => each.id)) {
         const stored = { ...signal, event, waits: selecting.map(({ wait }) => wait) }
-        // oxlint-disable-next-line no-await-in-loop -- A transaction runs one statement at a time.
         const result = await signalSaga(frameworkExecutor(tx), saga, id, stored)
         tx.afterCommit(this.#announce(saga, id, ...describeSignal(stored, result)))
       }
@@ -134,14 +133,12 @@ export class SagaRuntime implements SagaAccess {
     const waits = this.#waits.get(key) ?? new Set()
     this.#waits.set(key, waits.add(wakeup))
     try {
-      /* oxlint-disable no-await-in-loop -- This polls. */
       for (let delayMs = WAIT_POLL_MS_FIRST; ; delayMs = Math.min(2 * delayMs, WAIT_POLL_MS_MAX)) {
         const found = await getSaga(database, saga, id)
         if (found === undefined || isFinished(found.status)) return found
         if (deadline.hasPassed() || abort.aborted) return found
         await wakeup.wait(world.timers, Math.min(delayMs, deadline.remainingMs()))
       }
-      /* oxlint-enable no-await-in-loop */
     } finally {
       waits.delete(wakeup)
       if (waits.size === 0) this.#waits.delete(key)

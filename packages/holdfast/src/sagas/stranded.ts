@@ -73,7 +73,6 @@ export class StrandedSagaMonitor {
   }
 
   async #run(): Promise<void> {
-    /* oxlint-disable no-await-in-loop -- This polls. */
     for (let hasFailed = false; ;) {
       const isWatching =
         !hasFailed && this.#release.others.some((other) => !this.#isExamined(other))
@@ -91,7 +90,6 @@ export class StrandedSagaMonitor {
         this.#onError(error)
       }
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   /** Returns true if a heartbeat is due, and schedules the next one. */
@@ -114,7 +112,6 @@ export class StrandedSagaMonitor {
       this.#release.others.some(({ name, isLive }) => isLive && name === other.name)
     )
       return
-    /* oxlint-disable no-await-in-loop -- Each page starts after the previous one. */
     for (let after: string | undefined = ''; after !== undefined;) {
       if (this.#isStopping) return
       if (this.#takeHeartbeat()) await this.#release.heartbeat()
@@ -132,7 +129,6 @@ export class StrandedSagaMonitor {
       }
       after = rows[PAGE_ROWS - 1]?.id
     }
-    /* oxlint-enable no-await-in-loop */
     this.#examined.set(keyOf(other), other.lastRanMs)
   }
 

@@ -170,7 +170,6 @@ class SagaWorker implements BackgroundWorker {
 
   async #run(): Promise<void> {
     const { timers } = this.#serviceContext.world
-    /* oxlint-disable no-await-in-loop -- One loop makes all the claims of this instance. */
     while (!this.#isStopping) {
       try {
         if (this.#nextPoll.hasPassed()) await this.#poll()
@@ -183,7 +182,6 @@ class SagaWorker implements BackgroundWorker {
       }
       await this.#wakeup.wait(timers, Math.max(0, this.#nextPoll.remainingMs()))
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   async #sleep(): Promise<void> {
@@ -234,7 +232,6 @@ class SagaWorker implements BackgroundWorker {
     }
     let hasSeenAllKeys = false
     let isFromStart = queue.lastKey === undefined
-    /* oxlint-disable no-await-in-loop -- Each page of keys starts after the previous one. */
     for (let page = 0; page < KEY_PAGES_MAX && canClaim() && !hasSeenAllKeys; page += 1) {
       const { database } = this.#serviceContext
       const range = { after: queue.lastKey, limit: SLOTS }
@@ -245,7 +242,6 @@ class SagaWorker implements BackgroundWorker {
       hasSeenAllKeys = isLastPage && isFromStart
       isFromStart ||= isLastPage
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   /** Returns true if sagas were claimed, or if none can be until another one yields its slot. */

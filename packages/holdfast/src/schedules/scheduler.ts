@@ -85,7 +85,6 @@ class Scheduler implements BackgroundWorker {
     cancelExpiry()
   }
 
-  // oxlint-disable no-await-in-loop -- The scheduler uses one connection at a time.
   async #pollUntilStopped(): Promise<void> {
     while (!this.#isStopping) {
       const delayMs = await this.#poll().catch((error: unknown) => {
@@ -120,7 +119,6 @@ class Scheduler implements BackgroundWorker {
       await insertSchedule(database, initialState(declared, await readNowMs(database)))
     return delayMs
   }
-  // oxlint-enable no-await-in-loop
 
   #chooseStep(declared: DeclaredSchedule, { state, nowMs }: Stored): Step {
     if (this.#isStopping) return 'none'

@@ -4,7 +4,6 @@
  * No index finds a bucket's rows, so each table is read once, by block range. Each range is a short
  * transaction behind the move's fence.
  */
-/* oxlint-disable no-await-in-loop -- One range at a time limits the load on the shard. */
 import type { Transaction } from '../db/index.ts'
 import { inBuckets, readTables } from './catalog.ts'
 import { MoverStopped } from './errors.ts'

@@ -4,7 +4,6 @@
  * A row travels as its text form, which PostgreSQL reads back exactly. The target inserts everything
  * in one transaction, so it has all the rows or none. The mover holds one batch at a time.
  */
-/* oxlint-disable no-await-in-loop -- One batch at a time bounds the memory. */
 import type { Transaction } from '../db/index.ts'
 import type { Deadline } from '../time/index.ts'
 import { inBuckets, readTables, type Table } from './catalog.ts'

@@ -18,7 +18,6 @@
  *   L4. That transaction also reads the seal's marker. A subscription commits asynchronously, so a
  *       crash can undo changes that the mover has seen, and L2 misses the crash of a single backend.
  */
-/* oxlint-disable no-await-in-loop -- This module polls. */
 import type { Transaction } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { lockBuckets } from '../sharding/index.ts'

@@ -78,14 +78,12 @@ export class MoveRunner {
     const stop = new Wakeup()
     const state = { isRunning: true }
     const heartbeats = (async (): Promise<void> => {
-      /* oxlint-disable no-await-in-loop -- Heartbeats must not overlap. */
       for (;;) {
         await stop.wait(this.#run.world.timers, HEARTBEAT_MS)
         if (!state.isRunning) return
         // A step fails by itself if it needs the directory.
         await this.#heartbeat().catch(() => undefined)
       }
-      /* oxlint-enable no-await-in-loop */
     })()
     try {
       await this.#runSaga()
@@ -107,7 +105,6 @@ export class MoveRunner {
 
   async #runSaga(): Promise<void> {
     const { service, world } = this.#run
-    /* oxlint-disable no-await-in-loop -- Each round waits for the saga's next retry. */
     while (!this.#shouldStop && this.#failures < FAILURES_MAX) {
       const result = await runInForeground({
         ...this.#claim,
@@ -124,7 +121,6 @@ export class MoveRunner {
       await sleep(world.timers, Math.min(Math.max(result.wakeInMs, 0), HEARTBEAT_MS))
       await this.#heartbeat()
     }
-    /* oxlint-enable no-await-in-loop */
     return undefined
   }
 

@@ -29,7 +29,6 @@ export function until(deadline: Deadline): TransactionOptions {
 export async function withPause<T>(run: MoveRun, work: (pause: Pause) => Promise<T>): Promise<T> {
   const { clock, timers } = run.world
   const { maxPauseMs } = run.move
-  /* oxlint-disable no-await-in-loop -- An attempt follows only after a lock timeout. */
   for (let attempt = 1; ; attempt += 1) {
     run.throwIfStopped()
     const lockTimeoutMs = Math.min(LOCK_TIMEOUT_MS_FIRST * 2 ** (attempt - 1), maxPauseMs / 2)
@@ -46,5 +45,4 @@ export async function withPause<T>(run: MoveRun, work: (pause: Pause) => Promise
     }
     await sleep(timers, 2 * lockTimeoutMs)
   }
-  /* oxlint-enable no-await-in-loop */
 }

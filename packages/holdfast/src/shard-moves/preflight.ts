@@ -232,7 +232,6 @@ async function findStrayRows(
     const problems: string[] = []
     for (const table of tables) {
       const text = `select 1 from ${table.name} where ${inBuckets(table, buckets)} limit 1`
-      // oxlint-disable-next-line no-await-in-loop -- A transaction runs one statement at a time.
       if ((await tx.application.query(text)).rows.length === 0) continue
       problems.push(
         `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them`,

@@ -10,7 +10,6 @@
  *   V4. The verification holds projections back, and never waits for them. Its pause makes requests
  *       wait with their connections, so a projector might not get one.
  */
-/* oxlint-disable no-await-in-loop -- This module polls. */
 import type { Database, Transaction } from '../db/index.ts'
 import { type ProjectionId, projectionLabel, type Service } from '../model/index.ts'
 import { Deadline } from '../time/index.ts'

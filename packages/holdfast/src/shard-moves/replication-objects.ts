@@ -9,7 +9,6 @@
  *   R3. The teardown of each shard succeeds without the other, so an unreachable target cannot make
  *       the source retain WAL.
  */
-/* oxlint-disable no-await-in-loop -- A transaction runs one statement at a time. */
 import type { Transaction } from '../db/index.ts'
 import { sleep } from '../world/index.ts'
 import { inBuckets, readServer, readTables } from './catalog.ts'

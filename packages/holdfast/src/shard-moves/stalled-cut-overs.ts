@@ -43,7 +43,6 @@ export async function recoverStalledCutOvers(
     `select move_id as id, to_json(buckets) as buckets, target as "to" from hf.move_part
      where pause_ends_at < clock_timestamp() order by move_id`,
   )
-  /* oxlint-disable no-await-in-loop -- There is rarely more than one. */
   for (const move of rows) {
     const source = new Participant(shard, move, undefined)
     const [directory] = shards
@@ -53,5 +52,4 @@ export async function recoverStalledCutOvers(
     const target = new Participant(to, move, undefined)
     await finishHandOver({ source, target, directory: directory.database })
   }
-  /* oxlint-enable no-await-in-loop */
 }

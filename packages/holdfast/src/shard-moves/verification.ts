@@ -5,7 +5,6 @@
  * A checksum covers the text form of whole rows. `to_jsonb` would not tell a JSON null from an SQL
  * null, or one spelling of a `json` value from another.
  */
-/* oxlint-disable no-await-in-loop -- A transaction runs one statement at a time. */
 import type { Transaction } from '../db/index.ts'
 import { type ForeignKey, inBuckets, type Table } from './catalog.ts'
 import { MoveAborted } from './errors.ts'

@@ -76,7 +76,6 @@ export async function joinShards(
   if (first.identity === undefined && found.length < setup.names.length) return []
   const identity =
     first.identity ?? (await createSet(setup, first, uuid(world.random, world.clock.wallMs())))
-  // oxlint-disable-next-line no-await-in-loop -- The second of two names for one database must fail.
   for (const each of found) await join(setup, first.database, identity, each)
   return found.map(({ name }) => name)
 }
@@ -103,10 +102,8 @@ export async function verifyUnsharded({ name }: Service, database: Database): Pr
 async function inspect(setup: ShardSetup): Promise<readonly Found[]> {
   const found: Found[] = []
   for (const each of setup.reachable.toReversed()) {
-    /* oxlint-disable no-await-in-loop -- The order matters. */
     const isEmpty = await hasNoRows(each.database, setup.sharding)
     found.unshift({ ...each, isEmpty, identity: await readIdentity(each.database) })
-    /* oxlint-enable no-await-in-loop */
   }
   const setId = found.find((each) => each.identity)?.identity?.setId
   for (const { name, identity } of found) if (identity) checkIdentity(setup, name, identity, setId)
@@ -119,7 +116,6 @@ async function inspect(setup: ShardSetup): Promise<readonly Found[]> {
         `the database of the new shard '${name}' already has data`,
         "A new shard must be empty, so migrations must not insert into sharded tables. The service's existing database must be the first shard.",
       )
-    // oxlint-disable-next-line no-await-in-loop -- This applies to one shard.
     if (identity !== undefined && isFirst) await checkOwnersAreConfigured(setup, database)
   }
   return found

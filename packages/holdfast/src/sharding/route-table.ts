@@ -82,14 +82,12 @@ export class RouteTable {
     if (this.#polling.has(source)) return
     this.#polling.add(source)
     const { clock, timers } = this.#world
-    /* oxlint-disable no-await-in-loop -- This polls. */
     while (this.#waiters.size > 0) {
       // The waiting requests report the failure when their deadlines pass.
       await this.#ask(source, [...this.#waiters.keys()]).catch(() => {})
       const waitedMs = clock.monotonicMs() - this.#lastWaitMs
       await sleep(timers, Math.min(Math.max(waitedMs / 10, POLL_MS.min), POLL_MS.max))
     }
-    /* oxlint-enable no-await-in-loop */
     this.#polling.delete(source)
   }
 

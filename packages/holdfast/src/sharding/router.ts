@@ -144,7 +144,6 @@ export class ShardSet implements ShardRouter<ServiceContext> {
   ): Promise<T> {
     const checked = options.readOnly === true ? work : withoutUnshardedWrites(this.sharding, work)
     const deadline = Deadline.in(this.#world.clock, options.timeoutMs)
-    /* oxlint-disable no-await-in-loop -- Each attempt follows a change of the route. */
     for (let { timeoutMs } = options; ; timeoutMs = deadline.remainingMs()) {
       const link = this.#linkOf(bucket)
       // A bucket has no route if the instance started during its cut-over, with the directory down.
@@ -165,7 +164,6 @@ export class ShardSet implements ShardRouter<ServiceContext> {
       }
       await this.#waitForOwner(bucket, deadline)
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   async #use<T>(
@@ -198,7 +196,6 @@ export class ShardSet implements ShardRouter<ServiceContext> {
   async #waitForOwner(bucket: number, deadline: Deadline): Promise<void> {
     const limit = Deadline.in(this.#world.clock, deadline.remainingMs() * WAIT_RATIO)
     while (!limit.hasPassed()) {
-      // oxlint-disable-next-line no-await-in-loop -- The wait is divided to report that it is long.
       if (await this.#routes.waitForOwner(bucket, limit.within(LONG_WAIT_MS))) return
       this.onLongWait()
     }

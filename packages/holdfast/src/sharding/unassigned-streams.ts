@@ -22,7 +22,6 @@ const TIMEOUT = { timeoutMs: 3_600_000 }
 export async function assignStreams(service: Service, database: Database): Promise<void> {
   const { sharding } = service.db
   if (sharding === undefined || service.streams.length === 0) return
-  /* oxlint-disable no-await-in-loop -- Each page starts after the previous one. */
   for (const table of STREAM_BUCKET_TABLES) {
     const [select, update] = [selectSql(table), updateSql(table)]
     const leading = table === 'projection_position' ? await listProjections(database) : [null]
@@ -38,7 +37,6 @@ export async function assignStreams(service: Service, database: Database): Promi
       }
     }
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 /** The primary key of positions begins with the projection, so they are paged by projection. */

@@ -83,7 +83,6 @@ const ASSIGN_SAGAS = `
 
 async function assignSagas({ service, database }: Source): Promise<void> {
   const names = service.sagas.map(({ name }) => name)
-  /* oxlint-disable no-await-in-loop -- Each page starts after the previous one. */
   for (let after: readonly string[] = ['', '']; ;) {
     const { rows } = await database.query<SagaRow>(SELECT_SAGAS, [names, ...after], TIMEOUT)
     const last = rows.at(-1)
@@ -93,7 +92,6 @@ async function assignSagas({ service, database }: Source): Promise<void> {
     await database.query(ASSIGN_SAGAS, params, TIMEOUT)
     after = [last.name, last.id]
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
@@ -138,14 +136,12 @@ const ASSIGN_EVENTS = `
   where outbox.id = given.id and outbox.${IS_UNASSIGNED}`
 
 async function assignEvents({ service, database }: Source): Promise<void> {
-  /* oxlint-disable no-await-in-loop -- Each round assigns the rows that it has selected. */
   for (;;) {
     const { rows } = await database.query<EventRow>(SELECT_EVENTS, [service.name], TIMEOUT)
     if (rows.length === 0) return
     const buckets = await Promise.all(rows.map((row) => bucketOfEvent(service, row)))
     await database.query(ASSIGN_EVENTS, [rows.map(({ id }) => id), buckets], TIMEOUT)
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 async function bucketOfEvent(service: Service, { payload, headers }: EventRow): Promise<number> {
@@ -211,7 +207,6 @@ async function copyInbox(source: Database, target: Database, condition: string):
       to_json(created_at) #>> '{}' as created_at
     from hf.inbox where ${IS_UNASSIGNED} and ${condition} and (scope, id) > ($1, $2)
     order by scope, id limit ${PAGE_ROWS}`
-  /* oxlint-disable no-await-in-loop -- Each page starts after the previous one. */
   for (let after: readonly string[] = ['', '']; ;) {
     const { rows } = await source.query<{ scope: string; id: string }>(select, after, TIMEOUT)
     const last = rows.at(-1)
@@ -219,5 +214,4 @@ async function copyInbox(source: Database, target: Database, condition: string):
     if (last === undefined || rows.length < PAGE_ROWS) return
     after = [last.scope, last.id]
   }
-  /* oxlint-enable no-await-in-loop */
 }

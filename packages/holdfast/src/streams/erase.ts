@@ -30,7 +30,6 @@ export async function redactStream(
 ): Promise<number> {
   let count = 0
   for (let after = 0; after < version;) {
-    // oxlint-disable-next-line no-await-in-loop -- Only one page is in memory at a time.
     const page = await redactPage(tx, key, after)
     for (const row of page.changed) onRedacted(row)
     count += page.changed.length

@@ -39,10 +39,8 @@ export async function fold(
   let state = await applyAll(stream, restored ? restored.state : stream.initial(), first.rows)
   let version = start + first.rows.length
   while (version < end) {
-    // oxlint-disable-next-line no-await-in-loop -- Only one page is in memory at a time.
     const { rows } = await readPage(tx, key, { after: version, upTo: end })
     assert(rows.at(-1)?.version === version + rows.length, `a stream '${stream.name}' has no gaps`)
-    // oxlint-disable-next-line no-await-in-loop -- Each page continues from the previous state.
     state = await applyAll(stream, state, rows)
     version += rows.length
   }
@@ -53,7 +51,6 @@ async function applyAll(stream: Stream, from: unknown, rows: readonly PageRow[])
   let state = from
   for (const row of rows) {
     const decoded = decodeEvent(stream, row)
-    // oxlint-disable-next-line no-await-in-loop -- Only an asynchronous schema is awaited.
     const event = decoded instanceof Promise ? await decoded : decoded
     // `evolve` was declared for this state and these events.
     state = stream.evolve(state as never, event as never)

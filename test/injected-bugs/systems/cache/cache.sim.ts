@@ -13,7 +13,6 @@ export const scenario: Scenario = {
   workload: async (w) => {
     outdated = []
     for (let cents = 1; cents <= PRICES; cents += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the price changes are sequential.
       await change(w, cents)
     }
   },

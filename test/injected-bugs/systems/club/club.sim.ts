@@ -27,10 +27,8 @@ export const scenario: Scenario = {
 
 async function buy(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { kind } = await w.client(shop).buy.outcome({ id: `b${n}`, member: `m${n % 3}` })
     if (kind === 'ok') return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('300ms')
   }
 }

@@ -86,14 +86,12 @@ async function readAllPages(w: WorkloadContext, isOpen: () => boolean): Promise<
   let after = 0
   for (let tries = 1; tries <= 10 * TRIES_MAX; tries += 1) {
     const isLast = !isOpen()
-    // oxlint-disable-next-line no-await-in-loop -- pages are read sequentially.
     const page = await w.client(kiosk).page.outcome({ after })
     const sales = page.kind === 'ok' ? page.value.sales : []
     for (const { id } of sales) read.sales.add(id)
     after = sales.at(-1)?.place ?? after
     read.isDone = isLast && page.kind === 'ok' && sales.length === 0
     if (read.isDone) return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('100ms')
   }
 }
@@ -103,10 +101,8 @@ async function retryUntilResolved<Op>(
   send: () => Promise<Outcome<Op>>,
 ): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { kind } = await send()
     if (kind === 'ok' || kind === 'refused') return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('500ms')
   }
 }

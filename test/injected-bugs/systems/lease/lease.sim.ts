@@ -11,9 +11,7 @@ export const scenario: Scenario = {
     w.concurrently(2, async (n) => {
       const [own, holder] = n === 0 ? [one, 'one'] : [two, 'two']
       for (let turn = 0; turn < TURNS; turn += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- the rounds are sequential.
         await w.client(own).work.outcome({ holder, turn })
-        // oxlint-disable-next-line no-await-in-loop -- as above.
         await w.sleep('100ms')
       }
     }),

@@ -16,7 +16,6 @@ export const scenario: Scenario = {
   workload: async (w) => {
     last = ''
     for (let word = 1; word <= WORDS; word += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the writes are sequential.
       await writeNextWord(w, word)
     }
   },
@@ -36,14 +35,11 @@ async function writeNextWord(w: WorkloadContext, word: number): Promise<void> {
   const text = `word ${word}`
   let isReplicated = last === ''
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     isReplicated ||= await hasLastWord(() => replica.read.outcome({}))
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     if (isReplicated && (await replica.write.outcome({ text })).kind === 'ok') {
       last = text
       return
     }
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('200ms')
   }
 }

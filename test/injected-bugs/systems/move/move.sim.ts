@@ -37,16 +37,13 @@ async function move(w: WorkloadContext): Promise<void> {
 /** Looks up the counter's shard and increments it there, retrying until it succeeds. */
 async function add(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { owner } = await retryUntilOk(w, () => w.client(directory).where.outcome({}))
     const { add: count } = owner === 'old' ? w.client(old) : w.client(young)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     const { kind } = await count.outcome({ id: `c${n}` })
     if (kind === 'ok') {
       acknowledged += 1
       return
     }
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('100ms')
   }
   throw new Error('no shard accepted the increment')
@@ -54,10 +51,8 @@ async function add(w: WorkloadContext, n: number): Promise<void> {
 
 async function retryUntilOk<Op>(w: WorkloadContext, send: () => Promise<Outcome<Op>>) {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const outcome = await send()
     if (outcome.kind === 'ok') return outcome.value
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('200ms')
   }
   throw new Error('the call did not succeed after all retries')

@@ -14,7 +14,6 @@ export const scenario: Scenario = {
     w.concurrently(10, async (n) => {
       const name = n % 2 === 0 ? 'ada' : 'ben'
       for (const action of ['leave', 'return']) {
-        // oxlint-disable-next-line no-await-in-loop -- a doctor must leave before returning.
         await w.request('rota', { method: 'POST', path: `/doctors/${name}/${action}` })
       }
     }),

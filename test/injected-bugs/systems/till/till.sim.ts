@@ -111,11 +111,9 @@ async function withdraw(w: WorkloadContext, n: number): Promise<void> {
 /** Retries only if the previous attempt definitely had no effect. */
 async function tick(w: WorkloadContext): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { kind } = await w.client(till).tick.outcome({})
     if (kind === 'ok') known.ticks += 1
     if (kind !== 'failed') return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('200ms')
   }
 }
@@ -126,11 +124,9 @@ async function retryUntilResolved<Op>(
   send: () => Promise<Outcome<Op>>,
 ): Promise<Outcome<Op> | undefined> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const outcome = await send()
     if (outcome.kind === 'ok' || outcome.kind === 'refused') return outcome
     if ('error' in outcome && outcome.error.code === 'HF_IDEMPOTENCY_KEY_MISMATCH') return outcome
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('1s')
   }
   known.unresolved += 1

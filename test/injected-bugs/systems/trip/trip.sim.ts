@@ -26,10 +26,8 @@ export const scenario: Scenario = {
 
 async function book(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { kind } = await w.client(trips).book.outcome({ id: `t${n}` })
     if (kind === 'ok') return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('200ms')
   }
 }

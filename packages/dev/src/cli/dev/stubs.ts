@@ -42,12 +42,10 @@ export async function startStubs(
   }
   try {
     for (const [index, external] of system.external.entries()) {
-      /* oxlint-disable no-await-in-loop -- The first port conflict is the one to report. */
       const stub = config.endpoints.has(external.name) ? undefined : await loadStub(external)
       if (stub === undefined) continue
       const port = config.port === 0 ? 0 : config.port + system.services.length + 1 + index
       const listener = await listen(stub, port, config, onTelemetry)
-      /* oxlint-enable no-await-in-loop */
       listeners.push(listener)
       variables[`HOLDFAST_URL_${toEnvName(external.name)}`] = listener.origin
     }

@@ -16,7 +16,6 @@ export async function observeLogs(files: readonly string[]): Promise<Observation
   const aggregator = new TelemetryAggregator()
   for (const file of files) {
     // Read one file at a time, so that only one has to fit in memory.
-    // oxlint-disable-next-line no-await-in-loop
     const lines = (await readLog(file)).split('\n').filter((line) => line !== '')
     const events = lines.flatMap((line) => parseEvent(line) ?? [])
     if (lines.length > 0 && events.length === 0) {

@@ -125,7 +125,6 @@ async function linkPackages(root: string, tree: string, realFolder: string): Pro
   ])
   for (const directory of directories) {
     // Sequential, because each step may add directories to the set.
-    // oxlint-disable-next-line no-await-in-loop
     await linkEach(
       join(root, directory, 'node_modules'),
       join(tree, directory, 'node_modules'),

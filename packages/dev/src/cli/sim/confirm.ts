@@ -66,7 +66,6 @@ export async function confirm(
     // because the fewest seeds ran before it, so it is the least likely to come from leaked state.
     for (const violation of new Set([selectSimplestViolation(group), group[0]])) {
       if (violation === undefined) continue
-      // oxlint-disable-next-line no-await-in-loop -- one extra process at a time.
       const rerun = await reproduce(scenario, violation, unshrunkToken(violation))
       for (const name of rerun.sharedPackages) packages.add(name)
       if (rerun.isReproduced) {

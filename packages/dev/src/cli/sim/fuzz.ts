@@ -92,9 +92,7 @@ async function runRounds(
   let failure: unknown
   while (!signal.aborted && failure === undefined) {
     if (seeds.length > 0) {
-      // oxlint-disable-next-line no-await-in-loop -- one round at a time (H1).
       const round = await runInWorkers({ path, previousPath, seeds, workers, signal, onProgress })
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       await corpus.add(new Map(round.each))
       const roundResult = summarize(resultsOf(round), scenario, 0)
       result = result.seeds === 0 ? roundResult : mergeSummaries(result, roundResult)

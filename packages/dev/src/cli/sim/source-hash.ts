@@ -22,7 +22,6 @@ export async function hashSources(folder: string): Promise<string> {
   const hash = createHash('sha256')
   for (const name of (await listSources(folder, '')).slice(0, FILES_MAX)) {
     // Read the files in name order, so that the hash is stable.
-    // oxlint-disable-next-line no-await-in-loop
     const source = await readFile(join(folder, name), 'utf8').catch(() => undefined)
     if (source !== undefined) hash.update(`${name} ${source.length}\n${source}`)
   }

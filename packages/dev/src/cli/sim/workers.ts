@@ -60,7 +60,6 @@ export async function runInWorkers(options: {
       while (next < batches.length && !signal.aborted) {
         const batchIndex = next++
         const seeds = batches[batchIndex] ?? []
-        // oxlint-disable-next-line no-await-in-loop -- a worker runs one batch at a time.
         const results = (await worker.run({ path, previousPath, seeds }, signal))?.results
         if (results === undefined) return
         finished[batchIndex] = results.map((result, index) => [seeds[index] ?? 0, result])

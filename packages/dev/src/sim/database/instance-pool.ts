@@ -89,10 +89,8 @@ export class InstancePool {
       const isSame = existing !== undefined && existing.libraries?.join() === libraries?.join()
       const late = isSame ? existing.postgres.lateLibraries : []
       const learned = isSame ? [...existing.learned, ...late] : []
-      // oxlint-disable-next-line no-await-in-loop -- Booting uses a whole core.
       const instance = isSame && late.length === 0 ? existing : await this.#boot(libraries, learned)
       this.#instances[index] = instance
-      // oxlint-disable-next-line no-await-in-loop -- Restoring uses a whole core.
       databases.push(await resetInstance(instance, migrations, statements))
     }
     return databases
@@ -186,9 +184,7 @@ async function takeWarmSnapshot(
 async function restoresExactly({ postgres, empty }: Instance): Promise<boolean> {
   const fingerprints: string[] = []
   for (let time = 0; time < 2; time += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- The restores must be sequential.
     await postgres.restore(empty)
-    // oxlint-disable-next-line no-await-in-loop -- Each fingerprint must follow its restore.
     fingerprints.push(await runInBootContext(async () => fingerprint(postgres)))
   }
   await postgres.restore(empty)

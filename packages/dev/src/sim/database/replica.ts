@@ -134,7 +134,6 @@ export class Replica {
         const results: WireResult[] = []
         try {
           for (const query of queries) {
-            // oxlint-disable-next-line no-await-in-loop -- Statements run in order.
             results.push(toWireResult(await this.#send(client, query)))
             const { begins, ends, rollsBackToSavepoint } = classifyStatement(query.text)
             if (begins || (ends && !rollsBackToSavepoint)) status = begins ? 'open' : 'idle'

@@ -589,7 +589,6 @@ export function createConnectionPool(server: DatabaseServer, client: Incarnation
       isClosed = true
       // As a real pool does, wait for connections that are still in use, for example by a late
       // rollback.
-      // oxlint-disable-next-line no-await-in-loop -- This is a polling loop.
       while (server.countConnections(client) > 0) await sleep(client.world.timers, CLOSE_POLL_MS)
     },
   }

@@ -39,7 +39,6 @@ export async function simulateExhaustively(
   const results: SeedResult[] = baseline === undefined ? [] : [baseline]
   const tried = sampleEvenly(points, runsMax)
   for (const plan of tried) {
-    // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
     results.push(...(await simulateEach(system, { ...options, plan: [...base, plan] })))
   }
   const result = summarize(results, { ...options, faults: [kind] }, stopwatchMs() - startedMs)

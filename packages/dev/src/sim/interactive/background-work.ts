@@ -87,7 +87,6 @@ export class BackgroundWork {
     const targetUs = scheduler.nowUs + us
     const slots = new Map<string, Set<number>>()
     while (scheduler.nowUs < targetUs && !hasFailed()) {
-      /* oxlint-disable no-await-in-loop -- Simulated time advances in steps. */
       await this.#waitUntilIdle(Math.min(BUSY_US_MAX, targetUs - scheduler.nowUs))
       const canSkip = us > UNSKIPPED_US_MAX && this.#isQuiet
       const toUs = canSkip ? this.#findSkipEnd(targetUs, slots) : 0
@@ -96,7 +95,6 @@ export class BackgroundWork {
         scheduler.skipTo(toUs)
       }
       await sleep(Math.min(LEAD_US + POLL_US, targetUs - scheduler.nowUs))
-      /* oxlint-enable no-await-in-loop */
     }
     await this.#waitUntilIdle(BUSY_US_MAX)
   }
@@ -112,7 +110,6 @@ export class BackgroundWork {
     while (!hasFailed()) {
       busy = this.#describeBusy(awaitsRetries) ?? busy
       if (busy.length === 0 || scheduler.nowUs >= untilUs) return busy
-      // oxlint-disable-next-line no-await-in-loop -- This is a polling loop.
       await sleep(POLL_US)
     }
     return []

@@ -161,7 +161,6 @@ export class InteractiveRun {
           throw new Error(
             `the system did not start: ${this.#cluster.describeUnavailable().join('; ')}`,
           )
-        // oxlint-disable-next-line no-await-in-loop -- This is a polling loop.
         await this.#sleep(POLL_US)
       }
     })
@@ -198,7 +197,6 @@ export class InteractiveRun {
       )
     return this.#runTask(async () => {
       const isBusy = (): boolean => !database.isIdle || server?.hasUncommittedWrites === true
-      // oxlint-disable-next-line no-await-in-loop -- This is a polling loop.
       while (isBusy()) await this.#sleep(POLL_US)
       return server === undefined ? database.peek(text, params) : server.write(text, params)
     })
@@ -302,7 +300,6 @@ export class InteractiveRun {
     try {
       // A task can arrive while the globals are being restored.
       while (!isDone())
-        // oxlint-disable-next-line no-await-in-loop -- As above.
         await withSimulatedGlobals(async () =>
           scheduler.run({ untilUs: Infinity, isDone, afterEvent: () => undefined }),
         )

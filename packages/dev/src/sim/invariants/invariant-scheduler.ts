@@ -96,7 +96,6 @@ export class InvariantScheduler {
   async runFinal(): Promise<(CheckFailure & { readonly kind: CheckKind }) | undefined> {
     await this.#reachability.runDue({ isLast: true })
     for (const kind of ['always', 'finally', 'eventually'] as const) {
-      // oxlint-disable-next-line no-await-in-loop -- a fixed order makes the first failure deterministic.
       const failure = await this.#runners[kind].runAll()
       if (failure !== undefined) return { ...failure, kind }
     }

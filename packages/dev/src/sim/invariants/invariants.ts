@@ -153,7 +153,6 @@ export class InvariantRunner {
       if (!isDue(name)) continue
       const readSet = new ReadSet()
       this.#readSets.set(name, readSet)
-      // oxlint-disable-next-line no-await-in-loop -- a fixed order makes the first failure deterministic.
       const detail = await runCheck(check, this.#sources, readSet, this.#observer)
       // Discard the result if the check queried a database with an open transaction this time.
       if (!readSet.isIdle) this.#readSets.delete(name)
@@ -256,7 +255,6 @@ export async function runCheck(
   void outcome.finally(() => {
     progress.isDone = true
   })
-  // oxlint-disable-next-line no-await-in-loop -- event-loop iterations are sequential.
   for (let count = 0; count < TICKS_MAX && !progress.isDone; count += 1) await yieldToEventLoop()
   return progress.isDone
     ? outcome

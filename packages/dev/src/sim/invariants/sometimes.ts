@@ -51,7 +51,6 @@ export class ReachabilityTracker {
       const isUnchanged = entry.readSet?.isStale() === false && entry.readSet.reads.length > 0
       if (isUnchanged && !isLast) continue
       entry.readSet = new ReadSet()
-      // oxlint-disable-next-line no-await-in-loop -- checks run in a fixed order.
       const detail = await runCheck(entry.check, this.#sources, entry.readSet, this.#observer)
       this.#unreachedReasons.delete(name)
       if (detail === undefined) {

@@ -135,7 +135,6 @@ export async function waitUntilQuiet(
 ): Promise<void> {
   for (let check = 0; check < maxChecks && !isDone(); check += 1) {
     const before = incarnation.eventCount
-    // oxlint-disable-next-line no-await-in-loop -- Each check follows the previous one.
     await new Promise<void>((done) => void incarnation.world.timers.after(quietMs, done))
     if (incarnation.eventCount === before + 1) return
   }

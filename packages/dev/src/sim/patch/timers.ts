@@ -189,7 +189,6 @@ async function* generateTicks<T>(
   value: T | undefined,
   options: { readonly signal?: AbortSignal },
 ): AsyncGenerator<T> {
-  // oxlint-disable-next-line no-await-in-loop -- ticks are sequential, and the consumer decides when to stop.
   for (;;) yield delay<T>(delayMs, value, options)
 }
 

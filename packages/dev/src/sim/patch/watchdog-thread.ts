@@ -80,7 +80,6 @@ async function watch(shared: WatchdogData): Promise<void> {
   const alarms = new AlarmSender(shared)
   for (;;) {
     Atomics.wait(shared.counters, SLOT.waits, 0)
-    // oxlint-disable-next-line no-await-in-loop -- samples are sequential.
     await sampleUntilProgress(shared, alarms)
   }
 }
@@ -93,7 +92,6 @@ async function sampleUntilProgress(shared: WatchdogData, alarms: AlarmSender): P
   let beat = { count: Atomics.load(counters, SLOT.beats), cpuMs: startCpuMs, age: 0, pauses: 0 }
   let idle = { samples: 0, cpuMs: startCpuMs }
   let waitedMs = 0
-  /* oxlint-disable no-await-in-loop -- samples are sequential. */
   for (;;) {
     await sleep(SAMPLE_INTERVAL_MS)
     if (Atomics.load(shared.progress, 0) !== progress) return
@@ -124,7 +122,6 @@ async function sampleUntilProgress(shared: WatchdogData, alarms: AlarmSender): P
       return alarms.reportStalledWait({ reason: 'busy', progress })
     }
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 function cpuMs(): number {
@@ -199,7 +196,6 @@ class AlarmSender {
     })
     for (let samples = 0; samples < PAUSE_SAMPLES_MAX && !state.isDone;) {
       const before = cpuMs()
-      // oxlint-disable-next-line no-await-in-loop -- samples are sequential.
       await Promise.race([done, sleep(SAMPLE_INTERVAL_MS)])
       // A thread that is only waiting for a CPU will respond. One that runs native code may never.
       if (!isWaitingForMachine() || cpuMs() - before > IDLE_CPU_MS / 10) samples += 1

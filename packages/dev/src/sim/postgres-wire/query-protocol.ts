@@ -266,7 +266,6 @@ export class QueryProtocol {
     for (let start = 0; start < steps.length; start += STATEMENTS_PER_TRIP_MAX) {
       const trip = steps.slice(start, start + STATEMENTS_PER_TRIP_MAX)
       const queries = trip.map(({ command }) => toQuery(command, binding))
-      // oxlint-disable-next-line no-await-in-loop -- Statements run in order.
       const { results, error } = await this.#session.exchange(queries)
       for (const [index, step] of trip.entries()) {
         const result = results[index]

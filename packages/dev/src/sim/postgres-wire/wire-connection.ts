@@ -149,7 +149,6 @@ export class WireConnection implements SocketListener {
     while (this.#received.some(({ kind }) => FLUSHING_KINDS.has(kind))) {
       const message = this.#received.shift()
       if (message === undefined || message.kind === 'terminate') return this.#close()
-      // oxlint-disable-next-line no-await-in-loop -- Messages are handled in order (C1).
       await protocol.handle(message, this.#received)
       if (this.#isClosed) return
       if (FLUSHING_KINDS.has(message.kind)) this.#write(protocol.takeOutput())

@@ -36,7 +36,6 @@ export async function applySetup(database: PreparedDatabase): Promise<void> {
   const key = JSON.stringify([migrations, scripts])
   const cached = snapshots.get(postgres)
   if (cached?.key === key) return postgres.restore(cached.snapshot)
-  // oxlint-disable-next-line no-await-in-loop -- Each script needs the result of the previous one.
   for (const { name, script } of scripts) await runScript(database, name, script)
   const snapshot = await runAs(new DatabaseContext('setup', 0, { nowUs: 0 }), async () =>
     postgres.takeSnapshot([]),

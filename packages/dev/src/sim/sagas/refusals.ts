@@ -47,7 +47,6 @@ export async function findValidData(
 ): Promise<{ readonly data: unknown } | undefined> {
   const candidates = [...(await generateSamples(schema)), {}, null, undefined]
   for (const data of candidates) {
-    // oxlint-disable-next-line no-await-in-loop -- The first valid candidate wins.
     if ((await validate(schema, data)).issues === undefined) return { data }
   }
   return undefined

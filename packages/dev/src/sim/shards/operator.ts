@@ -69,11 +69,9 @@ export class Operator {
     const mover = this.#context.createMover(incarnation)
     let hasRun = false
     for (let [request] = this.#requests; request !== undefined; [request] = this.#requests) {
-      // oxlint-disable-next-line no-await-in-loop -- Attempts are sequential.
       const state = await this.#attempt(mover, request, { mayTakeOver: !hasRun })
       hasRun = state === 'unfinished' || (hasRun && state === 'failed')
       if (state === 'finished') this.#requests.shift()
-      // oxlint-disable-next-line no-await-in-loop -- As above.
       else await sleep(incarnation.world.timers, RETRY_MS)
     }
     this.#working = undefined

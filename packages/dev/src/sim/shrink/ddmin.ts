@@ -33,7 +33,6 @@ export async function ddmin<Item>(
   if ((await testSubset([])) !== undefined || items.length === 0) return []
   let remaining = items
   for (let chunkCount = 2; remaining.length > 1;) {
-    // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous result.
     const reduced = await findFirstFailing(buildCandidates(remaining, chunkCount), testSubset)
     if (reduced !== undefined) {
       chunkCount =
@@ -64,7 +63,6 @@ async function findFirstFailing<Item>(
   testSubset: SubsetTest<Item>,
 ): Promise<readonly Item[] | undefined> {
   for (const list of lists) {
-    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
     const involved = await testSubset(list)
     if (involved !== undefined) return involved
   }

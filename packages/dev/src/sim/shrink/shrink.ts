@@ -213,7 +213,6 @@ export class ShrinkSearch {
     const singleClient = await this.#shrinkToSingleClient(rankFaults(faults))
     if (singleClient !== undefined || faults.length === 0) return singleClient
     for (const fault of rankFaults(faults).slice(0, SINGLE_FAULT_TRIALS_MAX)) {
-      // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
       if ((await this.#findInvolvedFaults([fault])) !== undefined) return this.#finish([fault])
     }
     return clocks && this.#finish(clocks)
@@ -356,7 +355,6 @@ async function findSufficientKind(
   const byKind = Map.groupBy(faults, kindOf)
   for (const kind of LIKELY_FAULT_KINDS) {
     const some = byKind.get(kind)
-    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
     const found = some && (await testSubset(some))
     if (found !== undefined) return found
   }
@@ -389,7 +387,6 @@ async function shortenFaults(
   for (const name of subset.faults.filter((each) => FAULT_KINDS_WITH_DURATION.has(kindOf(each)))) {
     for (const times of HALVINGS) {
       const tried = { ...halvings, [name]: times }
-      // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
       if (!(await runner.fails({ ...subset, halvings: tried }))) continue
       halvings = tried
       break
@@ -411,7 +408,6 @@ async function minimizeOperations(
   let next = Math.floor((runner.smallest?.operations ?? 0) / 2)
   while (next > tooFew && next !== sufficient) {
     const reduced = { ...subset, operations: next }
-    // oxlint-disable-next-line no-await-in-loop -- each trial depends on the previous result.
     if (await runner.failsOnlyWithFaults(reduced)) sufficient = next
     else tooFew = next
     next = Math.floor((tooFew + (sufficient ?? runner.smallest?.operations ?? 0)) / 2)

@@ -82,7 +82,6 @@ async function* findSameViolations(
   let [found, events] = [1, 0]
   for (let tried = 1; tried <= SEEDS_MAX && events < EVENTS_MAX && found < FOUND_MAX; tried += 1) {
     const seeds = [(violation.seed + tried) % 2 ** 32]
-    // oxlint-disable-next-line no-await-in-loop -- the caller may stop at the first match.
     const [result] = await simulateEach(system, { ...shortOptions, seeds })
     events += result?.events ?? 0
     const same = result?.violations.find((each) => isSameCheck(each, violation))
@@ -103,7 +102,6 @@ async function shrinkFirstReproducible(
   searches: readonly ShrinkSearch[],
 ): Promise<ShrinkResult | undefined> {
   for (const search of searches) {
-    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first result.
     const shrunk = await search.shrinkMultipleFaults()
     if (shrunk !== undefined) return shrunk
   }

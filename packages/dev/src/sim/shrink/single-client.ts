@@ -119,14 +119,12 @@ export async function findSingleClientFailure(
         ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients']
         : EVENTS_MAX)
     if (events > eventsMax) continue
-    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
     const passing = await run(client, [])
     if (passing === undefined || passing.violations.length > 0) continue
     const selectPoints = isFullWorkload ? selectProcessPoints : selectSimilarPoints
     for (const point of selectPoints(faults, passing.injectionPoints)) {
       if (events > eventsMax) break
       if (!tried.markIfNew(nth, point)) continue
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       const failing = await run(client, [point])
       const [violation] = failing?.violations ?? []
       if (failing === undefined || violation === undefined) continue

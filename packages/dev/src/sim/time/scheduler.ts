@@ -214,13 +214,10 @@ export class Scheduler {
           failStalledProcess(next.event)
         this.#nowUs = next.atUs
         const done = this.#dispatch(next.event)
-        // oxlint-disable-next-line no-await-in-loop -- Events must run one at a time.
         await flushMicrotasks()
-        // oxlint-disable-next-line no-await-in-loop -- The event must settle before the next one.
         if (done instanceof Promise) await done.then(flushMicrotasks)
         this.#advanceRunQueue(next)
         const check = options.afterEvent()
-        // oxlint-disable-next-line no-await-in-loop -- The check must finish before the next event.
         if (check !== undefined) await check
       }
     }

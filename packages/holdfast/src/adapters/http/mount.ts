@@ -359,7 +359,6 @@ async function fetchBody(
   responded.addEventListener('abort', stop, { once: true })
   const chunks: Uint8Array[] = []
   for (let length = 0; ;) {
-    // oxlint-disable-next-line no-await-in-loop -- chunks must be read in order.
     const next = await reader?.read()
     if (responded.aborted) throw truncatedError(length)
     if (next?.value === undefined) return Buffer.concat(chunks, length)

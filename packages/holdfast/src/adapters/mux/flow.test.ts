@@ -109,9 +109,7 @@ test('credit for discarded bodies is returned, so rejections do not exhaust the 
   )
   for (let calls = 0; calls < 100; calls += 1) {
     const rejected = pair.client.send(muxRequest({ body: Buffer.alloc(100_000) }))
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential
     await pair.flush()
-    // oxlint-disable-next-line no-await-in-loop -- as above
     assert.equal((await rejected).status, 413)
   }
   const read = pair.client.send(muxRequest({ path: '/read', body: Buffer.alloc(100_000) }))
@@ -147,7 +145,6 @@ test('C2, B2: retracted calls with large bodies leak no state or credit', async 
       muxRequest({ body: Buffer.alloc(60_000), signal: controller.signal }),
     )
     controller.abort(new Error('enough'))
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential
     await assert.rejects(sent, (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))
   }
   const sent = pair.client.send(muxRequest({ body: Buffer.alloc(2 * MIB) }))
@@ -161,9 +158,7 @@ test('C4: a completed response releases its memory and its abort listener', asyn
   const { signal } = new AbortController()
   for (let calls = 0; calls < 130; calls += 1) {
     const sent = pair.client.send(muxRequest({ signal }))
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential
     await pair.flush()
-    // oxlint-disable-next-line no-await-in-loop -- as above
     assert.equal((await sent).body.length, 600_000)
   }
   assert.equal(getEventListeners(signal, 'abort').length, 0)

@@ -252,7 +252,6 @@ for (const [name, bodyBytes, batchSize, responsesMax] of unreadResponseCases) {
     for (let stream = 1; stream <= responsesMax + 300; stream += 1) {
       side.connection.receive(encodeFrame(0x82, stream, encodeMessage('GET\n/')))
       if (stream % batchSize > 0) continue
-      // oxlint-disable-next-line no-await-in-loop -- each batch must complete before the next
       await settle()
       flush()
     }
@@ -281,7 +280,6 @@ test('a frame that takes more than 30 seconds to arrive closes the connection', 
 
   for (const byte of request.subarray(0, 18)) {
     side.connection.receive(Buffer.from([byte]))
-    // oxlint-disable-next-line no-await-in-loop -- the bytes must arrive one at a time
     await world.advance(2_000)
   }
 

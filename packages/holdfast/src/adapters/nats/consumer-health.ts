@@ -79,7 +79,6 @@ export async function detectSkip(
     seq: seq > partition.clearedSeq ? partition.clearedSeq + 1 : 1,
   }
   for (let attempt = 0; ; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const first = await manager.streams.getMessage(stream, request)
     if (first !== null && first.seq >= seq) {
       partition.clearedSeq = seq - 1
@@ -87,7 +86,6 @@ export async function detectSkip(
     }
     if (attempt === ORDER_CHECK_RETRIES.max)
       return `consumer ${consumer} delivered message ${seq} before ${first?.seq ?? 'it was visible'}`
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await sleep(timers, ORDER_CHECK_RETRIES.initialDelayMs * 2 ** attempt)
   }
 }
@@ -122,11 +120,9 @@ export async function recreateConsumer(
   config: Partial<ConsumerConfig>,
 ): Promise<void> {
   for (let attempt = 0; attempt < RECREATE_ATTEMPTS_MAX; attempt += 1) {
-    // oxlint-disable no-await-in-loop -- retries until the consumer is healthy.
     await manager.consumers.delete(stream, consumer)
     const { num_pending: undelivered } = await manager.consumers.add(stream, config)
     if (undelivered > 0 || (await countPending(manager, { stream, subject })) === 0) return
-    // oxlint-enable no-await-in-loop
   }
 }
 

@@ -112,7 +112,6 @@ export class NatsQueues implements Queues {
     void this.#watchStatus(connection)
     for (const edge of edges) {
       this.#edges.set(edge.name, edge)
-      // oxlint-disable-next-line no-await-in-loop -- sequential, so that an error names the first edge that fails.
       await this.#ensureStreamWithRetry(edge)
     }
   }
@@ -302,15 +301,12 @@ export class NatsQueues implements Queues {
     const limit = Deadline.in(clock, OPEN_MS_MAX)
     for (;;) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- retries until it succeeds or fails permanently.
         const manager = await jetstreamManager(connection, { timeout: REQUEST_MS_MAX })
-        // oxlint-disable-next-line no-await-in-loop -- as above.
         return await ensureStream(manager, this.#settings, edge, this.#address.service)
       } catch (error) {
         const isPermanent = isConfigurationError(error) || isJetStreamDisabled(error, connection)
         if (isHoldfastError(error)) throw error
         if (isPermanent || limit.hasPassed()) throw this.#createSetupError(edge, error, isPermanent)
-        // oxlint-disable-next-line no-await-in-loop -- gives the cluster time to elect its leaders.
         await sleep(timers, 500)
       }
     }

@@ -84,7 +84,6 @@ export async function ensureStream(
   if (service !== target) return
   for (let partition = 0; partition < PARTITIONS; partition += 1) {
     const consumer = buildConsumerConfig(settings, { edge, partition })
-    // oxlint-disable-next-line no-await-in-loop -- sequential, to limit the load on a server that is electing leaders.
     const { config } = await manager.consumers.add(expected.name, consumer).catch(async (error) => {
       const name = consumer.durable_name
       const existing = await manager.consumers.info(expected.name, name).catch(() => undefined)

@@ -38,15 +38,12 @@ async function listenWithReconnect(
 ): Promise<void> {
   while (!stop.aborted) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- only one connection is open at a time.
       const connection = await open()
       if (connection.session?.isPooled === true) return connection.endInBackground()
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       await listenUntilClosed(connection, channel, onNotification, stop)
     } catch {
       // E1: ignored, because the pool's other connections report the same failure.
     }
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
   }
 }
@@ -62,7 +59,6 @@ async function listenUntilClosed(
     await connection.script(`listen "${qualify(channel, connection.session?.schema)}"`)
     onNotification()
     while (connection.isAlive && !stop.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- polls until the connection ends.
       await sleep(nodeTimers, LIVENESS_CHECK_MS, stop).catch(() => undefined)
     }
   } finally {

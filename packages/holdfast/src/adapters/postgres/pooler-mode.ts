@@ -27,7 +27,6 @@ export async function detectPoolerMode({ url, credentials }: PostgresOptions): P
   const pairs = new Set<string>()
   const pids = new Set<number | undefined>()
   for (let count = 0; count < 2 * ROUNDS; count += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- A server connection must be free for the next.
     const result = await connections[count % 2]
       ?.query<{ pid: number }>('select pg_backend_pid() as pid')
       .catch((error: unknown) => Promise.reject(databaseError(error)))

@@ -126,7 +126,6 @@ export class RedisQueues implements Queues {
     const limit = Deadline.in(this.#world.clock, waitMs)
     while (!signal.aborted && !limit.hasPassed()) {
       const countBefore = notifications.count
-      // oxlint-disable-next-line no-await-in-loop -- polls are sequential.
       const reply = await this.#runScript(
         CLAIM_SCRIPT,
         [name],
@@ -145,7 +144,6 @@ export class RedisQueues implements Queues {
         limit.remainingMs(),
         state === -1 ? POLL_INTERVAL_MS : Number(state),
       )
-      // oxlint-disable-next-line no-await-in-loop -- as above.
       if (notifications.count === countBefore)
         await this.#waitForNotification(notifications, timeoutMs, signal)
     }
@@ -241,10 +239,8 @@ export class RedisQueues implements Queues {
     const { signal } = this.#closed
     while (!signal.aborted) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- retries until the subscription succeeds.
         return await this.#subscriber.subscribe(channel, onMessage)
       } catch {
-        // oxlint-disable-next-line no-await-in-loop -- as above.
         await sleep(this.#world.timers, SUBSCRIBE_RETRY_MS, signal).catch(() => {})
       }
     }

@@ -127,7 +127,6 @@ test('F3: if the first response to a write was lost, a later rejection is report
   const read = scripted(world, [fails('ECONNRESET'), responds(404)])
 
   for (const { send } of [lost, truncated, ambiguous]) {
-    // oxlint-disable-next-line no-await-in-loop -- the requests share one world, so they run sequentially.
     await assert.rejects(
       world.run(send(RATES_URL, write)),
       (error) => isHoldfastError(error) && error.effect === 'unknown',
@@ -159,7 +158,6 @@ test('the circuit breaker rejects requests locally while most requests fail', as
   })
 
   for (let count = 0; count < 5; count += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- sequential, so that the breaker counts each result.
     assert.equal((await world.run(send(RATES_URL))).status, 500)
   }
   await assert.rejects(world.run(send(RATES_URL)), (error) =>
@@ -177,7 +175,6 @@ test('409 responses never open the circuit breaker', async () => {
   const write = { method: 'PUT', body: '{}' }
 
   for (let count = 0; count < 10; count += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- sequential, so that the breaker counts each result.
     assert.equal((await world.run(send(RATES_URL, write))).status, 409)
   }
   assert.equal(requests.length, 10)
@@ -230,7 +227,6 @@ test('F5: an invalid request fails as it does without the wrapper, and never ope
   ]
 
   for (let n = 0; n < 30; n += 1)
-    // oxlint-disable-next-line no-await-in-loop -- sequential, so that the breaker would have time to open.
     await assert.rejects(world.run(send(...(invalidRequests[n % 3] ?? ['/']))), TypeError)
 
   const response = await world.run(send(RATES_URL))

@@ -279,7 +279,6 @@ async function readToEnd(
   signal.addEventListener('abort', cancel, { once: true })
   try {
     for (;;) {
-      // oxlint-disable-next-line no-await-in-loop -- chunks are read sequentially.
       const { done, value } = await reader.read()
       // A canceled body looks like one that ended normally, but it is incomplete.
       signal.throwIfAborted()

@@ -92,7 +92,6 @@ export async function checkClock(database: Database, clock: Clock): Promise<Verd
   await database.transaction({ timeoutMs: REQUEST_MS_MAX, readOnly: true }, async (tx) => {
     for (let count = 0; count < CLOCK_SAMPLES; count += 1) {
       const sentMs = clock.wallMs()
-      // oxlint-disable-next-line no-await-in-loop -- Each sample is timed alone.
       const { rows } = await tx.query<{ ms: number }>(
         'select (extract(epoch from clock_timestamp()) * 1000)::float8 as ms',
       )

@@ -45,7 +45,6 @@ export async function withEachDatabase<T>(
     const shards = config.shards.get(service.name)?.map(({ name }) => name) ?? [undefined]
     for (const shard of options.isFirstShardOnly === true ? shards.slice(0, 1) : shards) {
       const run = (database: Database): Promise<T> => work(service, database, shard)
-      // oxlint-disable-next-line no-await-in-loop -- a command must not open a database before it needs it.
       results.push(await withDatabase(config, service, { ...options, shard }, run))
     }
   }

@@ -93,7 +93,6 @@ export async function runRevert(words: readonly string[], options: Options): Pro
     using interruption = stopOnInterrupt()
     let isComplete = true
     for (const move of moves.toSorted((a, b) => b.startedAt.localeCompare(a.startedAt))) {
-      // oxlint-disable-next-line no-await-in-loop -- One move at a time, as when they were made.
       isComplete &&= !interruption.signal.aborted && (await revertMove(shards, move, options))
     }
     if (!options.dryRun) reportResult(isComplete, options)

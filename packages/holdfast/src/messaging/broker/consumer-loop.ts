@@ -107,14 +107,11 @@ export class ConsumerLoop {
     let failures = 0
     while (!signal.aborted) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- A queue is processed in order.
         const received = await this.#queues.take(queue, TAKE_WAIT_MS, signal)
-        // oxlint-disable-next-line no-await-in-loop -- A queue is processed in order.
         if (received !== undefined) await this.#process(queue, received, parking)
         failures = 0
       } catch (error) {
         this.#reportError(error)
-        // oxlint-disable-next-line no-await-in-loop -- Backoff protects a failing broker.
         await sleep(timers, backoffMs(failures, random), signal).catch(() => {})
         failures += 1
       }
@@ -180,11 +177,9 @@ export class ConsumerLoop {
     }
     for (const each of remaining) {
       const isBlocked = blocked.has(each.key)
-      // oxlint-disable-next-line no-await-in-loop -- An event may depend on earlier ones.
       const failure = isBlocked ? undefined : await deliverOne(each)
       if (failure === undefined && !isBlocked) continue
       if (failure !== undefined && shouldRequeue(failure)) return failure
-      // oxlint-disable-next-line no-await-in-loop -- Events are parked in order.
       await parking.park(each, failure)
       if (each.key !== '') blocked.add(each.key)
     }

@@ -352,7 +352,6 @@ async function signalSagas(
   assert(sagas !== undefined, 'a service with sagas runs in a host')
   for (const { subscription, event, envelope, context } of receivedEvents) {
     const { id: eventId, version = 1, payload = null } = envelope
-    // oxlint-disable-next-line no-await-in-loop -- Events with the same key are stored in order.
     await sagas.signal(tx, {
       declared: subscription.event,
       parsed: event,

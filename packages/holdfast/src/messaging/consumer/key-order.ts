@@ -46,7 +46,6 @@ export async function runInKeyOrder<E extends Schedulable>(
   invoke: (events: readonly E[]) => Promise<void>,
 ): Promise<void> {
   for (const stage of planStages(events)) {
-    // oxlint-disable-next-line no-await-in-loop -- K1.
     await (stage.batch === undefined ? runByKey(stage.events, invoke) : invoke(stage.events))
   }
 }
@@ -89,7 +88,6 @@ async function runByKey<E extends Schedulable>(
     for (const sequence of sequences) {
       for (const event of sequence) {
         if (errors.length > 0) return
-        // oxlint-disable-next-line no-await-in-loop -- K1.
         await invoke([event]).catch((error: unknown) => errors.push(error))
       }
     }

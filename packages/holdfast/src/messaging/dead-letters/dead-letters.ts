@@ -307,7 +307,6 @@ async function applyDecision(
     for (let from = 0; from < seqs.length; from += BATCH_SIZE) {
       const batch = seqs.slice(from, from + BATCH_SIZE)
       const params = [edge, partition, batch, action, by, reason, blocking, forceExpired]
-      // oxlint-disable-next-line no-await-in-loop -- Batches are applied in order (K4).
       count += (await database.query(text, params, options)).rowCount
     }
   }

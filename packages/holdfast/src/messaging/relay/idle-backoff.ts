@@ -68,10 +68,8 @@ export class IdleBackoff {
     probes.set(this.#database, probe)
     const unwatch = probe.watch({ dueAt, wakeup })
     try {
-      /* oxlint-disable no-await-in-loop -- The chore repeats until the sleep ends. */
       while (!(await wakeup.wait(this.#world.timers, Math.max(1, chore?.dueInMs() ?? 60_000))))
         await chore?.run()
-      /* oxlint-enable no-await-in-loop */
     } finally {
       unwatch()
       this.markBusy()

@@ -68,16 +68,13 @@ export class Maintenance {
   async #run(): Promise<void> {
     const { timers, random } = this.#serviceContext.world
     while (!this.#shutdown.signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
       await sleep(
         timers,
         ROUND_INTERVAL_MS_MIN * (1 + random.float()),
         this.#shutdown.signal,
       ).catch(() => {})
       if (this.#shutdown.signal.aborted) return
-      // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
       await this.#checkLeftoverRows().catch(this.#onError)
-      // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
       await this.#purgeExpiredRows().catch(this.#onError)
     }
   }
@@ -105,7 +102,6 @@ export class Maintenance {
     const { database, service, world } = this.#serviceContext
     if (service.quota?.scope === 'global') await purgeQuotas(database)
     for (let count = 0; count < RANGES_PER_ROUND_MAX; count += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- One statement runs at a time (P2).
       if (this.#shutdown.signal.aborted || !(await purgeCancelable(database))) break
     }
     const rangeCount = await countInboxRanges(database)
@@ -115,7 +111,6 @@ export class Maintenance {
       // large inbox.
       this.#lastRange =
         ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
-      // oxlint-disable-next-line no-await-in-loop -- One statement runs at a time (P2).
       await purgeInboxRange(database, service.contract, this.#lastRange)
     }
   }

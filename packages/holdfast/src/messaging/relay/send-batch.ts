@@ -101,7 +101,6 @@ async function sendInBatches(
   for (let from = 0; from < messages.length && shouldContinue();) {
     const batch = takeBatch(messages, from, batchSizeMax())
     try {
-      // oxlint-disable-next-line no-await-in-loop -- Consecutive batches may share keys.
       await sendMany(batch)
     } catch (failure) {
       const [message] = batch

@@ -48,7 +48,6 @@ test('the circuit of an operation that takes 15 s closes again after an outage',
 
   for (let index = 0; index < 40; index += 1) {
     void callOnce()
-    // oxlint-disable-next-line no-await-in-loop -- one call every three seconds.
     await world.advance(3_000)
   }
 
@@ -90,7 +89,6 @@ test("calls with a deadline below the callee's latency do not open the circuit",
   const { within } = await setUpShortDeadlines()
   await within(900)
 
-  // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
   for (let index = 0; index < 30; index += 1) assert.equal(await within(60), 'HF_CALL_TIMEOUT')
 
   assert.equal(await within(900), 'ok')
@@ -101,9 +99,7 @@ test('calls with a short deadline do not open the circuit if the callee reports 
   await within(900)
   expire()
 
-  for (let index = 0; index < 30; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
-    assert.equal(await within(60), 'HF_DEADLINE_EXPIRED')
+  for (let index = 0; index < 30; index += 1) assert.equal(await within(60), 'HF_DEADLINE_EXPIRED')
 
   assert.equal(await within(900), 'ok')
 })
@@ -115,9 +111,7 @@ test('a callee that hangs opens the circuit even if all calls have short deadlin
 
   const codes = new Set<string>()
   for (let index = 0; index < 500; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     codes.add(await within(60))
-    // oxlint-disable-next-line no-await-in-loop -- a rejected call takes no time.
     await world.advance(1)
   }
 
@@ -137,7 +131,6 @@ test('an instance that sheds one request keeps receiving other requests', async 
   }, balanceResponse)
 
   for (let index = 0; index < 60; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(pay.balance, account)), { cents: 5 })
 
   const toOne = sentTo().split('1').length - 1
@@ -150,7 +143,6 @@ test("business errors count toward an endpoint's latency", async () => {
   const { call, sentTo } = await startInstancesIn(world, refusing)
 
   for (let index = 0; index < 30; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.equal(codeOf(await world.run(call.outcome(pay.authorize, charge))), 'refused')
 
   assert.ok(sentTo().split('1').length - 1 <= 2, sentTo())
@@ -165,13 +157,11 @@ test('immediate rejections by an open circuit do not shorten the hedge delay', a
   const hedged = edge(payments, { only: 'all', deadline: '1s', ops: { balance: { hedge: true } } })
   const callOnce = async (): Promise<string> =>
     codeOf(await world.run(call.outcome(hedged.balance, account)))
-  // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
   for (let index = 0; index < 200; index += 1) await callOnce()
   handler = healthy
   await world.advance(1_100)
   const sentBefore = sentTo().length
 
-  // oxlint-disable-next-line no-await-in-loop -- as above
   for (let index = 0; index < 20; index += 1) assert.equal(await callOnce(), 'ok')
 
   assert.equal(sentTo().length - sentBefore, 20)

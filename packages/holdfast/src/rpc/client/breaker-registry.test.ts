@@ -32,7 +32,6 @@ test('R1: while one shard is down, all calls to the other shard succeed', async 
   const codes: string[] = []
 
   for (let n = 0; n < 60; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     codes.push(await callOnce(`eu-${n}`), await callOnce(`us-${n}`))
   }
 

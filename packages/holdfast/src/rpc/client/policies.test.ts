@@ -50,7 +50,6 @@ test('the retry budget limits the extra load on a callee that is down', async ()
   })
 
   for (let index = 0; index < 100; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     await world.run(call.outcome(edgeWithoutBreaker.balance, account))
 
   // The budget starts with ten retries and gains one every ten seconds.
@@ -86,9 +85,7 @@ test('a circuit opens only for its own operation, rejects without sending, and l
     problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' }),
   )
   const callOnce = async (): Promise<AnyOutcome> => world.run(call.outcome(pay.balance, account))
-  for (let index = 0; index < 20; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
-    await callOnce()
+  for (let index = 0; index < 20; index += 1) await callOnce()
 
   const open = await callOnce()
   const other = await world.run(call.outcome(pay.authorize, charge))
@@ -129,9 +126,7 @@ test('caller errors and exceeded quotas never open the circuit', async () => {
   const other = await startScripted(throttled)
 
   for (let index = 0; index < 60; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.equal(codeOf(await world.run(call.outcome(pay.balance, account))), 'HF_INPUT_INVALID')
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     const last = await other.world.run(other.call.outcome(pay.balance, account))
     assert.equal(codeOf(last), 'HF_QUOTA_EXCEEDED')
   }
@@ -201,10 +196,8 @@ test('a queued call is sent as soon as a bulkhead slot is free', async () => {
 test('a retry goes to another endpoint, immediately if the first attempt had no effect', async () => {
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {
     const handlers = [overloaded, overloaded, overloaded, overloaded]
-    // oxlint-disable-next-line no-await-in-loop -- each seed needs its own world.
     const { world, call, sentTo } = await startInstancesIn(new ManualWorld({ seed }), handlers)
 
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await world.run(call.outcome(pay.balance, account))
 
     assert.ok(sentTo().length > 1, `sent to ${sentTo()}`)
@@ -224,7 +217,6 @@ test('a draining instance sends callers to other instances, and its `Retry-After
   const beganMs = world.clock.monotonicMs()
 
   for (let index = 0; index < 20; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(pay.balance, account)), { cents: 5 })
 
   assert.equal(world.clock.monotonicMs(), beganMs)
@@ -235,7 +227,6 @@ test('a failing endpoint is ejected without any call failing', async () => {
   const { world, call, sentTo } = await startInstances(notSent, balanceResponse, balanceResponse)
 
   for (let index = 0; index < 200; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(pay.balance, account)), { cents: 5 })
 
   const toBroken = sentTo().split('1').length - 1
@@ -257,9 +248,7 @@ test('a slow attempt is hedged to another endpoint, and the slower attempt is ca
   // The unresponsive endpoint's latency estimate decays after 20 s, so it is selected again and
   // hedged.
   for (let index = 0; index < 5; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(hedged.balance, account)), { cents: 5 })
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     await world.advance(21_000)
   }
 

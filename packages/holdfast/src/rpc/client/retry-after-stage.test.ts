@@ -85,13 +85,10 @@ test('W1: neither a 503 nor an idempotency key in use holds other calls', async 
     inTwoSeconds,
   )
   for (const response of [shed, full, busy]) {
-    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     const { world, call } = await startScripted(response, balanceResponse)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     await world.run(call.outcome(pay.balance, account))
     const beganMs = world.clock.monotonicMs()
 
-    // oxlint-disable-next-line no-await-in-loop -- as above.
     const outcome = await world.run(call.outcome(pay.balance, account))
 
     assert.equal(outcome.kind, 'ok')

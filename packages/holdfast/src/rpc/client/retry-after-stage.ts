@@ -54,7 +54,6 @@ async function waitForHold(
     const delayMs = hold.tryWait({ nowMs, remainingMs: call.untilMs - nowMs }, random)
     if (delayMs === undefined) return throttledFailure(runtime, call, nowMs)
     try {
-      // oxlint-disable-next-line no-await-in-loop -- the waits are sequential.
       await sleep(timers, delayMs, call.abort)
     } catch {
       // The call was canceled. The retry loop sees the aborted signal and does not count a failure.

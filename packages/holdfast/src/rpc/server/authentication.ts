@@ -161,7 +161,6 @@ export class Authentication {
     for (const readers of Map.groupBy(presented, locationOf).values()) {
       const isSession = readers.every(({ kind }) => kind === 'sessionCookie')
       if (isSession && principal !== undefined) continue
-      // oxlint-disable-next-line no-await-in-loop -- a rejection makes further checks unnecessary.
       const result = await this.#verifyAny(readers, lookup)
       if (result instanceof Unverified) return { result, hasUnknownSession }
       hasUnknownSession ||= result === undefined
@@ -177,7 +176,6 @@ export class Authentication {
   ): Promise<Principal | Unverified | undefined> {
     let rejection: Unverified | undefined
     for (const each of presented) {
-      // oxlint-disable-next-line no-await-in-loop -- the first authenticator that accepts decides.
       const result = await this.#verifyOne(each, lookup)
       if (!(result instanceof Unverified)) return result
       if (each.kind === 'sessionCookie') continue

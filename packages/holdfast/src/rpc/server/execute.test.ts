@@ -145,7 +145,6 @@ if (engines.includes(postgres)) {
     const first = shop.send(authorize)
     await isWritten
     const second = shop.send(authorize)
-    // oxlint-disable-next-line no-await-in-loop -- polls until the duplicate is blocked on the row lock.
     while ((await shop.queryNumber(waiting)) === 0) continue
     end()
     const responses = await Promise.all([first, second])

@@ -62,7 +62,6 @@ function createLoop(firstMs: number, roundMs = 0) {
       nowMs += roundMs
       for (const run of running) {
         run()
-        // oxlint-disable-next-line no-await-in-loop -- microtasks run between callbacks.
         await Promise.resolve()
       }
       return started.length - before
@@ -80,7 +79,6 @@ const numbers = (from: number, count: number): readonly number[] =>
 async function runUntilIdle(loop: ReturnType<typeof createLoop>): Promise<readonly number[]> {
   const counts: number[] = []
   while (loop.scheduled() > 0) {
-    // oxlint-disable-next-line no-await-in-loop -- ticks run sequentially.
     counts.push(await loop.tick())
     assert.ok(counts.length < 1_000, 'T4: the loop becomes idle')
   }
@@ -91,7 +89,6 @@ async function runUntilIdle(loop: ReturnType<typeof createLoop>): Promise<readon
 async function warmUp(loop: ReturnType<typeof createLoop>): Promise<void> {
   for (let call = 0; call < 20; call += 1) {
     loop.arrive([0])
-    // oxlint-disable-next-line no-await-in-loop -- requests run sequentially.
     await runUntilIdle(loop)
   }
   loop.begun.length = 0
@@ -175,7 +172,6 @@ test('T1: a request that replaces the last waiting one does not corrupt the dura
   loop.setHandlerMs(0.1)
   for (const name of numbers(4, 20)) {
     loop.arrive([name])
-    // oxlint-disable-next-line no-await-in-loop -- requests run sequentially.
     await runUntilIdle(loop)
   }
   loop.arrive(numbers(24, 10))

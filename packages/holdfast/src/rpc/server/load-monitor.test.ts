@@ -15,7 +15,6 @@ test('Q1, Q2: the required time is learned from solo requests, and is 0 for the 
   const monitor = new LoadMonitor(world)
   for (let index = 0; index < 30; index += 1) {
     const request = monitor.enter(balance(), () => {})
-    // oxlint-disable-next-line no-await-in-loop -- sequential, so that each request runs alone.
     await world.advance(50)
     monitor.leave(request)
   }
@@ -45,7 +44,6 @@ test('the estimate for a new request depends on the queue that it would join, an
 
   const unknown = monitor.neededMs('balance', 0)
   for (const request of requests.slice(1)) {
-    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
     monitor.endWait(request, 'database', 10 * (request.position - 1))
     monitor.startHandler(request)
@@ -84,7 +82,6 @@ test('Q4: when the queue is full, the oldest request is evicted only for one tha
   )
   for (const request of queue) monitor.startWait(request)
   for (const request of queue.slice(0, 8)) {
-    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
     monitor.endWait(request, 'queue', 10 * request.position)
     monitor.startHandler(request)
@@ -155,7 +152,6 @@ test('Q2: a request that runs alone is never too late, and otherwise only its re
   const monitor = new LoadMonitor(world)
   for (let index = 0; index < 30; index += 1) {
     const request = monitor.enter(balance(), () => {})
-    // oxlint-disable-next-line no-await-in-loop -- sequential, so that each request runs alone.
     await world.advance(650)
     monitor.leave(request)
   }

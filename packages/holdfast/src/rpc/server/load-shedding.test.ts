@@ -256,7 +256,6 @@ test('an evicted request gets its response immediately', async () => {
   }
   const dequeued = loadMonitor.enter(balance(), () => {})
   for (let call = 1; call <= 3; call += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
     loadMonitor.endWait(dequeued, 'queue', 10)
     loadMonitor.startHandler(dequeued)
@@ -293,7 +292,6 @@ test("a request that is evicted after calling a dependency's command reports the
 
     evict?.()
 
-    // oxlint-disable-next-line no-await-in-loop -- the two cases run sequentially.
     const rejections = parseRejection(await response)
     assert.deepEqual([rejections?.code, rejections?.effect], ['HF_DEADLINE_EXPIRED', effect])
   }
@@ -310,7 +308,6 @@ test('the handler of an evicted request never runs', { timeout: 5_000 }, async (
   const { scheduler } = server.loadMonitor
   for (let call = 0; call < 60; call += 1) {
     void scheduler.acquire({})
-    // oxlint-disable-next-line no-await-in-loop -- the scheduler learns that a handler takes 10 ms.
     await world.advance(10)
     for (const run of due.splice(0)) run()
   }
@@ -320,7 +317,6 @@ test('the handler of an evicted request never runs', { timeout: 5_000 }, async (
   }
   const others = Array.from({ length: 30 }, () => loadMonitor.enter(until(5_000), () => {}))
   for (const other of others) {
-    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
     loadMonitor.endWait(other, 'queue', 10)
     loadMonitor.startHandler(other)

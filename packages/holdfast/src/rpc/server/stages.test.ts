@@ -76,14 +76,12 @@ test('a request that would be late because of the queue is retried elsewhere, an
   const longDeadline: PendingRequest = { operation: 'authorize', untilMs: 60_000, importance: 9 }
   for (let index = 0; index < 20; index += 1) {
     const admitted = loadMonitor.enter(longDeadline, () => {})
-    // oxlint-disable-next-line no-await-in-loop -- sequential, so that each request runs alone.
     await world.advance(50)
     loadMonitor.leave(admitted)
   }
   const queue = Array.from({ length: 30 }, () => loadMonitor.enter(longDeadline, () => {}))
   for (const admitted of queue) loadMonitor.startWait(admitted)
   for (const admitted of queue.slice(0, 5)) {
-    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(50)
     loadMonitor.endWait(admitted, 'database', 50 * admitted.position)
     loadMonitor.startHandler(admitted)

@@ -48,14 +48,12 @@ export async function verifyKeyScopes(
     declared.map(({ scope }) => scope),
   ])
   const unsafe: ScopeChange[] = []
-  /* oxlint-disable no-await-in-loop -- Changes are rare, and each check can scan the inbox. */
   for (const change of changes) if (await affectsKeys(database, change)) unsafe.push(change)
   if (unsafe.length > 0) throw refusal(unsafe)
   for (const { command, current } of changes) {
     const update = 'update hf.idempotency_scope set scope = $2 where command = $1'
     await database.query(update, [command, current])
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 async function affectsKeys(database: Database, change: ScopeChange): Promise<boolean> {

@@ -42,7 +42,6 @@ export async function sendFollowingRedirects(
   let request: OutgoingRequest = first
   let mayHaveActed = false
   for (let followed = 0; ; followed += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- each request depends on the previous response.
     const response = await runtime.caller.world.network.send(origin, request)
     const { status } = response
     if (!REDIRECT_STATUSES.has(status)) return response

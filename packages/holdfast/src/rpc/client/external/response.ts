@@ -112,7 +112,6 @@ async function mappedBusinessError(received: Received): Promise<CallResult | und
     return isSuccess ? fail(received, 'HF_RESPONSE_INVALID', { detail: body.issue }) : undefined
   }
   for (const name of names) {
-    // oxlint-disable-next-line no-await-in-loop -- the first schema that accepts the body wins.
     const result = await businessError(received, name, body.value)
     if (result !== undefined) return result
   }
