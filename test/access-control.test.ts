@@ -16,8 +16,8 @@ import {
 } from 'holdfast/node'
 import { openDatabase } from '../packages/holdfast/src/db/index.ts'
 import { readConfig } from '../packages/holdfast/src/host/index.ts'
-import { responseToError } from '../packages/holdfast/src/messaging/broker/http-push.ts'
-import { decideRetry } from '../packages/holdfast/src/messaging/relay/retry-policy.ts'
+import { responseToError } from '../packages/holdfast/src/events/broker/http-push.ts'
+import { decideRetry } from '../packages/holdfast/src/events/relay/retry-policy.ts'
 import {
   REPORT_INTERVAL_MS,
   UNKNOWN_CALLERS_MAX,
@@ -26,7 +26,7 @@ import {
   nodeRandom,
   type WireHandler,
   type WireResponse,
-} from '../packages/holdfast/src/world/index.ts'
+} from '../packages/holdfast/src/base/world/index.ts'
 import { accessSystem, cloudEvent, payments, serviceOf, TABLES } from './support/access-system.ts'
 import { pglite } from './support/databases.ts'
 

@@ -46,7 +46,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rule: imports.importsFollowLayers(layers),
     rejects: [
       runtime('model/a.ts', "import { x } from '../host/index.ts'"),
-      runtime('outbox/a.ts', "import type { X } from '../execution/index.ts'"),
+      runtime('db/a.ts', "import type { X } from '../execution/index.ts'"),
       runtime('cli/a.ts', "await import('../unlisted/index.ts')"),
       runtime('host/a.ts', "import { x } from '../index.ts'"),
       dev('map/a.ts', "import { x } from '../sim/index.ts'"),
@@ -70,10 +70,15 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       runtime('index.ts', "export { edge } from './model/edge.ts'"),
       runtime('cli/a.ts', "import { x } from '../adapters/nats/nats.ts'"),
       dev('cli/a.ts', "import type { X } from '../sim/run.ts'"),
+      [
+        runtime('features/sagas/index.ts'),
+        runtime('features/schedules/a.ts', "import { x } from '../sagas/store.ts'"),
+      ],
     ],
     accepts: [
       runtime('rpc/client/a.ts', "import { x } from '../protocol/headers.ts'"),
       runtime('rpc/client/a.ts', "import { edge } from '../../model/index.ts'"),
+      runtime('db/a.ts', "import { x } from '../base/errors/index.ts'"),
       runtime('node.ts', "export { x } from './adapters/nats/nats.ts'"),
     ],
   },
@@ -157,7 +162,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       dev('map/a.ts', 'const random = Math.random'),
     ],
     accepts: [
-      runtime('world/a.ts', 'const at = Date.now()'),
+      runtime('base/world/a.ts', 'const at = Date.now()'),
       runtime('rpc/a.ts', '/* not Date.now() */ const re = /Date.now()/', "log('Math.random')"),
       dev('sim/a.ts', 'globalThis.setTimeout = later'),
     ],
@@ -266,7 +271,7 @@ for (const [name, { rule, rejects, accepts }] of Object.entries(ruleTests)) {
 }
 
 test('ARCHITECTURE.md lists the layers of both packages, and each of them exists', () => {
-  assert.equal(layers.get(`${RUNTIME}/errors`), 0)
+  assert.equal(layers.get(`${RUNTIME}/base`), 0)
   assert.equal(layers.get(`${DEV}/check`), 0)
   assert.deepEqual(
     [...layers.keys()].filter((folder) => !existsSync(folder)),

@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../packages/create-holdfast/src/manifest.ts'
-import { catalog } from '../packages/holdfast/src/errors/index.ts'
+import { catalog } from '../packages/holdfast/src/base/errors/index.ts'
 import manifest from '../package.json' with { type: 'json' }
 import { anchorsOf, blocksOf, linksOf, rowsOf, sectionsOf } from './docs/page.ts'
 import { type Source, read } from './architecture/source.ts'
@@ -23,7 +23,7 @@ test('the error reference has exactly one section per error code', () => {
   assert.deepEqual(
     sections.toSorted(),
     codes.map(([code]) => code).toSorted(),
-    `docs/reference/errors.md and packages/holdfast/src/errors/catalog.ts differ. Use this template for a new section:\n${template}`,
+    `docs/reference/errors.md and packages/holdfast/src/base/errors/catalog.ts differ. Use this template for a new section:\n${template}`,
   )
 })
 

@@ -20,7 +20,7 @@ import {
   service,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { Network } from '../../packages/holdfast/src/world/index.ts'
+import type { Network } from '../../packages/holdfast/src/base/world/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 

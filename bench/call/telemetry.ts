@@ -3,7 +3,7 @@
  * every call, and one log line per request. The peer in `bench/peers/telemetry.js` does the same.
  */
 import { Instruments } from '../../packages/holdfast/src/adapters/telemetry/instruments.ts'
-import { createRecorder, MemorySink } from '../../packages/holdfast/src/metrics/index.ts'
+import { createRecorder, MemorySink } from '../../packages/holdfast/src/host/metrics/index.ts'
 import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
 import type {
   LogSink,

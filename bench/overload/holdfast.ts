@@ -28,7 +28,7 @@ import {
   type Timers,
   type WireHandler,
   type World,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
 
 /** Accepts any value, because the peers do not validate either. */

@@ -9,7 +9,7 @@ import {
   nodeRandom,
   createNodeTimerWheel,
   type WireResponse,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 
 const noPayload: Schema<undefined> = {
   '~standard': { version: 1, vendor: 'bench', validate: () => ({ value: undefined }) },

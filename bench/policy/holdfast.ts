@@ -14,14 +14,14 @@ import {
   RetryBudget,
   type AttemptStep,
 } from '../../packages/holdfast/src/policy/index.ts'
-import type { TimerHandle, TimerCallback } from '../../packages/holdfast/src/world/world.ts'
+import type { TimerHandle, TimerCallback } from '../../packages/holdfast/src/base/world/world.ts'
 import {
   nodeClock,
   nodeRandom,
   createNodeTimerWheel,
   timerAt,
   type Timers,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 
 const DEADLINE_MS = 1_000
 const ATTEMPTS_MAX = 3

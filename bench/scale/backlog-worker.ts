@@ -3,7 +3,7 @@
  * Arguments: the number of rows, and the URLs of the source and target databases.
  */
 import { randomInt, randomUUID } from 'node:crypto'
-import { formatTimestamp, nodeClock } from '../../packages/holdfast/src/world/index.ts'
+import { formatTimestamp, nodeClock } from '../../packages/holdfast/src/base/world/index.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'

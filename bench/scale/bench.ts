@@ -4,7 +4,7 @@
  *
  * There are no peers. The baseline is Holdfast in a small system, and the `holdfast` row is a large system.
  */
-import { PARTITIONS as PARTITIONS_PER_EDGE } from '../../packages/holdfast/src/outbox/index.ts'
+import { PARTITIONS as PARTITIONS_PER_EDGE } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
 import { type Child, FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'

@@ -23,7 +23,7 @@ import {
   nodeRandom,
   createNodeTimerWheel,
   type WireResponse,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
 import { benchClient, noMigrations, noopDatabase, post } from '../method/services.ts'

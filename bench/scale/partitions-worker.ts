@@ -4,7 +4,7 @@
  *
  * An edge has four partitions. More partitions need more subscribers, and fewer need keys that hash to the same one.
  */
-import { partitionOf } from '../../packages/holdfast/src/outbox/index.ts'
+import { partitionOf } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
 import { post } from '../method/services.ts'

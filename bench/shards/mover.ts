@@ -5,8 +5,11 @@ import {
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
 import { openDurableDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { createMover } from '../../packages/holdfast/src/shard-moves/index.ts'
-import { bucketOf, readDirectory } from '../../packages/holdfast/src/sharding/index.ts'
+import { createMover } from '../../packages/holdfast/src/features/sharding/moves/index.ts'
+import {
+  bucketOf,
+  readDirectory,
+} from '../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { serve } from '../method/child.ts'
 import { MIB } from '../method/usage.ts'
 import { database, MOVED_CUSTOMER, shardedService } from './service.ts'

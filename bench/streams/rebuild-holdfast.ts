@@ -19,7 +19,7 @@ import {
   Projector,
   rebuildProjection,
   registerProjection,
-} from '../../packages/holdfast/src/projections/index.ts'
+} from '../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { benchClient, noMigrations, post } from '../method/services.ts'
 import type { StartRebuildStore } from './rebuild-store.ts'
 

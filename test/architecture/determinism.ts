@@ -18,11 +18,14 @@ import { codeOf } from './source.ts'
 
 /** The folders that may use files, sockets and the process directly. */
 const IO_FOLDERS = [
-  ...['world', 'host', 'adapters', 'cli'].map((folder) => `${RUNTIME}/${folder}`),
+  ...['base/world', 'host', 'adapters', 'cli'].map((folder) => `${RUNTIME}/${folder}`),
   ...['sim/loader', 'sim/patch', 'sim/sockets', 'pglite', 'tokens', 'console', 'cli'].map(
     (folder) => `${DEV}/${folder}`,
   ),
 ]
+
+/** The parts of `host` that may not. */
+const PURE_HOST_FOLDERS = [`${RUNTIME}/host/admin`, `${RUNTIME}/host/metrics`]
 
 /** Node.js modules that do no I/O. */
 const PURE_MODULE =
@@ -48,7 +51,9 @@ const TIME_OR_RANDOMNESS = new RegExp(
 
 /** Only the folders in `IO_FOLDERS` do I/O directly. */
 export const ioStaysInIoFolders: Rule = {
-  appliesTo: (source) => isPackageSource(source) && !isInFolder(source, IO_FOLDERS),
+  appliesTo: (source) =>
+    isPackageSource(source) &&
+    (!isInFolder(source, IO_FOLDERS) || isInFolder(source, PURE_HOST_FOLDERS)),
   check: allOf(
     eachImport((_, specifier) =>
       specifier.startsWith('node:') && !PURE_MODULE.test(specifier) ? 'use the World' : undefined,
@@ -60,16 +65,22 @@ export const ioStaysInIoFolders: Rule = {
 /** Time, timers and randomness come from the `World`. The simulator is exempt because it replaces them. */
 export const timeAndRandomnessComeFromWorld: Rule = {
   appliesTo: (source) =>
-    isPackageSource(source) && !isInFolder(source, [`${RUNTIME}/world`, `${DEV}/sim`]),
+    isPackageSource(source) && !isInFolder(source, [`${RUNTIME}/base/world`, `${DEV}/sim`]),
   check: forbid(codeOf, TIME_OR_RANDOMNESS, 'use the World'),
 }
 
 /** The folders whose tests are about real time and real sockets, or about replacing them. */
-const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/conformance', 'test/regressions', `${DEV}/sim`]
+const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/conformance', `${DEV}/sim`]
 
-/** Other tests use no real timers or sockets. `setImmediate` is allowed, because it does not wait for a clock. */
+/**
+ * Other tests use no real timers or sockets, unless they reproduce a bug in a `regressions` folder.
+ * `setImmediate` is allowed, because it does not wait for a clock.
+ */
 export const testsUseNoRealTimeOrNetwork: Rule = {
-  appliesTo: (source) => isTest(source) && !isInFolder(source, REAL_IO_TEST_FOLDERS),
+  appliesTo: (source) =>
+    isTest(source) &&
+    !isInFolder(source, REAL_IO_TEST_FOLDERS) &&
+    !source.path.includes('/regressions/'),
   check: allOf(
     eachImport((_, specifier) =>
       /^(node:(net|https?|dgram|tls)|undici)$/.test(specifier)

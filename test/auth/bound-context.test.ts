@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { apiKey, command, contract, edge, event, query, service, withPrepare } from 'holdfast'
 import { z } from 'zod'
-import type { SagaAccess } from '../../packages/holdfast/src/context/index.ts'
+import type { SagaAccess } from '../../packages/holdfast/src/execution/context/index.ts'
 import { insideTransaction } from '../../packages/holdfast/src/db/transaction-context.ts'
 import { createClient, wrapFunctions } from '../../packages/holdfast/src/rpc/index.ts'
 import {
@@ -14,7 +14,7 @@ import {
   newTrace,
   runInContext,
 } from '../../packages/holdfast/src/telemetry/index.ts'
-import { Deadline } from '../../packages/holdfast/src/time/index.ts'
+import { Deadline } from '../../packages/holdfast/src/base/time/index.ts'
 import { manualDatabase, noDatabase } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { bearer, startHarness } from './harness.ts'

@@ -14,7 +14,7 @@ import {
   sessionCookie,
 } from 'holdfast'
 import { z } from 'zod'
-import { encodePrincipal } from '../../packages/holdfast/src/auth/index.ts'
+import { encodePrincipal } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { manualDatabase, noDatabase } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { bearer, type Harness, startHarness } from './harness.ts'

@@ -2,7 +2,7 @@
  * Runs services in a `ManualWorld` for the authentication tests, and records everything they send.
  */
 import { inspect } from 'node:util'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import {
@@ -12,7 +12,7 @@ import {
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 
 /** A request, such as `send('POST /orders', headers, body)`. */

@@ -19,7 +19,7 @@ import {
   withPrepare,
 } from 'holdfast'
 import { z } from 'zod'
-import { encodePrincipal } from '../../packages/holdfast/src/auth/index.ts'
+import { encodePrincipal } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { noDatabase } from '../support/manual-services.ts'

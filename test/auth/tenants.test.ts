@@ -5,7 +5,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
 import { getSaga, startSaga } from 'holdfast/node'
-import { decodePrincipal, qualifyId, unqualifyId } from '../../packages/holdfast/src/auth/index.ts'
+import {
+  decodePrincipal,
+  qualifyId,
+  unqualifyId,
+} from '../../packages/holdfast/src/execution/auth/index.ts'
 import { eventually } from '../sagas/rig.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 import { RedisServer } from '../support/redis-server.ts'

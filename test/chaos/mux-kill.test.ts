@@ -10,7 +10,7 @@ import { on, once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { muxRequest } from '../support/mux-pair.ts'
 import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 

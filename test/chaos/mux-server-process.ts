@@ -3,7 +3,7 @@
  * killed.
  */
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
-import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 
 const handle: WireHandler = async ({ path }) => {
   process.send?.({ started: path })

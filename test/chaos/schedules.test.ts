@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { yearly } from '../schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 

@@ -8,7 +8,10 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import type { CheckedPlan, ShardStatus } from '../../packages/holdfast/src/rebalancing/index.ts'
+import type {
+  CheckedPlan,
+  ShardStatus,
+} from '../../packages/holdfast/src/features/sharding/rebalancing/index.ts'
 import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'

@@ -19,7 +19,7 @@ import {
 } from 'holdfast'
 import { createClient } from 'holdfast/node'
 import { z } from 'zod'
-import { purgeInboxRange } from '../../packages/holdfast/src/messaging/envelope/retention.ts'
+import { purgeInboxRange } from '../../packages/holdfast/src/events/envelope/retention.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { json } from '../support/scripted-server.ts'

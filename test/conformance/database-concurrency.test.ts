@@ -7,10 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Code, isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { type Code, isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { access, freshPostgresUrl, postgres } from '../support/databases.ts'
 

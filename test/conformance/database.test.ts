@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import postgres from 'postgres'
 import { cancelKey, runOnce, outboxOf } from '../../packages/holdfast/src/execution/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { BacklogOptions } from '../../packages/holdfast/src/model/contract.ts'
 import {
   contract,
@@ -18,7 +18,7 @@ import {
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'

@@ -10,7 +10,7 @@ import {
   type LeaseStore,
   createLeaseStore,
   expireAllLeases,
-} from '../../packages/holdfast/src/coordination/index.ts'
+} from '../../packages/holdfast/src/db/leases/index.ts'
 import { engines } from '../support/databases.ts'
 import { clear, eventDatabase, manualWorld } from '../support/event-world.ts'
 import { testLeaseStore, TTL_MS } from './lease-store-suite.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
@@ -15,7 +15,7 @@ import {
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
 import { FRAMEWORK_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'

@@ -9,13 +9,13 @@ import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type {
   Listener,
   OutgoingRequest,
   WireHandler,
   WireResponse,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeListener } from '../../packages/holdfast/src/adapters/http/mount.ts'
 import { Channel } from '../../packages/holdfast/src/adapters/mux/channel.ts'

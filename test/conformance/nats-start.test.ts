@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { jetstream, jetstreamManager, type JsMsg } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
-import type { BrokerFactory } from '../../packages/holdfast/src/messaging/index.ts'
-import { PARTITIONS } from '../../packages/holdfast/src/outbox/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import type { BrokerFactory } from '../../packages/holdfast/src/events/index.ts'
+import { PARTITIONS } from '../../packages/holdfast/src/execution/outbox/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import {
   connectNats,
   isUnsupportedVersion,

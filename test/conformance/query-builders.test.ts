@@ -19,10 +19,10 @@ import {
   timestamp,
 } from 'drizzle-orm/pg-core'
 import { z } from 'zod'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { command, contract, service, system } from '../../packages/holdfast/src/model/index.ts'
 import { openDatabase, type Transaction } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { drizzle } from '../../packages/holdfast/src/adapters/sql-clients/drizzle.ts'
 import { kysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'

@@ -5,18 +5,18 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/index.ts'
-import { createLeaseStore } from '../../packages/holdfast/src/coordination/index.ts'
+import { createLeaseStore } from '../../packages/holdfast/src/db/leases/index.ts'
 import {
   type Database,
   migrate,
   openDurableDatabase,
   takeQuota,
 } from '../../packages/holdfast/src/db/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { runOnce } from '../../packages/holdfast/src/execution/index.ts'
-import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
-import { poll } from '../../packages/holdfast/src/sagas/store.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
+import { poll } from '../../packages/holdfast/src/features/sagas/store.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'

@@ -10,7 +10,7 @@ import {
   openDatabase,
   takeQuota,
 } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

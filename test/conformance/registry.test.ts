@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { Registry } from '../../packages/holdfast/src/adapters/discovery/registry.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const { signal } = new AbortController()

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpNetwork } from 'holdfast/node'
 import { meshNetwork } from '../../packages/holdfast/src/adapters/mesh/mesh-network.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { MeshConfig } from '../../packages/holdfast/src/host/index.ts'
-import { decideRetry } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
-import { nodeRandom } from '../../packages/holdfast/src/world/index.ts'
+import { decideRetry } from '../../packages/holdfast/src/events/relay/retry-policy.ts'
+import { nodeRandom } from '../../packages/holdfast/src/base/world/index.ts'
 import { ask } from '../support/tls-rig.ts'
 
 const ISTIO: MeshConfig = {

@@ -22,9 +22,9 @@ import {
 } from 'holdfast/node'
 import { Client } from 'pg'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
-import { responseToError } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
-import { decideRetry } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
-import { nodeRandom } from '../../packages/holdfast/src/world/index.ts'
+import { responseToError } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { decideRetry } from '../../packages/holdfast/src/events/relay/retry-policy.ts'
+import { nodeRandom } from '../../packages/holdfast/src/base/world/index.ts'
 import {
   accessSystem,
   cloudEvent,

@@ -21,7 +21,7 @@ import { signWebhook, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { eventually } from '../sagas/rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { BacklogOptions } from '../../packages/holdfast/src/model/contract.ts'
 import {
   contract,
@@ -15,10 +15,13 @@ import {
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
-import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { adjustBacklog, BacklogGauge } from '../../packages/holdfast/src/outbox/backlog.ts'
-import { recordFailures } from '../../packages/holdfast/src/outbox/reader.ts'
-import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
+import { redrive } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import {
+  adjustBacklog,
+  BacklogGauge,
+} from '../../packages/holdfast/src/execution/outbox/backlog.ts'
+import { recordFailures } from '../../packages/holdfast/src/execution/outbox/reader.ts'
+import { writeEvents } from '../../packages/holdfast/src/execution/outbox/writer.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
 import { engines } from '../support/databases.ts'
 import { numberedSteps, Relays } from '../support/event-relays.ts'
 import {

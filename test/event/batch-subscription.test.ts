@@ -10,14 +10,14 @@ import {
   subscribe,
   subscribeBatch,
 } from '../../packages/holdfast/src/model/index.ts'
-import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { createRelay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
+import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
+import { createRelay } from '../../packages/holdfast/src/events/relay/relay.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -7,13 +7,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { DELIVERIES_MAX } from '../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { listDeadLetters } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { OUTAGE_ATTEMPTS_MAX } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
+import { listDeadLetters } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
+import { OUTAGE_ATTEMPTS_MAX } from '../../packages/holdfast/src/events/relay/retry-policy.ts'
 import { engines } from '../support/databases.ts'
 import { numberedSteps, Relays } from '../support/event-relays.ts'
 import {

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpPush, createRelay } from '../../packages/holdfast/src/messaging/index.ts'
+import { httpPush, createRelay } from '../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { Parking } from '../../packages/holdfast/src/messaging/broker/parking.ts'
-import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { Parking } from '../../packages/holdfast/src/events/broker/parking.ts'
+import { partitionOf } from '../../packages/holdfast/src/execution/outbox/partition.ts'
 import { createMessage } from '../support/broker-rig.ts'
 import { pglite } from '../support/databases.ts'
 import {

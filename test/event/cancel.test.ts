@@ -3,12 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { executeTransaction, outboxOf } from '../../packages/holdfast/src/execution/index.ts'
 import type { Emit } from '../../packages/holdfast/src/model/index.ts'
-import { backlogOf } from '../../packages/holdfast/src/outbox/backlog.ts'
-import { BacklogGauge, purgeCancelable } from '../../packages/holdfast/src/outbox/index.ts'
+import { backlogOf } from '../../packages/holdfast/src/execution/outbox/backlog.ts'
+import {
+  BacklogGauge,
+  purgeCancelable,
+} from '../../packages/holdfast/src/execution/outbox/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { EDGE, Relays, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import {
   withPrepare,
   contract,
@@ -11,14 +11,14 @@ import {
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import { currentContext } from '../../packages/holdfast/src/telemetry/index.ts'
-import type { WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import type { WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
+import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

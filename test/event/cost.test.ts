@@ -9,9 +9,9 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
-import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { createRelay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
+import { createRelay } from '../../packages/holdfast/src/events/relay/relay.ts'
 import { engines, pglite, postgres } from '../support/databases.ts'
 import {
   emitSteps,

@@ -10,7 +10,7 @@ import {
   createRelay,
   getDeadLetterDetails,
   skip,
-} from '../../packages/holdfast/src/messaging/index.ts'
+} from '../../packages/holdfast/src/events/index.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, numberedSteps, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {

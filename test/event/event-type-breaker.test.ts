@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
-import { listDeadLetters } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
+import { listDeadLetters } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, recordingBroker } from '../support/event-relays.ts'
 import { clear, eventDatabase, manualWorld, until, outboxSize } from '../support/event-world.ts'

@@ -9,14 +9,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { Network, WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import type { Network, WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
 import { problemReply } from '../../packages/holdfast/src/rpc/protocol/problem-details.ts'
-import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
 import {
   type DeadLetter,
   listDeadLetters,
-} from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+} from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { pglite } from '../support/databases.ts'
 import { Relays } from '../support/event-relays.ts'
 import {

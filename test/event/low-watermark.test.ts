@@ -8,9 +8,9 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { LowWatermarks } from '../../packages/holdfast/src/outbox/low-watermark.ts'
-import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
+import { LowWatermarks } from '../../packages/holdfast/src/execution/outbox/low-watermark.ts'
+import { redrive } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { pglite, postgres } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import {

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { Maintenance } from '../../packages/holdfast/src/messaging/relay/maintenance.ts'
+import { Maintenance } from '../../packages/holdfast/src/events/relay/maintenance.ts'
 import { postgres } from '../support/databases.ts'
 import {
   eventDatabase,

@@ -8,8 +8,8 @@ import {
   listDecisions,
   listDeadLetters,
   redrive,
-} from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
+} from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { postgres } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import { eventDatabase, outboxSize } from '../support/event-world.ts'

@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
-import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
+import { writeEvents } from '../../packages/holdfast/src/execution/outbox/writer.ts'
+import { partitionOf } from '../../packages/holdfast/src/execution/outbox/partition.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, numberedSteps, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
+import { writeEvents } from '../../packages/holdfast/src/execution/outbox/writer.ts'
 import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
 import { engines } from '../support/databases.ts'
 import {

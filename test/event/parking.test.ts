@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { Parking } from '../../packages/holdfast/src/messaging/broker/parking.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { Parking } from '../../packages/holdfast/src/events/broker/parking.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import {

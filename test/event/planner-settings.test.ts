@@ -6,17 +6,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, event } from '../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock } from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { BacklogGauge } from '../../packages/holdfast/src/outbox/backlog.ts'
-import { LowWatermarks } from '../../packages/holdfast/src/outbox/low-watermark.ts'
+import { BacklogGauge } from '../../packages/holdfast/src/execution/outbox/backlog.ts'
+import { LowWatermarks } from '../../packages/holdfast/src/execution/outbox/low-watermark.ts'
 import {
   findDuePartitions,
   deleteAndFetch,
   type FailureUpdate,
   recordFailures,
   type OutboxRow,
-} from '../../packages/holdfast/src/outbox/reader.ts'
+} from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../support/event-world.ts'

@@ -8,10 +8,10 @@ import {
   createQueuedBroker,
   type Queues,
   createRelay,
-} from '../../packages/holdfast/src/messaging/index.ts'
+} from '../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Acknowledgement } from '../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { pglite } from '../support/databases.ts'

@@ -5,15 +5,15 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
-import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
+import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
+import { partitionOf } from '../../packages/holdfast/src/execution/outbox/partition.ts'
 import {
   deleteAndFetch,
   recordFailures,
   type OutboxRow,
-} from '../../packages/holdfast/src/outbox/reader.ts'
+} from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, recordingBroker, Relays } from '../support/event-relays.ts'
 import {

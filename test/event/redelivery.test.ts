@@ -6,14 +6,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import {
   listDeadLetters,
   redrive,
-} from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
+} from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, numberedSteps, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { postgres } from '../support/databases.ts'
 import { numberedSteps, EDGE, recordingBroker, Relays, sentSteps } from '../support/event-relays.ts'

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
+import { writeEvents } from '../../packages/holdfast/src/execution/outbox/writer.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, numberedSteps, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError, isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { z } from 'zod'
 import {
   command,
@@ -17,15 +17,15 @@ import {
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import type { Upcasters } from '../../packages/holdfast/src/model/contract.ts'
-import { formatTimestamp, type WireResponse } from '../../packages/holdfast/src/world/index.ts'
-import { purgeInboxRange } from '../../packages/holdfast/src/messaging/envelope/retention.ts'
+import { formatTimestamp, type WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
+import { purgeInboxRange } from '../../packages/holdfast/src/events/envelope/retention.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
-import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { decideRetry } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
+import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
+import { receive } from '../../packages/holdfast/src/events/consumer/consumer.ts'
+import { decideRetry } from '../../packages/holdfast/src/events/relay/retry-policy.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -14,10 +14,13 @@ import {
   type ServiceHost,
   shardOperatorOf,
 } from '../../packages/holdfast/src/host/index.ts'
-import { readGauges } from '../../packages/holdfast/src/metrics/index.ts'
-import { applyPlan, type PlanRequest } from '../../packages/holdfast/src/rebalancing/index.ts'
-import { bucketOf } from '../../packages/holdfast/src/sharding/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { readGauges } from '../../packages/holdfast/src/host/metrics/index.ts'
+import {
+  applyPlan,
+  type PlanRequest,
+} from '../../packages/holdfast/src/features/sharding/rebalancing/index.ts'
+import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { database, tenants, usageService } from '../rebalancing/tenants/system.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'

@@ -8,10 +8,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type LookupResult, ServiceDiscovery } from '../../packages/holdfast/src/discovery/index.ts'
+import {
+  type LookupResult,
+  ServiceDiscovery,
+} from '../../packages/holdfast/src/rpc/discovery/index.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { edge } from '../../packages/holdfast/src/model/index.ts'
-import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { json, notSent, neverRespond } from '../support/scripted-server.ts'

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import { parseFrames } from '../support/mux-frames.ts'
 import { type MemoryTransport, MuxPair, muxRequest } from '../support/mux-pair.ts'
 

@@ -33,14 +33,14 @@ export const frameworkBugs: readonly Bug[] = [
     'delete-before-send',
     'M5: the relay deletes messages from the outbox before it sends them.',
     {
-      file: 'packages/holdfast/src/messaging/relay/dispatcher.ts',
+      file: 'packages/holdfast/src/events/relay/dispatcher.ts',
       original: 'const readAtMs = clock.monotonicMs()',
       replacement: `const readAtMs = clock.monotonicMs()
     await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
     },
   ),
   frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
-    file: 'packages/holdfast/src/messaging/consumer/consumer.ts',
+    file: 'packages/holdfast/src/events/consumer/consumer.ts',
     original: 'const count = await consumeAndReport(delivery, group)',
     replacement: 'const count = 0; void consumeAndReport(delivery, group).catch(() => 0)',
   }),
@@ -48,13 +48,13 @@ export const frameworkBugs: readonly Bug[] = [
     'failed-key-not-blocked',
     'M6: a failed message does not block later messages with the same ordering key.',
     {
-      file: 'packages/holdfast/src/outbox/reader.ts',
+      file: 'packages/holdfast/src/execution/outbox/reader.ts',
       original: `and last_error is not null and key <> ''`,
       replacement: 'and false',
     },
   ),
   frameworkBug('relay-never-polls', 'M7: the relay reads the outbox only when it is notified.', {
-    file: 'packages/holdfast/src/messaging/relay/relay.ts',
+    file: 'packages/holdfast/src/events/relay/relay.ts',
     original: 'POLL_MS_MIN * (1 + random.float())',
     replacement: '2 ** 30 + random.float()',
   }),
@@ -124,7 +124,7 @@ export const frameworkBugs: readonly Bug[] = [
     },
   ),
   frameworkBug('timeout-as-ack', 'A delivery that times out is treated as acknowledged.', {
-    file: 'packages/holdfast/src/messaging/broker/http-push.ts',
+    file: 'packages/holdfast/src/events/broker/http-push.ts',
     original: 'throw timed.signal.aborted ? createTimeoutError() : error',
     replacement: 'if (!timed.signal.aborted) throw error',
   }),

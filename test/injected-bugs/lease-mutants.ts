@@ -3,7 +3,7 @@
  */
 import type { Patch } from './bug.ts'
 
-const LEASE = 'packages/holdfast/src/coordination/lease.ts'
+const LEASE = 'packages/holdfast/src/db/leases/lease.ts'
 const FENCE = 'packages/holdfast/src/db/tables/leader.ts'
 const SUITE = 'test/conformance/lease-store.test.ts'
 

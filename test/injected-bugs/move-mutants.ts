@@ -5,7 +5,7 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/shard-moves/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/features/sharding/moves/${file}`, original, replacement }
 }
 
 function patchFence(original: string, replacement: string): Patch {
@@ -39,7 +39,7 @@ export const moveMutants: readonly Mutant[] = [
     description: 'the router does not ask for the fence',
     patches: [
       {
-        file: 'packages/holdfast/src/sharding/router.ts',
+        file: 'packages/holdfast/src/features/sharding/routing/router.ts',
         original: '{ ...options, timeoutMs, bucket }',
         replacement: '{ ...options, timeoutMs }',
       },

@@ -26,18 +26,18 @@ export const mutants: readonly Mutant[] = [
     description: 'the outbox is read with a cursor over `seq`',
     patches: [
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: 'watermarkOf({ edge, partition })',
         replacement: 'String((cursors.get(edge + partition) ?? 0n) + 1n)',
       },
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: 'if (needsFullQuery) {',
         replacement: `for (const { partition, seq } of rows) if (seq !== null) cursors.set(edge + partition, BigInt(seq))
   if (needsFullQuery) {`,
       },
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: 'function totalBytes(',
         replacement: `const cursors = new Map()
 
@@ -54,22 +54,22 @@ function totalBytes(`,
     description: 'messages are ordered by transaction ID, then by `seq`',
     patches: [
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: 'const COLUMNS = `seq, id,',
         replacement: 'const COLUMNS = `xmin::text::bigint as xid, seq, id,',
       },
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: 'order by either.seq limit $3',
         replacement: 'order by either.xid, either.seq limit $3',
       },
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: '  order by due.seq`',
         replacement: '  order by due.xid, due.seq`',
       },
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: '  order by next.seq`',
         replacement: '  order by next.xid, next.seq`',
       },
@@ -84,7 +84,7 @@ function totalBytes(`,
     description: 'every relay processes every partition',
     patches: [
       {
-        file: 'packages/holdfast/src/messaging/relay/partition-leases.ts',
+        file: 'packages/holdfast/src/events/relay/partition-leases.ts',
         original: 'return this.#leases.get(leaseNameOf(partition))?.token',
         replacement: 'return this.#leases.get(leaseNameOf(partition))?.token ?? 1n',
       },
@@ -108,7 +108,7 @@ function totalBytes(`,
     description: 'the key is not locked for a single event with one subscriber',
     patches: [
       {
-        file: 'packages/holdfast/src/outbox/writer.ts',
+        file: 'packages/holdfast/src/execution/outbox/writer.ts',
         original: '  return slot === undefined\n',
         replacement: '  return slot !== null\n',
       },
@@ -138,7 +138,7 @@ function totalBytes(`,
     description: 'a message is deleted before it is sent',
     patches: [
       {
-        file: 'packages/holdfast/src/messaging/relay/dispatcher.ts',
+        file: 'packages/holdfast/src/events/relay/dispatcher.ts',
         original: 'const readAtMs = clock.monotonicMs()',
         replacement: `const readAtMs = clock.monotonicMs()
     await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
@@ -154,7 +154,7 @@ function totalBytes(`,
     description: 'a message is acknowledged before its effect is committed',
     patches: [
       {
-        file: 'packages/holdfast/src/messaging/consumer/consumer.ts',
+        file: 'packages/holdfast/src/events/consumer/consumer.ts',
         original: 'const count = await consumeAndReport(delivery, group)',
         replacement: 'const count = 0; void consumeAndReport(delivery, group).catch(() => 0)',
       },
@@ -169,7 +169,7 @@ function totalBytes(`,
     description: 'a message that is waiting for a retry does not block its key',
     patches: [
       {
-        file: 'packages/holdfast/src/outbox/reader.ts',
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
         original: `and last_error is not null and key <> ''`,
         replacement: 'and false',
       },
@@ -184,7 +184,7 @@ function totalBytes(`,
     description: 'the relay reads the outbox only when it is notified',
     patches: [
       {
-        file: 'packages/holdfast/src/messaging/relay/relay.ts',
+        file: 'packages/holdfast/src/events/relay/relay.ts',
         original: 'POLL_MS_MIN * (1 + random.float())',
         replacement: '2 ** 30 + random.float()',
       },
@@ -331,7 +331,7 @@ function totalBytes(`,
     description: 'an event older than the inbox retention is executed',
     patches: [
       {
-        file: 'packages/holdfast/src/messaging/envelope/retention.ts',
+        file: 'packages/holdfast/src/events/envelope/retention.ts',
         original: 'ageMs <= EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX',
         replacement: 'ageMs <= Infinity',
       },
@@ -380,7 +380,7 @@ function totalBytes(`,
 
 function removeKeyLock(): Patch {
   return {
-    file: 'packages/holdfast/src/outbox/writer.ts',
+    file: 'packages/holdfast/src/execution/outbox/writer.ts',
     original: `pendingEvent.key !== ''`,
     replacement: 'false',
   }

@@ -1,7 +1,7 @@
 /**
  * Two common mistakes in position tokens, each with the test that detects it.
  */
-const FOLDER = 'packages/holdfast/src/replicas'
+const FOLDER = 'packages/holdfast/src/features/replicas'
 const TESTS = 'test/failures/stale-read.test.ts'
 
 const SEND = 'const results = await send<Row>(connection, statements)'

@@ -5,7 +5,7 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/sagas/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/features/sagas/${file}`, original, replacement }
 }
 
 const RACES = 'test/sagas/races.test.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { callLatency } from '../../packages/dev/src/map/analysis/latency.ts'
 import {
   BREAKER_WINDOW_MS,
@@ -14,7 +14,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { CircuitBreaker } from '../../packages/holdfast/src/policy/index.ts'
-import type { WireHandler, WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
 import { attemptsThatFit } from '../../packages/dev/src/map/analysis/attempts.ts'
 import * as enforced from '../../packages/dev/src/map/edge-policy.ts'
 import { ManualWorld } from '../support/manual-world.ts'

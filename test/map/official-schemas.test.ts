@@ -25,7 +25,7 @@ import {
   type System,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
-import { writeEnvelope } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import { writeEnvelope } from '../../packages/holdfast/src/events/envelope/envelope.ts'
 import { market } from '../../examples/market/system.ts'
 import { chain, buildSystem } from '../support/map-systems.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'

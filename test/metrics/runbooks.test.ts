@@ -6,7 +6,11 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { generateAlertRules } from '../../packages/dev/src/slo/index.ts'
-import { LABELS, METRICS, prometheusName } from '../../packages/holdfast/src/metrics/definitions.ts'
+import {
+  LABELS,
+  METRICS,
+  prometheusName,
+} from '../../packages/holdfast/src/host/metrics/definitions.ts'
 import { read } from '../architecture/source.ts'
 import { anchorsOf, blocksOf, sectionsOf } from '../docs/page.ts'
 import { promtool } from '../support/prometheus-server.ts'

@@ -6,7 +6,7 @@ import {
   type Labels,
   MemorySink,
   type MetricKey,
-} from '../../packages/holdfast/src/metrics/index.ts'
+} from '../../packages/holdfast/src/host/metrics/index.ts'
 import { notebook, notes } from './notes.ts'
 
 function total(sink: MemorySink, metric: MetricKey, wanted: Labels = {}): number {

@@ -1,7 +1,10 @@
 /** Tests that the work of one batch does not grow with the events of other streams. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Projector, registerProjection } from '../../packages/holdfast/src/projections/index.ts'
+import {
+  Projector,
+  registerProjection,
+} from '../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 

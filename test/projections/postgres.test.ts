@@ -16,7 +16,7 @@ import {
   rebuildProjection,
   registerProjection,
   retryProjection,
-} from '../../packages/holdfast/src/projections/index.ts'
+} from '../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { postgresServers, requireServer } from '../../tools/test/servers.ts'
 import { runCli } from '../support/command-line.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'

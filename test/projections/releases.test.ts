@@ -1,7 +1,10 @@
 /** Tests projections while two releases declare different tables or events. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Projector, registerProjection } from '../../packages/holdfast/src/projections/index.ts'
+import {
+  Projector,
+  registerProjection,
+} from '../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { account, release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { LoadMeter, readLoad } from '../../packages/holdfast/src/shard-load/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { LoadMeter, readLoad } from '../../packages/holdfast/src/features/sharding/load/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { engines } from '../support/databases.ts'
 
 const WINDOW_MS = 300_000

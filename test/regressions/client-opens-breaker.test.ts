@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { z } from 'zod'
 import { createClient, EVENTS_PATH } from '../../packages/holdfast/src/rpc/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import {
   withPrepare,
   command,
@@ -19,8 +19,8 @@ import {
   service,
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
-import { EVENT_MEDIA_TYPE } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import { sleep } from '../../packages/holdfast/src/world/index.ts'
+import { EVENT_MEDIA_TYPE } from '../../packages/holdfast/src/events/envelope/envelope.ts'
+import { sleep } from '../../packages/holdfast/src/base/world/index.ts'
 import {
   manualDatabase,
   noDatabase,

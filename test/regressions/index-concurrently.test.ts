@@ -1,6 +1,6 @@
 /**
  * A migration can contain statements that PostgreSQL refuses in a transaction. Tests cite the
- * invariants of `db/migration-steps.ts`.
+ * invariants of `db/migrations/migration-steps.ts`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

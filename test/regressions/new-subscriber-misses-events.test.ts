@@ -7,10 +7,10 @@ import {
   activateSubscriptions,
   declaredRoutes,
   retireSubscriptions,
-} from '../../packages/holdfast/src/outbox/index.ts'
-import { purgeOrphanedEvents } from '../../packages/holdfast/src/messaging/index.ts'
-import { nodeClock, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
-import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
+} from '../../packages/holdfast/src/execution/outbox/index.ts'
+import { purgeOrphanedEvents } from '../../packages/holdfast/src/events/index.ts'
+import { nodeClock, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { writeEvents } from '../../packages/holdfast/src/execution/outbox/writer.ts'
 import { pglite } from '../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../support/event-world.ts'
 import { Deployment, eventually, release } from '../support/releases.ts'

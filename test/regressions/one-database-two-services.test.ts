@@ -23,7 +23,7 @@ import {
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
 import type { LeaderLease } from '../../packages/holdfast/src/model/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { createRoles } from '../support/documented-roles.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'

@@ -15,7 +15,7 @@ import {
 } from '../../packages/holdfast/src/adapters/index.ts'
 import { runOnce } from '../../packages/holdfast/src/execution/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import {
   withPrepare,
   command,
@@ -33,8 +33,8 @@ import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { incomingRequest, createTestContext } from '../support/event-world.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 

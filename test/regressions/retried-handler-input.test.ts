@@ -21,7 +21,7 @@ import { createServiceServer } from '../../packages/holdfast/src/host/service-se
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
 import { pglite } from '../support/databases.ts'
 import { eventDatabase, incomingRequest, createTestContext } from '../support/event-world.ts'
 

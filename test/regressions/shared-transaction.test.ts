@@ -25,7 +25,7 @@ import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { incomingRequest, createTestContext } from '../support/event-world.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'

@@ -12,7 +12,7 @@ import {
   httpNetwork,
   nodeListener,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
+import type { PublicOptions } from '../../packages/holdfast/src/execution/context/index.ts'
 import { readConfig, runSystem } from '../../packages/holdfast/src/host/index.ts'
 import {
   command,
@@ -21,7 +21,7 @@ import {
   service,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import { pglite } from '../support/databases.ts'
 import {
   manualDatabase,

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
+import type { PublicOptions } from '../../packages/holdfast/src/execution/context/index.ts'
 import {
   withPrepare,
   contract,

@@ -182,7 +182,7 @@ test('lines that cannot be written are dropped', () => {
 
 test('the admin port does not keep the whole of a text that was shortened', () => {
   const bytes = measureRetention(
-    `import { Recorder } from '${SOURCE.href}admin/recorder.ts'
+    `import { Recorder } from '${SOURCE.href}host/admin/recorder.ts'
     import { redactFields } from '${SOURCE.href}telemetry/redact.ts'
     const subject = new Recorder(undefined, []).tap({})`,
     `for (let n = 0; n < 100; n += 1)

@@ -19,14 +19,14 @@ import {
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import { header } from '../../packages/holdfast/src/rpc/index.ts'
-import { getSaga, startSaga } from '../../packages/holdfast/src/sagas/index.ts'
+import { getSaga, startSaga } from '../../packages/holdfast/src/features/sagas/index.ts'
 import { newTrace, runInContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
   type WireResponse,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import { type DatabaseEngine, engines, type FreshDatabase } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { database, defaults, eventually, log } from './rig.ts'

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { command, contract, edge, saga, service } from '../../packages/holdfast/src/model/index.ts'
-import type { StepBuilder } from '../../packages/holdfast/src/model/saga-builder.ts'
+import type { StepBuilder } from '../../packages/holdfast/src/model/sagas/saga-builder.ts'
 import { database, defaults, hotel, rooms, trips } from './rig.ts'
 
 const mail = edge(

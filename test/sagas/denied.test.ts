@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
 import { problemReply } from '../../packages/holdfast/src/rpc/index.ts'
 import { postgres } from '../support/databases.ts'

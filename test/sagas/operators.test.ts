@@ -5,10 +5,14 @@ import assert from 'node:assert/strict'
 import { userInfo } from 'node:os'
 import { describe, test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
-import { formatDetails } from '../../packages/holdfast/src/cli/format-saga.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { formatDetails } from '../../packages/holdfast/src/cli/sagas/format-saga.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
-import { retrySaga, setSagaPaused, showSaga } from '../../packages/holdfast/src/sagas/index.ts'
+import {
+  retrySaga,
+  setSagaPaused,
+  showSaga,
+} from '../../packages/holdfast/src/features/sagas/index.ts'
 import { runCli } from '../support/command-line.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, hotel, rooms, SagaRig, trips } from './rig.ts'

@@ -2,23 +2,23 @@
  * Drives the planner without a database, a network or a real clock.
  */
 import assert from 'node:assert/strict'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Saga } from '../../packages/holdfast/src/model/index.ts'
-import { Draft } from '../../packages/holdfast/src/sagas/draft.ts'
+import { Draft } from '../../packages/holdfast/src/features/sagas/draft.ts'
 import {
   type CallOutcome,
   recordCall,
   recordInterruptions,
   recordLocal,
   recordRollback,
-} from '../../packages/holdfast/src/sagas/outcomes.ts'
-import { type Plan, plan } from '../../packages/holdfast/src/sagas/planner.ts'
+} from '../../packages/holdfast/src/features/sagas/outcomes.ts'
+import { type Plan, plan } from '../../packages/holdfast/src/features/sagas/planner.ts'
 import {
   findStuckReason,
   type Progress,
   type StoredSignal,
-} from '../../packages/holdfast/src/sagas/progress.ts'
-import { decodeState } from '../../packages/holdfast/src/sagas/values.ts'
+} from '../../packages/holdfast/src/features/sagas/progress.ts'
+import { decodeState } from '../../packages/holdfast/src/features/sagas/values.ts'
 
 export const HOUR_MS = 3_600_000
 

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Connection } from '../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
-import { showSaga } from '../../packages/holdfast/src/sagas/index.ts'
-import { nodeClock } from '../../packages/holdfast/src/world/index.ts'
+import { showSaga } from '../../packages/holdfast/src/features/sagas/index.ts'
+import { nodeClock } from '../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, eventually, Gate, hotel, log, rooms, SagaRig, trips } from './rig.ts'
 

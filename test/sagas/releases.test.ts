@@ -11,8 +11,8 @@ import {
   retrySaga,
   setSagaPaused,
   showSaga,
-} from '../../packages/holdfast/src/sagas/index.ts'
-import { definitionOf } from '../../packages/holdfast/src/sagas/releases.ts'
+} from '../../packages/holdfast/src/features/sagas/index.ts'
+import { definitionOf } from '../../packages/holdfast/src/features/sagas/releases.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, eventually, hotel, log, SagaRig, trips } from './rig.ts'
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
-import { setSagaPaused } from '../../packages/holdfast/src/sagas/index.ts'
-import { purgeExpired } from '../../packages/holdfast/src/sagas/retention.ts'
-import { BATCH_ROWS } from '../../packages/holdfast/src/sagas/store.ts'
+import { setSagaPaused } from '../../packages/holdfast/src/features/sagas/index.ts'
+import { purgeExpired } from '../../packages/holdfast/src/features/sagas/retention.ts'
+import { BATCH_ROWS } from '../../packages/holdfast/src/features/sagas/store.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, SagaRig, trips } from './rig.ts'
 

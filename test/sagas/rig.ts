@@ -35,10 +35,10 @@ import {
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
-} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+} from '../../packages/holdfast/src/events/envelope/envelope.ts'
 import { EVENTS_PATH } from '../../packages/holdfast/src/rpc/index.ts'
 import { header } from '../../packages/holdfast/src/rpc/protocol/headers.ts'
-import { getSaga, startSaga } from '../../packages/holdfast/src/sagas/index.ts'
+import { getSaga, startSaga } from '../../packages/holdfast/src/features/sagas/index.ts'
 import {
   formatTraceparent,
   newTrace,
@@ -50,7 +50,7 @@ import {
   nodeTimers,
   type WireResponse,
   type World,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
-import { showSaga } from '../../packages/holdfast/src/sagas/index.ts'
-import { signalSaga } from '../../packages/holdfast/src/sagas/signals.ts'
+import { showSaga } from '../../packages/holdfast/src/features/sagas/index.ts'
+import { signalSaga } from '../../packages/holdfast/src/features/sagas/signals.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, hotel, SagaRig, trips } from './rig.ts'
 

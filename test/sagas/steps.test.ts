@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { saga } from '../../packages/holdfast/src/model/index.ts'
 import { engines } from '../support/databases.ts'
 import { database, defaults, hotel, log, rooms, SagaRig, trips } from './rig.ts'

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/index.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { type Saga, saga } from '../../packages/holdfast/src/model/index.ts'
-import { CheckpointWriter } from '../../packages/holdfast/src/sagas/checkpoint-writer.ts'
-import { purgeExpired } from '../../packages/holdfast/src/sagas/retention.ts'
+import { CheckpointWriter } from '../../packages/holdfast/src/features/sagas/checkpoint-writer.ts'
+import { purgeExpired } from '../../packages/holdfast/src/features/sagas/retention.ts'
 import {
   BATCH_ROWS,
   type Checkpoint,
@@ -21,8 +21,8 @@ import {
   save,
   saveOrAbort,
   saveUnlocked,
-} from '../../packages/holdfast/src/sagas/store.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/features/sagas/store.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { database as declaration, defaults, Gate, trips } from './rig.ts'
 

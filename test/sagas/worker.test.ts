@@ -4,9 +4,13 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { type SagaConcurrency, saga, sql } from '../../packages/holdfast/src/model/index.ts'
-import { listSagas, setSagaPaused, showSaga } from '../../packages/holdfast/src/sagas/index.ts'
-import { purgeExpired } from '../../packages/holdfast/src/sagas/retention.ts'
-import { nodeTimers, sleep, type Timers } from '../../packages/holdfast/src/world/index.ts'
+import {
+  listSagas,
+  setSagaPaused,
+  showSaga,
+} from '../../packages/holdfast/src/features/sagas/index.ts'
+import { purgeExpired } from '../../packages/holdfast/src/features/sagas/retention.ts'
+import { nodeTimers, sleep, type Timers } from '../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../support/databases.ts'
 import { database, defaults, eventually, hotel, log, rooms, SagaRig, trips } from './rig.ts'
 

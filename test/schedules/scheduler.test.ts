@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { BackgroundWorker } from '../../packages/holdfast/src/context/index.ts'
+import type { BackgroundWorker } from '../../packages/holdfast/src/execution/background/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   contract,
@@ -19,10 +19,10 @@ import {
   createScheduler,
   listSchedules,
   triggerSchedule,
-} from '../../packages/holdfast/src/schedules/index.ts'
+} from '../../packages/holdfast/src/features/schedules/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { runCli } from '../support/command-line.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { createTestContext, type ManualWorld, manualWorld } from '../support/event-world.ts'

@@ -4,8 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { createMover, type Move } from '../../packages/holdfast/src/shard-moves/index.ts'
-import { whileOpen } from '../../packages/holdfast/src/shard-moves/sql.ts'
+import {
+  createMover,
+  type Move,
+} from '../../packages/holdfast/src/features/sharding/moves/index.ts'
+import { whileOpen } from '../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
 import { eventually, type MoveRig, startLoad, unreachable } from './rig.ts'
 import { connect, openOnServers } from './servers.ts'
 import { BUCKETS } from './system.ts'

@@ -10,7 +10,7 @@ import {
   migrate,
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import { header } from '../../packages/holdfast/src/rpc/protocol/headers.ts'
 import {
@@ -19,18 +19,18 @@ import {
   type Mover,
   type MoveRequest,
   type MoverShard,
-} from '../../packages/holdfast/src/shard-moves/index.ts'
+} from '../../packages/holdfast/src/features/sharding/moves/index.ts'
 import {
   bucketOf,
   readDirectory,
   readOwnership,
-} from '../../packages/holdfast/src/sharding/index.ts'
+} from '../../packages/holdfast/src/features/sharding/routing/index.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
   type World,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { AUDIT_TABLES, declareWallets, WALLET_TABLES, type WalletSystem } from './system.ts'
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../packages/holdfast/src/shard-moves/index.ts'
-import { whileOpen } from '../../packages/holdfast/src/shard-moves/sql.ts'
+import { createMover } from '../../packages/holdfast/src/features/sharding/moves/index.ts'
+import { whileOpen } from '../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
 import { eventually, type MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
 

@@ -11,10 +11,17 @@ import {
   Projector,
   rebuildProjection,
   registerProjection,
-} from '../../packages/holdfast/src/projections/index.ts'
-import { readDirectory, STREAM_BUCKET_TABLES } from '../../packages/holdfast/src/sharding/index.ts'
-import { listStreams, showEvents, showState } from '../../packages/holdfast/src/streams/index.ts'
-import { nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+import {
+  readDirectory,
+  STREAM_BUCKET_TABLES,
+} from '../../packages/holdfast/src/features/sharding/routing/index.ts'
+import {
+  listStreams,
+  showEvents,
+  showState,
+} from '../../packages/holdfast/src/features/event-sourcing/streams/index.ts'
+import { nodeTimers, sleep } from '../../packages/holdfast/src/base/world/index.ts'
 import { runCli } from '../support/command-line.ts'
 import {
   declareEventSourced,

@@ -10,7 +10,11 @@ import {
   migrate,
   type TransactionOptions,
 } from '../../packages/holdfast/src/db/index.ts'
-import { bucketOf, bucketSql, writeOwnership } from '../../packages/holdfast/src/sharding/index.ts'
+import {
+  bucketOf,
+  bucketSql,
+  writeOwnership,
+} from '../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 import { Rig } from './rig.ts'
 

@@ -10,7 +10,7 @@ import {
   type Database,
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { readConfig, runSystem, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   bucketOf,
@@ -20,7 +20,7 @@ import {
   readOwnership,
   syncUnassignedInbox,
   writeOwnership,
-} from '../../packages/holdfast/src/sharding/index.ts'
+} from '../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { cartsService, database, shop } from './carts/system.ts'

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { SERVICE_METHODS } from '../../packages/holdfast/src/admin/service-methods.ts'
-import { Parameters } from '../../packages/holdfast/src/admin/parameters.ts'
+import { SERVICE_METHODS } from '../../packages/holdfast/src/host/admin/service-methods.ts'
+import { Parameters } from '../../packages/holdfast/src/host/admin/parameters.ts'
 import { serviceContextOf } from '../../packages/holdfast/src/host/index.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'

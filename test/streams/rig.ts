@@ -12,11 +12,11 @@ import {
   system,
   type TransactionIsolation,
 } from 'holdfast'
-import { encodePrincipal } from '../../packages/holdfast/src/auth/index.ts'
+import { encodePrincipal } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import {

@@ -4,8 +4,12 @@ import { test } from 'node:test'
 import { isHoldfastError, type StreamReader } from 'holdfast'
 import { z } from 'zod'
 import { serviceContextOf } from '../../packages/holdfast/src/host/index.ts'
-import { buildAuditInsert } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { listStreams, showEvents, showState } from '../../packages/holdfast/src/streams/index.ts'
+import { buildAuditInsert } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import {
+  listStreams,
+  showEvents,
+  showState,
+} from '../../packages/holdfast/src/features/event-sourcing/streams/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 import {
   account,

@@ -3,7 +3,7 @@
  * measurement covers only the relay and the consumer.
  */
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/base/world/index.ts'
 
 /** The number of rows per insert statement. */
 const CHUNK = 100_000

@@ -11,7 +11,7 @@
  *   S4. Events with the same key are applied in commit order.
  */
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/base/world/index.ts'
 import { openAt, type StressSystem, startStressSystem } from './system.ts'
 import { write, type WriterOptions, type WriteTotals } from './writer.ts'
 

@@ -18,7 +18,7 @@ import { join, relative } from 'node:path'
 import { mock } from 'node:test'
 import { connectPglite } from '../../packages/holdfast/src/adapters/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 
 /** The results of the crash-consistency test. */
 export interface KillsReport {

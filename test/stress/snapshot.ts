@@ -7,7 +7,7 @@
  * much the relay slows down, whether it reports the transaction, and whether it recovers.
  */
 import { Client } from 'pg'
-import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/base/world/index.ts'
 import { fill, timeUntil } from './drain.ts'
 import { startStressSystem } from './system.ts'
 

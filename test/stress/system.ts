@@ -26,12 +26,12 @@ import {
   nodeRandom,
   nodeTimers,
   type World,
-} from '../../packages/holdfast/src/world/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { createRelay, httpPush } from '../../packages/holdfast/src/messaging/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { createRelay, httpPush } from '../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
+import type { Relay } from '../../packages/holdfast/src/events/relay/relay.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
 import {
   connectPostgres,
   ensureDatabase,

@@ -15,9 +15,12 @@ import {
   randomInteger,
   sleep,
   uuid,
-} from '../../packages/holdfast/src/world/index.ts'
-import { type OutboxChange, createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
+import {
+  type OutboxChange,
+  createEmitter,
+} from '../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 import { type Payload, writers } from './system.ts'
 
 export interface WriterOptions {

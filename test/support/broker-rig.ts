@@ -9,12 +9,12 @@ import {
   type BrokerFactory,
   listDeadLetters,
   createRelay,
-} from '../../packages/holdfast/src/messaging/index.ts'
-import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
-import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+} from '../../packages/holdfast/src/events/index.ts'
+import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
+import type { Relay } from '../../packages/holdfast/src/events/relay/relay.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
@@ -23,7 +23,7 @@ import {
   nodeRandom,
   nodeTimers,
   type Network,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from './databases.ts'
 import {
   type Consume,

@@ -3,10 +3,10 @@
  */
 import { HTTP_PUSH } from '../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
-import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
-import { type Relay, createRelay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
+import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
+import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
+import { type Relay, createRelay } from '../../packages/holdfast/src/events/relay/relay.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 import {
   eventSystem,
   type ManualWorld,

@@ -37,10 +37,10 @@ import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../packages/holdfast/src/world/index.ts'
-import { createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
+import { createEmitter } from '../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
 import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 
 /** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {

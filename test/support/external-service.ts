@@ -4,7 +4,7 @@
 import { command, contract, edge, query } from 'holdfast'
 import { type ClientOptions, createClient, withHeaders } from 'holdfast/node'
 import { z } from 'zod'
-import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import { ManualWorld, type SentRequest } from './manual-world.ts'
 
 const [input, output] = [z.object({}), z.object({ id: z.string() })]

@@ -3,7 +3,7 @@
  * nothing depends on the machine's speed. Without the `database` option, their operations must be
  * queries that run no SQL.
  */
-import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
+import type { PublicOptions } from '../../packages/holdfast/src/execution/context/index.ts'
 import type { Server } from '../../packages/holdfast/src/rpc/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import {
@@ -21,7 +21,7 @@ import {
   openDatabase,
   type Transaction,
 } from '../../packages/holdfast/src/db/index.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/world/index.ts'
+import type { IncomingRequest } from '../../packages/holdfast/src/base/world/index.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
 

@@ -8,7 +8,7 @@
  *   M3. Data that crosses the network is copied.
  */
 import { setImmediate } from 'node:timers/promises'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type {
   Address,
   Clock,
@@ -20,7 +20,7 @@ import type {
   WireHandler,
   WireResponse,
   World,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 
 interface Timer {
   readonly atMs: number

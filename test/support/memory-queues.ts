@@ -1,13 +1,13 @@
 /**
  * An in-memory broker on a manual clock. It can be reliable, or lose and duplicate messages.
  */
-import { assert } from '../../packages/holdfast/src/errors/index.ts'
+import { assert } from '../../packages/holdfast/src/base/errors/index.ts'
 import type {
   BrokerMessage,
   Queues,
   ReceivedMessage,
-} from '../../packages/holdfast/src/messaging/index.ts'
-import type { Partition } from '../../packages/holdfast/src/outbox/index.ts'
+} from '../../packages/holdfast/src/events/index.ts'
+import type { Partition } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import type { BrokerGuarantees } from '../../packages/holdfast/src/model/index.ts'
 import type { ManualWorld } from './event-world.ts'
 

@@ -8,7 +8,7 @@ import {
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
 import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 
 /** Opens a database in real time. Disposing it closes the pool. */
 export function open(connections: ConnectionPool): Database & AsyncDisposable {

@@ -6,7 +6,7 @@
  *   P2. Bytes are copied, and arrive in chunks of the size that the test chose.
  */
 import { setImmediate } from 'node:timers/promises'
-import type { OutgoingRequest, WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import type { OutgoingRequest, WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import { ServerConnection } from '../../packages/holdfast/src/adapters/mux/server-connection.ts'
 import { ClientConnection } from '../../packages/holdfast/src/adapters/mux/client-connection.ts'
 import type { Connection, Transport } from '../../packages/holdfast/src/adapters/mux/connection.ts'

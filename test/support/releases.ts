@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   contract,
@@ -24,7 +24,7 @@ import {
   nodeRandom,
   nodeTimers,
   type World,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { outboxOf } from '../../packages/holdfast/src/execution/external-transaction.ts'
 import { freshPostgresUrl } from './databases.ts'

@@ -2,10 +2,10 @@
  * A `payments` server with scripted responses, and a client that calls it, in a manual world.
  */
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Call } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import type { WireHandler, WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** The origin at which the server listens. */

@@ -1,8 +1,8 @@
 /**
  * A minimal simulation of processes and the network between them, without databases.
  */
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { WireHandler, World } from '../../packages/holdfast/src/world/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import type { WireHandler, World } from '../../packages/holdfast/src/base/world/index.ts'
 import { type FaultKind, Faults } from '../../packages/dev/src/sim/faults/fault.ts'
 import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
 import { installRealIoDetector } from '../../packages/dev/src/sim/patch/real-io-detector.ts'

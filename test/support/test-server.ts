@@ -2,8 +2,8 @@
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
@@ -14,7 +14,7 @@ import {
   type WireHandler,
   type WireResponse,
   type World,
-} from '../../packages/holdfast/src/world/index.ts'
+} from '../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 

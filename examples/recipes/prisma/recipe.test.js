@@ -8,7 +8,11 @@ import { PrismaPg } from '@prisma/adapter-pg'
 import { isHoldfastError } from 'holdfast'
 import { fromPrisma } from 'holdfast/node'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../../packages/holdfast/src/world/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../../packages/holdfast/src/base/world/index.ts'
 import {
   connectPostgres,
   ensureDatabase,

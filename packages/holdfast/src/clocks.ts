@@ -4,8 +4,8 @@
  *
  * It uses no Node.js API and no other package, so it also runs in a browser.
  */
-export { HoldfastError, isHoldfastError } from './errors/index.ts'
-export { compareHlc, formatHlc, type HlcTimestamp, HybridClock, parseHlc } from './time/hlc.ts'
+export { HoldfastError, isHoldfastError } from './base/errors/index.ts'
+export { compareHlc, formatHlc, type HlcTimestamp, HybridClock, parseHlc } from './base/time/hlc.ts'
 export {
   type CausalOrder,
   type MergedValue,
@@ -16,4 +16,4 @@ export {
   type VersionedOptions,
   type VersionedType,
   type WriteOptions,
-} from './versions/index.ts'
+} from './features/version-vectors/index.ts'

@@ -12,7 +12,7 @@ export {
   type Code,
   type Effect,
   type ExternalResponse,
-} from './errors/index.ts'
+} from './base/errors/index.ts'
 export {
   apiKey,
   type ApiKeyOptions,
@@ -22,7 +22,7 @@ export {
   type GatewayHeaderOptions,
   sessionCookie,
   type SessionCookieOptions,
-} from './auth/index.ts'
+} from './execution/auth/index.ts'
 export {
   type Authenticator,
   type AuthorizationContext,
@@ -39,8 +39,8 @@ export {
   type ToPrincipal,
   type WebhookPrincipalContext,
 } from './model/index.ts'
-export { acceptToken } from './coordination/index.ts'
-export type { Duration } from './time/index.ts'
+export { acceptToken } from './db/leases/index.ts'
+export type { Duration } from './base/time/index.ts'
 export {
   command,
   compensation,
@@ -211,7 +211,7 @@ export {
   type Repair,
   repairWith,
 } from './model/index.ts'
-export { type RecordsContext, selectRecords } from './reconciliation/index.ts'
+export { type RecordsContext, selectRecords } from './features/reconciliation/index.ts'
 export {
   scatterGather,
   type ScatterContext,

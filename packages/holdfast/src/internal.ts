@@ -30,12 +30,12 @@ export {
   type PollResult,
   type Tally,
   type TimedEvent,
-} from './admin/index.ts'
-export { formatBuckets } from './rebalancing/index.ts'
+} from './host/admin/index.ts'
+export { formatBuckets } from './features/sharding/rebalancing/index.ts'
 export { type AdminAddress, devAdminFile } from './cli/index.ts'
 export { isLoopback, readAdminTokens, readRelease } from './host/index.ts'
-export { parseDateMs, randomHex } from './world/index.ts'
-export { decodePrincipal, encodePrincipal, readCredential } from './auth/index.ts'
+export { parseDateMs, randomHex } from './base/world/index.ts'
+export { decodePrincipal, encodePrincipal, readCredential } from './execution/auth/index.ts'
 export { sagaOperations } from './model/index.ts'
 export type { AnyPrincipal, Environment, PrincipalOf } from './model/index.ts'
 export {
@@ -73,7 +73,7 @@ export {
   splitScript,
   STANDBY_WAIT_MS_MAX,
 } from './db/index.ts'
-export { type LookupResult, type Lookup, ServiceDiscovery } from './discovery/index.ts'
+export { type LookupResult, type Lookup, ServiceDiscovery } from './rpc/discovery/index.ts'
 export {
   assert,
   catalog,
@@ -83,7 +83,7 @@ export {
   HoldfastError,
   isHoldfastError,
   unreachable,
-} from './errors/index.ts'
+} from './base/errors/index.ts'
 export {
   type Config,
   type HostStats,
@@ -103,7 +103,7 @@ export {
   createQueuedBroker,
   type Queues,
   type ReceivedMessage,
-} from './messaging/index.ts'
+} from './events/index.ts'
 export {
   type Acknowledgement,
   type CallerOutput,
@@ -168,7 +168,7 @@ export {
   type CallStep,
   type LocalStep,
 } from './model/index.ts'
-export { declaredRoutes, type Partition, subtractRoutes } from './outbox/index.ts'
+export { declaredRoutes, type Partition, subtractRoutes } from './execution/outbox/index.ts'
 export {
   EVENTS_PATH,
   explain,
@@ -183,9 +183,9 @@ export {
   REFUSED_STATUS,
   serializeRefusal,
 } from './rpc/index.ts'
-export { definitionOf, findIncompatibilities } from './sagas/index.ts'
-export { ON_COMPENSATED, WAKE_SQL } from './sagas/index.ts'
-export { validate } from './serialization/index.ts'
+export { definitionOf, findIncompatibilities } from './features/sagas/index.ts'
+export { ON_COMPENSATED, WAKE_SQL } from './features/sagas/index.ts'
+export { validate } from './model/serialization/index.ts'
 export {
   addFrameworkFolder,
   currentContext,
@@ -194,7 +194,7 @@ export {
   type TelemetryListener,
   findUserLocation,
 } from './telemetry/index.ts'
-export { type Duration, durationMs } from './time/index.ts'
+export { type Duration, durationMs } from './base/time/index.ts'
 export {
   type Abort,
   type AbortListener,
@@ -223,17 +223,17 @@ export {
   type WireResponse,
   withDeadline,
   type World,
-} from './world/index.ts'
+} from './base/world/index.ts'
 export { type WebhookScheme, withBasePath } from './model/index.ts'
 export { toWebhookKey, webhookSecretVariable, withCors } from './rpc/index.ts'
 export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'
 export { createGateway, type ServiceHost } from './host/index.ts'
-export { EVENT_MEDIA_TYPE, writeEnvelope } from './messaging/index.ts'
+export { EVENT_MEDIA_TYPE, writeEnvelope } from './events/index.ts'
 export { assertKnownOptions, describeIssues, invalidDeclaration } from './model/index.ts'
 export type { Event, HandlerInput, InputOf, OutputOf } from './model/index.ts'
 export type { Override, Refusals, Refuse, ResultOf } from './model/index.ts'
-export { prepareEvent } from './outbox/index.ts'
-export { serialize, toSchemaInput } from './serialization/index.ts'
+export { prepareEvent } from './execution/outbox/index.ts'
+export { serialize, toSchemaInput } from './model/serialization/index.ts'
 export { toFetchResponse } from './adapters/http/mount.ts'
 export { leaderOperation } from './model/index.ts'
 export { keyScopeOf } from './model/index.ts'
@@ -250,7 +250,7 @@ export {
   prometheusLabel,
   prometheusName,
   type ServiceSnapshot,
-} from './metrics/index.ts'
+} from './host/metrics/index.ts'
 export {
   type FinishedSpan,
   LocalTracer,
@@ -263,12 +263,17 @@ export {
 export { httpNetwork, nodeWorld, toLineFields } from './adapters/index.ts'
 export { parseAddressRange } from './policy/index.ts'
 export { connectionsPerInstance, userName } from './cli/index.ts'
-export { parseTimestamp } from './world/index.ts'
-export { SAGA_STATUSES } from './admin/index.ts'
+export { parseTimestamp } from './base/world/index.ts'
+export { SAGA_STATUSES } from './host/admin/index.ts'
 export { type Projection, projectionLabel, projectionOperation } from './model/index.ts'
 export { isHeldSql } from './db/index.ts'
 export type { Sharding } from './model/index.ts'
-export { type BucketTable, bucketTablesOf } from './sharding/index.ts'
-export { createMover, type Move, type MoveCheck, type Mover } from './shard-moves/index.ts'
+export { type BucketTable, bucketTablesOf } from './features/sharding/routing/index.ts'
+export {
+  createMover,
+  type Move,
+  type MoveCheck,
+  type Mover,
+} from './features/sharding/moves/index.ts'
 export { decodeExternalRequest, type DecodedRequest, matchExternalRoute } from './rpc/index.ts'
 export { isBasePath, isSendableHeader, ROUTE_PARAMETER } from './model/index.ts'

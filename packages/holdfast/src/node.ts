@@ -56,8 +56,8 @@ export {
   type Outbox,
 } from './execution/index.ts'
 export { createServiceHost } from './adapters/index.ts'
-export type { AccessMode, PublicOptions } from './context/index.ts'
-export { type EtcdOptions, fence } from './coordination/index.ts'
+export type { AccessMode, PublicOptions } from './execution/context/index.ts'
+export { type EtcdOptions, fence } from './db/leases/index.ts'
 export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
 export type {
   CredentialsContext,
@@ -65,7 +65,7 @@ export type {
   ExternalCredentials,
   IssuedCredentials,
 } from './model/index.ts'
-export type { ServiceSnapshot } from './metrics/index.ts'
+export type { ServiceSnapshot } from './host/metrics/index.ts'
 export type {
   FinishedSpan,
   LogLevel,
@@ -79,6 +79,6 @@ export type {
   TelemetryListener,
 } from './telemetry/index.ts'
 export type { ConnectionPool, Migration } from './db/index.ts'
-export type { BrokerFactory } from './messaging/index.ts'
-export type { IncomingRequest, Network, World } from './world/index.ts'
-export { getSaga, startSaga } from './sagas/index.ts'
+export type { BrokerFactory } from './events/index.ts'
+export type { IncomingRequest, Network, World } from './base/world/index.ts'
+export { getSaga, startSaga } from './features/sagas/index.ts'

@@ -9,7 +9,7 @@ import {
   nodeRandom,
   nodeTimers,
   type World,
-} from '../../../packages/holdfast/src/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { paymentsService, paymentsSystem, paymentsTables } from '../../support/payments.ts'

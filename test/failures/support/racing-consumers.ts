@@ -16,12 +16,12 @@ import {
   subscribe,
 } from '../../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/world/index.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
-} from '../../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import { receive } from '../../../packages/holdfast/src/messaging/consumer/consumer.ts'
+} from '../../../packages/holdfast/src/events/envelope/envelope.ts'
+import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import {
   eventSystem,
   incomingRequest,

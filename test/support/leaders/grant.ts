@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { LeaderLease } from 'holdfast'
 import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
-import { leaderStores } from '../../../packages/holdfast/src/coordination/leader-store.ts'
+import { leaderStores } from '../../../packages/holdfast/src/db/leases/leader-store.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { write } from './rig.ts'
 

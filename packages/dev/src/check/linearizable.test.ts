@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../../holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../../holdfast/src/base/errors/index.ts'
 import type { History, Operation } from './history.ts'
 import { kv, type KvInput, type KvOutput } from './kv.ts'
 import { checkLinearizable } from './linearizable.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../../holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../../holdfast/src/base/errors/index.ts'
 import type { IsolationLevel } from './anomaly.ts'
 import { checkListAppend } from './list-append.ts'
 import type { Item, ListOperation, Transaction } from './list-append-history.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../../holdfast/src/errors/index.ts'
+import { isHoldfastError } from '../../../holdfast/src/base/errors/index.ts'
 import {
   contract,
   edge,

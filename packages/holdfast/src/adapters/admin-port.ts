@@ -4,12 +4,12 @@
 import { readFile } from 'node:fs/promises'
 import type { Server, ServerOptions } from 'node:https'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { AdminApi } from '../admin/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import { AdminApi } from '../host/admin/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { AdminConfig, Config } from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../base/world/index.ts'
 import { listen } from './http/server.ts'
 
 const RELOAD_MS = 10_000

@@ -1,11 +1,11 @@
 /**
  * Leader election for an application that does not declare a service.
  */
-import { describeEtcdProblem, Election, type EtcdOptions } from '../coordination/index.ts'
+import { describeEtcdProblem, Election, type EtcdOptions } from '../db/leases/index.ts'
 import { type ConnectionPool, migrate, openDatabase } from '../db/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import { assertKnownOptions, type LeaderLease, resolveLeaderTtlMs } from '../model/index.ts'
-import type { Duration } from '../time/index.ts'
+import type { Duration } from '../base/time/index.ts'
 import { httpNetwork } from './http/network.ts'
 import { nodeWorld } from './node.ts'
 import { borrowConnection, type PgPoolLike } from './postgres/borrowed-connection.ts'

@@ -1,7 +1,7 @@
 /**
  * Read-only inspections of NATS and of certificate files, for `holdfast doctor`.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Config } from '../host/index.ts'
 import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
 import { adapterUrl, importOptional } from './optional-module.ts'

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Config } from '../host/index.ts'
 import { type Outbox, outboxOf } from '../execution/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Contract, Service, System } from '../model/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import {
@@ -14,7 +14,7 @@ import {
   nodeRandom,
   createNodeTimerWheel,
   type World,
-} from '../world/index.ts'
+} from '../base/world/index.ts'
 import { applicationTracer } from './telemetry/joining-tracer.ts'
 import { connectPglite } from './pglite/pglite.ts'
 import { type CredentialsProvider, passwordFromFile } from './postgres/credentials.ts'

@@ -2,10 +2,10 @@
  * Runs a whole system on Node.js, with the configuration, network and databases that the
  * environment specifies.
  */
-import type { AccessMode } from '../context/index.ts'
-import type { BrokerFactory } from '../messaging/index.ts'
-import type { EtcdOptions } from '../coordination/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import type { AccessMode } from '../execution/context/index.ts'
+import type { BrokerFactory } from '../events/index.ts'
+import type { EtcdOptions } from '../db/leases/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import {
   assertPortsAreProtected,
   type Config,

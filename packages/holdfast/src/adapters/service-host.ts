@@ -4,7 +4,7 @@
  * `serve` checks at startup that its internal ports are protected. A host cannot see where it is
  * mounted, so it applies the same rule to each request whose caller the transport has not verified.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import {
   allowsPlaintext,
   createServiceHost as createHost,
@@ -12,7 +12,7 @@ import {
   type ServiceHost,
 } from '../host/index.ts'
 import { problemReply } from '../rpc/index.ts'
-import type { WireHandler } from '../world/index.ts'
+import type { WireHandler } from '../base/world/index.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
 

@@ -1,11 +1,11 @@
 /**
  * Gives each service of a process a network with its own identity, as the configuration specifies.
  */
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../base/errors/index.ts'
 import type { Config } from '../host/index.ts'
 import { expandServiceName } from '../policy/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
-import type { Network } from '../world/index.ts'
+import type { Network } from '../base/world/index.ts'
 import { meshNetwork } from './mesh/mesh-network.ts'
 import { mutualTlsNetwork } from './tls/tls-network.ts'
 
@@ -32,8 +32,7 @@ export async function openServiceNetworks(
     const network =
       security.kind === 'mesh'
         ? meshNetwork(name, security, onError)
-        : // oxlint-disable-next-line no-await-in-loop -- the first invalid file is reported.
-          await mutualTlsNetwork({
+        : await mutualTlsNetwork({
             name,
             identity: security.identity,
             identities: security.identities,

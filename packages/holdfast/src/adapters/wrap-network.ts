@@ -2,7 +2,7 @@
  * An internal option of `serve` that lets `holdfast dev` intercept outgoing requests. It is a
  * symbol, so that no configuration can set it.
  */
-import type { Network } from '../world/index.ts'
+import type { Network } from '../base/world/index.ts'
 
 /** The key of the option. */
 export const WRAP_NETWORK: unique symbol = Symbol('wrapNetwork')

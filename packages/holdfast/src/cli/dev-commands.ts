@@ -2,7 +2,7 @@
  * Loads the commands of `holdfast-dev`, which a production installation does not include.
  */
 import type { Command } from 'commander'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 
 /**
  * Typed as `string`, so that the compiler does not make this package depend on the development

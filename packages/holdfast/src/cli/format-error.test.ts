@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { TelemetryEvent } from '../telemetry/index.ts'
 import { toLogRecord, formatError } from './format-error.ts'
 

@@ -6,7 +6,7 @@
  * records the whole chain.
  */
 import { inspect } from 'node:util'
-import { escapeText, isHoldfastError } from '../errors/index.ts'
+import { escapeText, isHoldfastError } from '../base/errors/index.ts'
 import { type TelemetryEvent, findUserLocation } from '../telemetry/index.ts'
 
 /** The maximum number of causes to follow, because a chain can be circular. */

@@ -2,12 +2,12 @@
  * The `holdfast migrate` command, which applies pending migrations to the database of every
  * service.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import { assertSeparateFolders, migrationsFor, serviceMigrationStatus } from '../host/index.ts'
 import type { Service, System } from '../model/index.ts'
 import { type Database, migrate } from '../db/index.ts'
-import { joinShards } from '../sharding/index.ts'
-import { nodeClock, nodeRandom } from '../world/index.ts'
+import { joinShards } from '../features/sharding/routing/index.ts'
+import { nodeClock, nodeRandom } from '../base/world/index.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
 import { paint, print, printJson } from './output.ts'

@@ -12,7 +12,7 @@ import {
   escapeText,
   HoldfastError,
   isHoldfastError,
-} from '../errors/index.ts'
+} from '../base/errors/index.ts'
 
 type Stream = NodeJS.WriteStream
 

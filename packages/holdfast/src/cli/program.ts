@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 import { addDevCommands } from './dev-commands.ts'
-import { addProjectionCommands } from './projection-commands.ts'
-import { addSagaCommands } from './saga-commands.ts'
+import { addProjectionCommands } from './projections/projection-commands.ts'
+import { addSagaCommands } from './sagas/saga-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
 
 const EDGE_OPTION = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const

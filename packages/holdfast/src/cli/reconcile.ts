@@ -2,7 +2,7 @@
  * The `holdfast reconcile` commands, which show drift and request a comparison.
  */
 import type { Database } from '../db/index.ts'
-import { escapeText, HoldfastError } from '../errors/index.ts'
+import { escapeText, HoldfastError } from '../base/errors/index.ts'
 import { DIFFERENCES_MAX, isDriftLimit } from '../model/index.ts'
 import {
   readDifferences,
@@ -10,7 +10,7 @@ import {
   type ReconciliationStatus,
   requestComparison,
   type StoredDifference,
-} from '../reconciliation/index.ts'
+} from '../features/reconciliation/index.ts'
 import { plural } from './format.ts'
 import { paint, print, printJson } from './output.ts'
 import { withEachDatabase } from './project/databases.ts'

@@ -3,7 +3,7 @@
  * (docs/backup-and-restore.md).
  */
 import { migrate, repairRestore, type RestoreStatus, restoreStatus } from '../db/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'

@@ -1,14 +1,14 @@
 /**
  * The `holdfast schedules` commands, which list schedules and request a run.
  */
-import { escapeText, HoldfastError } from '../errors/index.ts'
+import { escapeText, HoldfastError } from '../base/errors/index.ts'
 import { scheduleOperation, type Service, type System } from '../model/index.ts'
 import {
   listSchedules,
   type ScheduleStatus,
   type Trigger,
   triggerSchedule,
-} from '../schedules/index.ts'
+} from '../features/schedules/index.ts'
 import { userName } from './dead-letters.ts'
 import { plural } from './format.ts'
 import { paint, print, printJson } from './output.ts'

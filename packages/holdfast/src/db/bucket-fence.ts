@@ -15,7 +15,7 @@
  * Rejected alternative: a row lock for every write. Shared row locks write WAL, and a stream of
  * them can starve the seal (ADR 0060).
  */
-import { assert } from '../errors/index.ts'
+import { assert } from '../base/errors/index.ts'
 
 /** Returns the first statement of a transaction on a bucket. */
 export function fenceStatement(schema: string, bucket: number): string {

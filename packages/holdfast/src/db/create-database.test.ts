@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../base/errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import type { Connection, ConnectionPool } from './connection.ts'
 import { openDatabase } from './create-database.ts'

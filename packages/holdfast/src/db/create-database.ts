@@ -9,17 +9,17 @@
  *   B5. `work` runs at most `ATTEMPTS_MAX` times and commits at most once.
  *   B6. Inside `work`, using any `Database` directly throws (`transaction-context.ts`).
  */
-import { Deadline } from '../time/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import { Deadline } from '../base/time/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Rows } from '../model/index.ts'
-import { type World, sleep } from '../world/index.ts'
+import { type World, sleep } from '../base/world/index.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
 import type { ConnectionPool, Statement } from './connection.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
 import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { PooledConnection } from './pooled-connection.ts'
 import { databaseError } from './sqlstate.ts'
-import { runStandalone } from './standalone-statement.ts'
+import { runStandalone } from './migrations/standalone-statement.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
 /** Maximum attempts per transaction. Five consecutive conflicts indicate sustained contention. */

@@ -9,7 +9,7 @@
  *       the application, or a script.
  *   S2. The name is a valid identifier without quotes.
  */
-import { assert, HoldfastError } from '../errors/index.ts'
+import { assert, HoldfastError } from '../base/errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import type { Executor } from './connection.ts'
 

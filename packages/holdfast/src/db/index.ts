@@ -6,8 +6,8 @@ export type { Connection, ConnectionPool, Executor, Statement } from './connecti
 export { openDatabase } from './create-database.ts'
 export type { Database, StatementOptions, Transaction, TransactionOptions } from './database.ts'
 export { inFrameworkSchema, qualify, SERVICE_SCHEMA_SQL } from './framework-schema.ts'
-export { findUnusableTables, inspectPrivileges, type Privileges } from './privileges.ts'
-export { explainStandbyWait } from './standby-hint.ts'
+export { findUnusableTables, inspectPrivileges, type Privileges } from './migrations/privileges.ts'
+export { explainStandbyWait } from './quorum/standby-hint.ts'
 export { claimSchema, verifySearchPath } from './schema-owner.ts'
 export {
   excludeMigrations,
@@ -15,17 +15,17 @@ export {
   type MigrateResult,
   type MigrationStatus,
   migrationStatus,
-} from './migrate.ts'
-export { type Migration, type MigrationFile, parseMigrations } from './migration.ts'
-export { type ScriptStatement, splitScript } from './sql-script.ts'
-export { isWrite, openDurableDatabase, verifyDurability } from './quorum-database.ts'
+} from './migrations/migrate.ts'
+export { type Migration, type MigrationFile, parseMigrations } from './migrations/migration.ts'
+export { type ScriptStatement, splitScript } from './migrations/sql-script.ts'
+export { isWrite, openDurableDatabase, verifyDurability } from './quorum/quorum-database.ts'
 export {
   CONFIRM_QUORUM,
   INSPECT_QUORUM,
   type QuorumStatus,
   REQUIRE_QUORUM,
   STANDBY_WAIT_MS_MAX,
-} from './quorum-sql.ts'
+} from './quorum/quorum-sql.ts'
 export { type RestoreStatus, recoverFromRestore, repairRestore, restoreStatus } from './restore.ts'
 export { purgeQuotas, takeQuota } from './rate-limit-store.ts'
 export {
@@ -42,3 +42,4 @@ export { PooledConnection, runSequentially } from './pooled-connection.ts'
 export { BUCKET_LOCK_SPACE, IN_CURRENT_BUCKET, isHeldSql, isOwnedSql } from './bucket-fence.ts'
 export { SERVICE_BUCKET, UNASSIGNED_BUCKET } from './tables/sharding.ts'
 export { IS_MOVING_SQL, JOIN_MOVE_LOCK } from './tables/sharded-streams.ts'
+export { queryByIndex, queryWithRelaySettings } from './planner-settings.ts'

@@ -12,10 +12,10 @@
  *   D3. The connection is released exactly once. It is released as reusable only if no statement is
  *       running and no transaction is open.
  */
-import type { Deadline } from '../time/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import type { Deadline } from '../base/time/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Rows } from '../model/index.ts'
-import type { Timers } from '../world/index.ts'
+import type { Timers } from '../base/world/index.ts'
 import type { Connection, Statement } from './connection.ts'
 import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
 import { traceStatements } from './statement-span.ts'

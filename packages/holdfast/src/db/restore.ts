@@ -3,9 +3,9 @@
  *
  * Little depends on the cluster. Event IDs are made of the time and random bits, so they are never
  * issued twice. Only projections use transaction IDs, and they start a new epoch after a restore
- * (`projections/registration.ts`). What remains is `hf.seq`,
+ * (`features/event-sourcing/projections/registration.ts`). What remains is `hf.seq`,
  * which logical replication does not copy, and the fencing tokens. Leaders raise theirs in
- * `coordination/token-epoch.ts`, which also covers physical restores.
+ * `db/leases/token-epoch.ts`, which also covers physical restores.
  *
  * Invariants:
  *   T1. A service does not start on a restored database that lacks the constraints of Holdfast's
@@ -13,7 +13,7 @@
  *   T2. After a restore, new outbox rows sort after all restored ones.
  *   T3. On a database that was not restored, the check writes nothing. That includes a failover.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 
 /** Says whether a database is a restored copy. A physical restore looks like a failover. */

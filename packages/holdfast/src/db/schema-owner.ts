@@ -8,7 +8,7 @@
  *   O1. Of any number of services that start at once on the same tables, only one is accepted.
  *   O2. Once the owner is recorded, the check writes nothing.
  */
-import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import type { Database, Transaction } from './database.ts'
 import { DEFAULT_SCHEMA, qualify, USABLE_SCHEMAS_SQL } from './framework-schema.ts'
 

@@ -7,7 +7,7 @@
  *
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
-import type { Migration } from './migration.ts'
+import type { Migration } from './migrations/migration.ts'
 import { SAGA_TABLES } from './tables/sagas.ts'
 import { CANCELABLE_EVENT_TABLE } from './tables/cancelable-event.ts'
 import { SCHEDULE_TABLE } from './tables/schedule.ts'

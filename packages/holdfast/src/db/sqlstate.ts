@@ -12,8 +12,8 @@
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
-import { type Code, HoldfastError, isHoldfastError } from '../errors/index.ts'
-import { NO_QUORUM_SQLSTATE } from './quorum-sql.ts'
+import { type Code, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
 import { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'
 import { WRONG_SHARD_SQLSTATE } from './tables/sharding.ts'
 

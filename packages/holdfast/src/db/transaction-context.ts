@@ -8,7 +8,7 @@
  * finishes.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 
 const storage = new AsyncLocalStorage<{ isOpen: boolean }>()
 

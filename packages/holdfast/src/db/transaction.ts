@@ -14,8 +14,8 @@
  *       unaware of that failure and would commit the other statements.
  *   A5. A confirmed commit is reported as committed, whatever its callbacks do.
  */
-import type { Deadline } from '../time/index.ts'
-import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import type { Deadline } from '../base/time/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import type { Rows, RowMode, SqlExecutor } from '../model/index.ts'
 import { fenceStatement } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'

@@ -22,7 +22,7 @@
  *   U3. A canceled key stays canceled, and its retention starts again at each step.
  *   U4. A call with a different input is never changed.
  */
-import { assert } from '../errors/index.ts'
+import { assert } from '../base/errors/index.ts'
 import type { Statement, Transaction } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
 import { runClaim } from './idempotent-transaction.ts'

@@ -19,7 +19,7 @@
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
 import { inFrameworkSchema } from '../db/index.ts'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import {
   type Contract,
   describeIssues,
@@ -31,16 +31,16 @@ import {
 } from '../model/index.ts'
 import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
 import type { Tracer } from '../telemetry/index.ts'
-import type { World } from '../world/index.ts'
-import { capture } from '../serialization/index.ts'
+import type { World } from '../base/world/index.ts'
+import { capture } from '../model/serialization/index.ts'
 import {
   BacklogGauge,
   createEmitter,
   notifyOnCommit,
   prepareOutboxWrite,
   writeEvents,
-} from '../outbox/index.ts'
-import { Deadline } from '../time/index.ts'
+} from './outbox/index.ts'
+import { Deadline } from '../base/time/index.ts'
 
 /** One notification ends a relay's sleep. One in every transaction would serialize their commits. */
 const NOTIFY_INTERVAL_MS = 1_000

@@ -12,7 +12,7 @@
  *       the raw form is compared.
  */
 import { createHash } from 'node:crypto'
-import { canonicalJson, isRepresentableAsJson } from '../serialization/index.ts'
+import { canonicalJson, isRepresentableAsJson } from '../model/serialization/index.ts'
 
 /** The length of a SHA-256 digest. */
 const DIGEST_BYTES = 32

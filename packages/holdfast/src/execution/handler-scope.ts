@@ -1,14 +1,14 @@
 /**
  * Builds the part of a handler's context that every read-write transaction has.
  */
-import { confineToTenant } from '../auth/index.ts'
+import { confineToTenant } from './auth/index.ts'
 import {
   type BindToContext,
   captureContext,
   createLogger,
   currentPrincipal,
 } from '../telemetry/index.ts'
-import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from './context/index.ts'
 import type { Transaction } from '../db/index.ts'
 import type {
   Logger,
@@ -19,15 +19,18 @@ import type {
   Use,
 } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
-import { createEmitter, type Emitter, type OutboxChange } from '../outbox/index.ts'
-import { createProjectionReader, projectAppended } from '../projections/index.ts'
+import { createEmitter, type Emitter, type OutboxChange } from './outbox/index.ts'
+import {
+  createProjectionReader,
+  projectAppended,
+} from '../features/event-sourcing/projections/index.ts'
 import {
   bindStreamWriter,
   NO_STREAMS,
   reportSavepoints,
   type StreamMethods,
   StreamTransactionWriter,
-} from '../streams/index.ts'
+} from '../features/event-sourcing/streams/index.ts'
 
 /** The state of one handler invocation in one transaction. */
 export interface HandlerScope {

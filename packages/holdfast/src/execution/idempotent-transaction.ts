@@ -16,7 +16,7 @@
  *   O6. A duplicate is reported as done only when the original is as durable as a new commit would
  *       be (I4 in `execution/inbox.ts`).
  */
-import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 import {
   type Claim,
@@ -30,8 +30,8 @@ import {
 } from './inbox.ts'
 import type { Transaction, TransactionOptions } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
-import { type OutboxChange, prepareOutboxWrite } from '../outbox/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { type OutboxChange, prepareOutboxWrite } from './outbox/index.ts'
+import type { ServiceContext } from './context/index.ts'
 
 /** Holds the result of a handler invocation, ready to be committed. */
 export interface HandlerResult {

@@ -2,9 +2,10 @@
  * Runs what a service has once per database: its context, relay and background workers. A sharded
  * service has one database per shard.
  */
-import { verifyTenancy } from '../auth/index.ts'
-import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
-import { expireAllLeases } from '../coordination/index.ts'
+import { verifyTenancy } from '../execution/auth/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
+import type { BackgroundWorker } from '../execution/background/index.ts'
+import { expireAllLeases } from '../db/leases/index.ts'
 import {
   claimSchema,
   type ConnectionPool,
@@ -13,13 +14,13 @@ import {
   type MigrateResult,
   verifyDurability,
 } from '../db/index.ts'
-import { type Broker, createRelay, type Relay } from '../messaging/index.ts'
-import { Inspector } from '../metrics/index.ts'
-import { activateSubscriptions } from '../outbox/index.ts'
-import { verifyLinearizable } from '../replicas/index.ts'
+import { type Broker, createRelay, type Relay } from '../events/index.ts'
+import { Inspector } from './metrics/index.ts'
+import { activateSubscriptions } from '../execution/outbox/index.ts'
+import { verifyLinearizable } from '../features/replicas/index.ts'
 import { type CallFactory, verifyKeyScopes } from '../rpc/index.ts'
-import { SagaRuntime } from '../sagas/index.ts'
-import { verifyShardTables, verifyUnsharded } from '../sharding/index.ts'
+import { SagaRuntime } from '../features/sagas/index.ts'
+import { verifyShardTables, verifyUnsharded } from '../features/sharding/routing/index.ts'
 import { guardListener } from '../telemetry/index.ts'
 import type { HostOptions } from './host-options.ts'
 import { checkForRestore } from './restore-check.ts'

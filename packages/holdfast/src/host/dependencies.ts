@@ -8,8 +8,8 @@
  *   D3. Each `create` and `close` has a timeout.
  *   D4. The error for an invalid configuration also lists all other invalid configurations.
  */
-import { type ServiceContext, throwUnlisted } from '../context/index.ts'
-import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { type ServiceContext, throwUnlisted } from '../execution/context/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import {
   type Dependency,
   type DependencyContext,
@@ -20,7 +20,7 @@ import {
   type System,
   type Use,
 } from '../model/index.ts'
-import type { Timers } from '../world/index.ts'
+import type { Timers } from '../base/world/index.ts'
 
 const CREATE_MS_MAX = 30_000
 const CLOSE_MS_MAX = 10_000

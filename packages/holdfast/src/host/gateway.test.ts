@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, query, type Schema, service, sql } from '../model/index.ts'
-import type { IncomingRequest, WireResponse } from '../world/index.ts'
+import type { IncomingRequest, WireResponse } from '../base/world/index.ts'
 import { createGateway } from './gateway.ts'
 import type { ServiceHost } from './host.ts'
 

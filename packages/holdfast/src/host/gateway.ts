@@ -11,7 +11,7 @@
  */
 import { type Router, createRouter, withCors } from '../rpc/index.ts'
 import { type Service, type System, withBasePath } from '../model/index.ts'
-import type { WireHandler, WireResponse } from '../world/index.ts'
+import type { WireHandler, WireResponse } from '../base/world/index.ts'
 import type { ServiceHost } from './host.ts'
 
 /** Receives the method and the path, without the query, of a request that matches no route. */

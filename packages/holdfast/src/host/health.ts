@@ -15,10 +15,10 @@
  *       that health checks cannot overload the database.
  *   L2. `/readyz` writes no row.
  */
-import type { RelayHealth } from '../messaging/index.ts'
-import { isHoldfastError } from '../errors/index.ts'
+import type { RelayHealth } from '../events/index.ts'
+import { isHoldfastError } from '../base/errors/index.ts'
 import type { Database } from '../db/index.ts'
-import type { IncomingRequest, WireResponse, World } from '../world/index.ts'
+import type { IncomingRequest, WireResponse, World } from '../base/world/index.ts'
 
 /** The lifecycle phase of a service host. */
 export type Phase = 'starting' | 'ready' | 'draining' | 'stopped'

@@ -1,12 +1,12 @@
 /**
  * The options of `createServiceHost`.
  */
-import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
+import type { AccessMode, PublicOptions, ServiceContext } from '../execution/context/index.ts'
 import type { ConnectionPool, Migration } from '../db/index.ts'
-import type { BrokerFactory } from '../messaging/index.ts'
+import type { BrokerFactory } from '../events/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
-import type { World } from '../world/index.ts'
+import type { World } from '../base/world/index.ts'
 import type { DependencySources } from './dependencies.ts'
 
 /** The dependencies of a service host. */

@@ -11,17 +11,17 @@
  *       releases its leases, and only then are the broker connection and the database closed. The
  *       response to an accepted request is never cut off.
  */
-import { assert } from '../errors/index.ts'
-import { httpPush, withSendSpans } from '../messaging/index.ts'
+import { assert } from '../base/errors/index.ts'
+import { httpPush, withSendSpans } from '../events/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
-import type { ServiceContext } from '../context/index.ts'
-import type { ServiceSnapshot } from '../metrics/index.ts'
-import type { ShardOperations } from '../rebalancing/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
+import type { ServiceSnapshot } from './metrics/index.ts'
+import type { ShardOperations } from '../features/sharding/rebalancing/index.ts'
 import { checkOverrides, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
 import { edgeOperations } from '../model/index.ts'
 import type { MigrateResult } from '../db/index.ts'
-import type { IncomingRequest, WireHandler } from '../world/index.ts'
+import type { IncomingRequest, WireHandler } from '../base/world/index.ts'
 import { checkDatabase, createHealth, type Health, type Phase, serveHealth } from './health.ts'
 import type { HostOptions } from './host-options.ts'
 import { ServiceDatabases } from './service-databases.ts'

@@ -2,9 +2,14 @@
  * Runs declared services: configuration, startup and shutdown, health checks and the public
  * gateway.
  */
-export { type AdminConfig, type AdminToken, readAdminTokens, readRelease } from './admin-config.ts'
-export { type Config, readConfig, toEnvName } from './config.ts'
-export type { EndpointConfig } from './endpoint-config.ts'
+export {
+  type AdminConfig,
+  type AdminToken,
+  readAdminTokens,
+  readRelease,
+} from './config/admin-config.ts'
+export { type Config, readConfig, toEnvName } from './config/config.ts'
+export type { EndpointConfig } from './config/endpoint-config.ts'
 export { createGateway, publicRoutes } from './gateway.ts'
 export { type HostStats, createServiceHost, type HostOptions, type ServiceHost } from './host.ts'
 export {
@@ -16,7 +21,11 @@ export {
 export { readSchema } from './read-schema.ts'
 export { type RunningSystem, runSystem, type SystemOptions } from './run-system.ts'
 export { checkOverrides, type DependencySources } from './dependencies.ts'
-export { allowsPlaintext, assertPortsAreProtected, type MeshConfig } from './security-config.ts'
-export { isLoopback } from './security-config.ts'
+export {
+  allowsPlaintext,
+  assertPortsAreProtected,
+  type MeshConfig,
+} from './config/security-config.ts'
+export { isLoopback } from './config/security-config.ts'
 export { serviceContextOf, shardOperatorOf } from './host.ts'
 export { serviceCreating } from './dependencies.ts'

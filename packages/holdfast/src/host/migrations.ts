@@ -1,11 +1,11 @@
 /**
- * Reads a service's migration files from disk. `db/migration.ts` parses them and `db/migrate.ts`
+ * Reads a service's migration files from disk. `db/migrations/migration.ts` parses them and `db/migrations/migrate.ts`
  * applies them.
  */
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Service, System } from '../model/index.ts'
 import {
   type Database,

@@ -5,7 +5,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { Migration, MigrationFile } from '../db/index.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
 

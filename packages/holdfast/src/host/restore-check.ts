@@ -1,10 +1,10 @@
 /**
  * The startup step that repairs a restored database (`db/restore.ts`) and reports the restore.
  */
-import type { ServiceContext } from '../context/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
 import { recoverFromRestore } from '../db/index.ts'
-import { HoldfastError } from '../errors/index.ts'
-import { advanceStreamEpoch } from '../projections/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
+import { advanceStreamEpoch } from '../features/event-sourcing/projections/index.ts'
 
 /**
  * Checks a migrated database on a PostgreSQL server. Other databases are never restored from a dump.

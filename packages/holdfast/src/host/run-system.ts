@@ -13,22 +13,22 @@
  *   Y4. The configurations of all services are checked together, before anything is started.
  *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
  */
-import type { BrokerFactory } from '../messaging/index.ts'
-import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
-import type { ServiceContext } from '../context/index.ts'
-import { HoldfastError } from '../errors/index.ts'
-import type { ServiceSnapshot } from '../metrics/index.ts'
+import type { BrokerFactory } from '../events/index.ts'
+import { type Lookup, ServiceDiscovery } from '../rpc/discovery/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
+import type { ServiceSnapshot } from './metrics/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
-import type { Address, Listener, Network, WireHandler, World } from '../world/index.ts'
-import { type Config, toEnvName } from './config.ts'
+import type { Address, Listener, Network, WireHandler, World } from '../base/world/index.ts'
+import { type Config, toEnvName } from './config/config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
 import { createServiceHost, type HostOptions, type ServiceHost } from './host.ts'
 import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
-import type { EndpointConfig } from './endpoint-config.ts'
+import type { EndpointConfig } from './config/endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
 export interface SystemOptions extends DependencySources {

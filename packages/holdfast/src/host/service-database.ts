@@ -3,9 +3,9 @@
  */
 import { type ConnectionPool, type Database, openDurableDatabase } from '../db/index.ts'
 import type { Service } from '../model/index.ts'
-import { ReplicaRouter, withCommitPositions } from '../replicas/index.ts'
+import { ReplicaRouter, withCommitPositions } from '../features/replicas/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
-import type { World } from '../world/index.ts'
+import type { World } from '../base/world/index.ts'
 
 /** The pools of one service. */
 interface Servers {

@@ -7,14 +7,14 @@
  *       the background. Any other failure of a shard prevents the start.
  */
 import type { MigrateResult } from '../db/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../errors/index.ts'
-import { Wakeup } from '../messaging/index.ts'
-import { combineShardSnapshots, type ServiceSnapshot } from '../metrics/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { Wakeup } from '../base/async/index.ts'
+import { combineShardSnapshots, type ServiceSnapshot } from './metrics/index.ts'
 import { findShardNamesProblem, type Use } from '../model/index.ts'
-import { ShardOperator } from '../rebalancing/index.ts'
+import { ShardOperator } from '../features/sharding/rebalancing/index.ts'
 import type { Server } from '../rpc/index.ts'
-import { createCutOverRecovery } from '../shard-moves/index.ts'
-import { joinShards, type ShardLink, ShardSet } from '../sharding/index.ts'
+import { createCutOverRecovery } from '../features/sharding/moves/index.ts'
+import { joinShards, type ShardLink, ShardSet } from '../features/sharding/routing/index.ts'
 import { DatabaseHost } from './database-host.ts'
 import type { HostOptions } from './host-options.ts'
 

@@ -5,7 +5,7 @@
  * for one shard would take the others down too. A relay sees the service as healthy only if
  * every shard accepts writes, because it would otherwise count an outage against the event.
  */
-import { assert } from '../errors/index.ts'
+import { assert } from '../base/errors/index.ts'
 import type { HealthChecks, Readiness } from './health.ts'
 
 /** Combines the checks of the shards, by name. */

@@ -1,13 +1,14 @@
 /**
  * Lists the background workers of a service.
  */
-import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
-import { createBackfillWorker } from '../followers/index.ts'
-import { createLeaderWorker } from '../leadership/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
+import type { BackgroundWorker } from '../execution/background/index.ts'
+import { createBackfillWorker } from '../features/event-sourcing/followers/index.ts'
+import { createLeaderWorker } from '../features/leaders/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
-import { createSagaWorker } from '../sagas/index.ts'
-import { createScheduler } from '../schedules/index.ts'
-import { createProjectionWorker } from './projection-worker.ts'
+import { createSagaWorker } from '../features/sagas/index.ts'
+import { createScheduler } from '../features/schedules/index.ts'
+import { createProjectionWorker } from '../features/event-sourcing/projections/index.ts'
 
 /** Creates a worker, or returns `undefined` if the service declares no work of this kind. */
 type WorkerFactory = (

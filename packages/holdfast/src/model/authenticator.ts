@@ -1,8 +1,8 @@
 /**
  * An authenticator finds a credential in a public request and converts it to a principal.
  */
-import type { HoldfastError } from '../errors/index.ts'
-import type { World } from '../world/index.ts'
+import type { HoldfastError } from '../base/errors/index.ts'
+import type { World } from '../base/world/index.ts'
 import type { Environment } from './dependency.ts'
 import type { SqlExecutor } from './executor.ts'
 

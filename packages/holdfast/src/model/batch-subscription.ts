@@ -5,7 +5,7 @@ import type { Contract, Event, NamedOperation } from './contract.ts'
 import type { TransactionContext } from './handler.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { PrincipalContext } from './principal.ts'
-import type { ShardKey } from './sharding-options.ts'
+import type { ShardKey } from './sharding/sharding-options.ts'
 import {
   type ReceivedEvent,
   resolveDelivery,

@@ -12,8 +12,8 @@
  *   G4. An edge has only the operations that `only` lists, in its type and in its value. The
  *       list is required unless the contract has just one operation.
  */
-import type { Duration } from '../time/index.ts'
-import type { Transport } from '../world/index.ts'
+import type { Duration } from '../base/time/index.ts'
+import type { Transport } from '../base/world/index.ts'
 import type { HandlerOutput, Command, Contract, HandlerInput, OfKind, Query } from './contract.ts'
 import type { Criticality } from './criticality.ts'
 import { deepFreeze } from './freeze.ts'

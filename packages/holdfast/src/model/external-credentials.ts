@@ -2,7 +2,7 @@
  * The credentials that calls to an external service carry. They are configuration and not part of a
  * contract or an edge, which are printed and drawn in diagrams.
  */
-import type { Network } from '../world/index.ts'
+import type { Network } from '../base/world/index.ts'
 
 /** Fixed headers, such as `{ authorization: 'Bearer …' }`, or a function that obtains them. */
 export type ExternalCredentials = Readonly<Record<string, string>> | CredentialsSource

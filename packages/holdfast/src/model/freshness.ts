@@ -1,8 +1,8 @@
 /**
  * The consistency levels that a query can declare (`docs/read-replicas.md`).
  */
-import { HoldfastError } from '../errors/index.ts'
-import { type Duration, durationMs } from '../time/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
+import { type Duration, durationMs } from '../base/time/index.ts'
 
 /**
  * How up to date a query's response must be.

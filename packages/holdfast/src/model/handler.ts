@@ -8,7 +8,7 @@
  *   S1. `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction does
  *       not compile. Inside the `read` of a prepare phase, `call` fails at run time.
  */
-import type { Duration } from '../time/index.ts'
+import type { Duration } from '../base/time/index.ts'
 import type {
   HandlerOutput,
   CallerOutput,
@@ -25,11 +25,11 @@ import type { HttpResponse } from './http-response.ts'
 import type { Logger } from './logger.ts'
 import type { Outcome } from './outcome.ts'
 import type { AnyPrincipal, PrincipalContext } from './principal.ts'
-import type { ProjectionReader } from './projection.ts'
-import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
+import type { ProjectionReader } from './event-sourcing/projection.ts'
+import type { SagaReader, SagaWaiter, SagaWriter } from './sagas/saga-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
-import type { StreamFeed, StreamReader, StreamWriter } from './stream-client.ts'
+import type { StreamFeed, StreamReader, StreamWriter } from './event-sourcing/stream-client.ts'
 
 /**
  * A declared business error, created by `refuse`. When a handler returns one, its changes are

@@ -1,7 +1,7 @@
 /**
  * The settings that all public routes of a system share: the base path and CORS.
  */
-import { type Duration, durationMs } from '../time/index.ts'
+import { type Duration, durationMs } from '../base/time/index.ts'
 import { HTTP_TOKEN } from './http-route.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 

@@ -155,7 +155,7 @@ export {
   type ScheduleOptions,
   type SchedulePrepareContext,
   slotsOf,
-} from './schedule.ts'
+} from './schedules/schedule.ts'
 export {
   describeIssues,
   type InputOf,
@@ -189,7 +189,7 @@ export {
   stream,
   type Stream,
   type StreamOptions,
-} from './stream.ts'
+} from './event-sourcing/stream.ts'
 export type {
   StreamFeed,
   StreamHistory,
@@ -197,7 +197,7 @@ export type {
   StreamState,
   StreamWriter,
   VersionConflict,
-} from './stream-client.ts'
+} from './event-sourcing/stream-client.ts'
 export {
   type HistoryEntry,
   type HistoryPage,
@@ -206,8 +206,13 @@ export {
   type HistoryRequest,
   streamHistory,
   isHistoryQuery,
-} from './stream-history.ts'
-export { follow, type Follower, type FollowerContext, type FollowerOptions } from './follower.ts'
+} from './event-sourcing/stream-history.ts'
+export {
+  follow,
+  type Follower,
+  type FollowerContext,
+  type FollowerOptions,
+} from './event-sourcing/follower.ts'
 export { unchecked } from './unchecked.ts'
 export { client, type ClientDeclaration } from './client.ts'
 export { listPermissions, type Permission } from './permissions.ts'
@@ -235,7 +240,7 @@ export {
   sagaOperations,
   type SagaOptions,
   sagaSignals,
-} from './saga.ts'
+} from './sagas/saga.ts'
 export {
   type CallStep,
   childrenOf,
@@ -248,7 +253,7 @@ export {
   type SleepStep,
   type StepFunction,
   type WaitStep,
-} from './saga-builder.ts'
+} from './sagas/saga-builder.ts'
 export type {
   CancelSagaResult,
   SagaFailure,
@@ -259,8 +264,8 @@ export type {
   SagaWaiter,
   SagaWriter,
   StartedSaga,
-} from './saga-client.ts'
-export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './saga-steps.ts'
+} from './sagas/saga-client.ts'
+export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './sagas/saga-steps.ts'
 export type { Upcasters } from './contract.ts'
 export {
   leader,
@@ -274,7 +279,7 @@ export {
   type LeaderOptions,
   type LeaderPrepareContext,
   type LeaderRound,
-} from './leader.ts'
+} from './leaders/leader.ts'
 export { keyScopeOf } from './key-scope.ts'
 export type { Logger, LogMethod } from './logger.ts'
 export {
@@ -286,7 +291,7 @@ export {
   projectionOperation,
   type ProjectionOptions,
   type ProjectionReader,
-} from './projection.ts'
+} from './event-sourcing/projection.ts'
 export {
   type Difference,
   DIFFERENCES_MAX,
@@ -297,7 +302,7 @@ export {
   type RecordSource,
   type Repair,
   repairWith,
-} from './reconciliation.ts'
+} from './reconciliation/reconciliation.ts'
 export {
   type ComparedRecord,
   type PagedRecords,
@@ -308,7 +313,7 @@ export {
   type RecordsQuery,
   recordsQuery,
   type RecordsRequest,
-} from './records.ts'
+} from './reconciliation/record-queries.ts'
 export {
   type ConsistencyLevel,
   type Freshness,
@@ -317,21 +322,25 @@ export {
   levelOf,
   stalenessBoundMs,
 } from './freshness.ts'
-export { scatterGather, type ScatterContext, type ScatterGatherOptions } from './scatter-gather.ts'
+export {
+  scatterGather,
+  type ScatterContext,
+  type ScatterGatherOptions,
+} from './sharding/scatter-gather.ts'
 export {
   findShardNamesProblem,
   sharded,
   type ShardedDatabase,
   type ShardKeyContext,
   type ShardKeys,
-} from './sharding.ts'
+} from './sharding/sharding.ts'
 export type {
   Sharding,
   ShardingOptions,
   ShardKey,
   ShardKeyFunction,
   ShardKeyType,
-} from './sharding-options.ts'
+} from './sharding/sharding-options.ts'
 export {
   type ExternalConventions,
   type FieldStyle,

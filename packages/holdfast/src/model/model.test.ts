@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { type Code, isHoldfastError } from '../errors/index.ts'
+import { type Code, isHoldfastError } from '../base/errors/index.ts'
 import { command, contract, event, query } from './contract.ts'
 import { edge } from './edge.ts'
 import { type Service, service } from './service.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../base/errors/index.ts'
 import {
   command,
   contract,

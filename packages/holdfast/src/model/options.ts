@@ -2,7 +2,7 @@
  * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled
  * option would otherwise be ignored.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 
 /**
  * Describes the first property of `options` that is not in `valid`, or returns `undefined` if there

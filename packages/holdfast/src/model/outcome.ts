@@ -2,7 +2,7 @@
  * The four outcomes of a call. Success and failure are not enough, because a caller needs to know
  * whether a failed call took effect.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import type { CallerOutput, RefusalOf } from './contract.ts'
 
 /**

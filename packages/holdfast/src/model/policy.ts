@@ -14,9 +14,9 @@
  * The defaults follow Linkerd, Finagle and Envoy where those agree. The module headers in `policy/`
  * give the reason for each.
  */
-import { type Duration, durationMs } from '../time/index.ts'
-import { HoldfastError } from '../errors/index.ts'
-import type { Transport } from '../world/index.ts'
+import { type Duration, durationMs } from '../base/time/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
+import type { Transport } from '../base/world/index.ts'
 import type { Command, Query } from './contract.ts'
 import { CRITICALITIES, type Criticality } from './criticality.ts'
 import { assertKnownOptions } from './options.ts'

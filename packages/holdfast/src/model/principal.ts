@@ -2,7 +2,7 @@
  * A principal is the end user that a request, event or saga acts for. A contract declares its
  * schema (ADR 0044).
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import { assertOneOf, invalidDeclaration } from './options.ts'
 import type { OutputOf, Schema } from './schema.ts'
 

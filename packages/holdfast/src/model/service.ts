@@ -7,7 +7,7 @@
  * Invariants (S1 is in `handler.ts`):
  *   S2. Each command and query of the contract has exactly one handler.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 import {
   type AuthenticationOptions,
   type AuthorizeOption,
@@ -18,26 +18,26 @@ import type { Contract } from './contract.ts'
 import { checkDependencies, type Dependency } from './dependency.ts'
 import type { Callable, Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
-import { type Follower, withFollowerSubscriptions } from './follower.ts'
+import { type Follower, withFollowerSubscriptions } from './event-sourcing/follower.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
-import { assertLeadersFit, type Leader } from './leader.ts'
+import { assertLeadersFit, type Leader } from './leaders/leader.ts'
 import { findRouteProblems } from './http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
-import { checkProjections, type Projection } from './projection.ts'
-import type { Reconciliation } from './reconciliation.ts'
-import { toLeader } from './reconciliation-leader.ts'
-import { assertRecordsAvoidProjections } from './records.ts'
+import { checkProjections, type Projection } from './event-sourcing/projection.ts'
+import type { Reconciliation } from './reconciliation/reconciliation.ts'
+import { toLeader } from './reconciliation/reconciliation-leader.ts'
+import { assertRecordsAvoidProjections } from './reconciliation/record-queries.ts'
 import { routeShape } from './route.ts'
-import type { Saga } from './saga.ts'
-import { assertSagasBelong, withSagaSubscriptions } from './service-sagas.ts'
-import { assertDistinctSchedules, type Schedule } from './schedule.ts'
-import { assertShardKeys, type ShardKeyTable } from './shard-keys.ts'
-import { assertShardable } from './shard-limits.ts'
-import type { MaybeSharded, ShardKeys, SubscriptionNeedsShardBy } from './sharding.ts'
+import type { Saga } from './sagas/saga.ts'
+import { assertSagasBelong, withSagaSubscriptions } from './sagas/service-sagas.ts'
+import { assertDistinctSchedules, type Schedule } from './schedules/schedule.ts'
+import { assertShardKeys, type ShardKeyTable } from './sharding/shard-keys.ts'
+import { assertShardable } from './sharding/shard-limits.ts'
+import type { MaybeSharded, ShardKeys, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import { findCallerLocation } from './source-location.ts'
-import { checkStreams, type Stream } from './stream.ts'
+import { checkStreams, type Stream } from './event-sourcing/stream.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */

@@ -13,8 +13,8 @@ import {
 import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import type { PrincipalContext } from './principal.ts'
-import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding.ts'
-import type { ShardKey, ShardKeyFunction } from './sharding-options.ts'
+import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
+import type { ShardKey, ShardKeyFunction } from './sharding/sharding-options.ts'
 
 /** An event as its subscriber receives it. */
 export interface ReceivedEvent<E> {

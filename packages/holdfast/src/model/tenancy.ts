@@ -7,7 +7,7 @@
  * Invariants:
  *   U7. Each webhook derives a principal or is listed in `withoutTenant`. Each other `'anyone'`
  *       route, schedule and leader is listed. Other entry points usually have a tenant, so they are
- *       checked when they run (T4 in `auth/tenancy.ts`).
+ *       checked when they run (T4 in `execution/auth/tenancy.ts`).
  */
 import type { Contract, HandlerInput } from './contract.ts'
 import type { SqlExecutor } from './executor.ts'

@@ -33,7 +33,7 @@
  * within a second instead of 99.9%); and least pending calls alone (a replica that fails fast
  * attracts 16% of the traffic instead of 10%).
  */
-import { assert } from '../errors/index.ts'
+import { assert } from '../base/errors/index.ts'
 import type { RandomSource } from './jitter.ts'
 
 /** Options for `LoadBalancer`. */

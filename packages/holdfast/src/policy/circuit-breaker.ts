@@ -31,7 +31,7 @@
  * having no minimum call count (opossum opens on the first failure); and queueing calls behind the
  * probe.
  */
-import { assert } from '../errors/index.ts'
+import { assert } from '../base/errors/index.ts'
 import { BREAKER_WINDOW_MS } from '../model/index.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 import { SlidingWindow } from './sliding-window.ts'

@@ -16,7 +16,7 @@
  * windows that advance only with calls (cockatiel opened a circuit because of failures that were an
  * hour old).
  */
-import { assert } from '../errors/index.ts'
+import { assert } from '../base/errors/index.ts'
 
 /** The dimensions of a sliding window, which spans `slices` · `sliceMs` ms. */
 export interface SlidingWindowOptions {

@@ -6,10 +6,10 @@
  * statement that runs in the wrong transaction is visible in the code (ADR 0016).
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import { assert } from '../errors/index.ts'
-import type { Deadline } from '../time/index.ts'
+import { assert } from '../base/errors/index.ts'
+import type { Deadline } from '../base/time/index.ts'
 import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
-import type { SagaAttempt } from '../world/index.ts'
+import type { SagaAttempt } from '../base/world/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */

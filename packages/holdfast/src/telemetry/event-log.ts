@@ -4,7 +4,7 @@
  * An outage produces an event per request, and writing all of them would add to the overload. Each
  * kind of line is therefore limited per second, and the next line says how many were left out.
  */
-import type { Clock } from '../world/index.ts'
+import type { Clock } from '../base/world/index.ts'
 import { currentContext } from './context.ts'
 import type { SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
 import type { LogLevel, LogRecord } from './log.ts'

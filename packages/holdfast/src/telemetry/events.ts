@@ -4,7 +4,7 @@
  *
  * A telemetry event contains names, numbers and IDs, but never an input, a response or a secret.
  */
-import type { Code } from '../errors/index.ts'
+import type { Code } from '../base/errors/index.ts'
 import type { ConsistencyLevel } from '../model/index.ts'
 
 /** Lists the four possible outcomes of a call or a delivery. */

@@ -1,7 +1,7 @@
 /**
  * The tracer that needs no SDK: it samples by trace ID and passes finished spans to a listener.
  */
-import { type Clock, type Random, randomHex } from '../world/index.ts'
+import { type Clock, type Random, randomHex } from '../base/world/index.ts'
 import type { SpanAttributes, SpanListener } from './span.ts'
 import { isSampled, isUndecided, type Trace, type TraceBaggage } from './trace-context.ts'
 import { isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'

@@ -2,7 +2,7 @@
  * The `log` that handlers receive. It adds the operation's context to each line and redacts it.
  */
 import type { Logger } from '../model/index.ts'
-import type { Clock } from '../world/index.ts'
+import type { Clock } from '../base/world/index.ts'
 import { currentContext, type OperationContext } from './context.ts'
 import type { LogLevel, LogListener, LogRecord } from './log.ts'
 import { redactFields, redactText } from './redact.ts'

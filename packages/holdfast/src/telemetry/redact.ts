@@ -10,7 +10,7 @@
  *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
  *       input is.
  */
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../base/errors/index.ts'
 
 const REDACTED = '[redacted]'
 const TRUNCATED = '[truncated]'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeRandom } from '../world/index.ts'
+import { nodeRandom } from '../base/world/index.ts'
 import {
   childTrace,
   formatTraceparent,

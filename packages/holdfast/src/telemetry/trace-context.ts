@@ -4,7 +4,7 @@
  *
  * @see https://www.w3.org/TR/trace-context/ version 00, and https://www.w3.org/TR/baggage/
  */
-import { type Random, randomHex } from '../world/index.ts'
+import { type Random, randomHex } from '../base/world/index.ts'
 import { parseTracestate } from './tracestate.ts'
 
 /** Identifies a span within a trace. Both IDs are lowercase hexadecimal. */

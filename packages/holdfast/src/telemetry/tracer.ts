@@ -8,7 +8,7 @@
  *       chain. A simulation therefore has the same outcome with and without it.
  *   T3. No method of a tracer or a span throws.
  */
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../base/errors/index.ts'
 import type { SpanAttributes, SpanKind, SpanLink } from './span.ts'
 import type { Trace } from './trace-context.ts'
 

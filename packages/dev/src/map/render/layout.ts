@@ -40,7 +40,7 @@ export interface LayoutEdge {
 }
 
 /** The path of an edge and the position of its label. */
-export interface Route {
+export interface EdgeRoute {
   /** From source to target. The renderer curves between consecutive points of different heights. */
   readonly points: readonly Point[]
   /** The top left corner of the label. The edge runs along the bottom of the label. */
@@ -51,7 +51,7 @@ export interface Route {
 export interface Layout extends Size {
   /** The top left corner of each node. */
   readonly nodes: readonly Point[]
-  readonly routes: readonly Route[]
+  readonly routes: readonly EdgeRoute[]
 }
 
 /** The horizontal space between two columns, in which edges change height. */

@@ -11,7 +11,7 @@ import {
   type LayoutNode,
   layOut,
   type Point,
-  type Route,
+  type EdgeRoute,
   type Size,
 } from './layout.ts'
 import type { DiagramNode, Diagram, DiagramEdge, TextLine } from './diagram.ts'
@@ -128,7 +128,7 @@ function toLayoutEdge({ source, target, lines }: DiagramEdge): LayoutEdge {
   return { source, target, label: { width, height: lines.length * LINE_HEIGHT + 8 } }
 }
 
-function renderEdge(edge: DiagramEdge, route: Route): string {
+function renderEdge(edge: DiagramEdge, route: EdgeRoute): string {
   const { kind, status, source, target, lines } = edge
   const title = `${source} to ${target}, ${kind}: ${lines.map(({ text }) => text).join(', ')}`
   return [

@@ -15,7 +15,7 @@ import {
   system,
 } from '../../../../holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
-import type { OutgoingRequest, WireResponse } from '../../../../holdfast/src/world/index.ts'
+import type { OutgoingRequest, WireResponse } from '../../../../holdfast/src/base/world/index.ts'
 import { z } from 'zod'
 import { Incarnation, Process } from '../process/process.ts'
 import { Scheduler } from '../time/scheduler.ts'

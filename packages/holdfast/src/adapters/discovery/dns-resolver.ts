@@ -10,7 +10,7 @@
  * four-thread pool that it shares with file system operations.
  */
 import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
-import type { LookupResult, Lookup } from '../../discovery/index.ts'
+import type { LookupResult, Lookup } from '../../rpc/discovery/index.ts'
 import type { EndpointConfig } from '../../host/index.ts'
 import { formatOrigin } from '../http/origin.ts'
 

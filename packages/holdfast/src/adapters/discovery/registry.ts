@@ -12,9 +12,9 @@
  *   G3. A registry outage does not stop an instance from running. The instance keeps retrying its
  *       heartbeat.
  */
-import type { Lookup } from '../../discovery/index.ts'
+import type { Lookup } from '../../rpc/discovery/index.ts'
 import { type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
-import type { World } from '../../world/index.ts'
+import type { World } from '../../base/world/index.ts'
 
 /** The registration of an instance, which is renewed until `stop` is called. */
 export interface Registration {

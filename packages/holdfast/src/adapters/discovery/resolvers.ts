@@ -3,8 +3,8 @@
  * own instances.
  */
 import type { Config, SystemOptions } from '../../host/index.ts'
-import { unreachable } from '../../errors/index.ts'
-import type { World } from '../../world/index.ts'
+import { unreachable } from '../../base/errors/index.ts'
+import type { World } from '../../base/world/index.ts'
 import { dnsLookup, createDnsClient, srvLookup } from './dns-resolver.ts'
 import { connectPostgres } from '../postgres/pool.ts'
 import { Registry } from './registry.ts'

@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Request, RequestHandler } from 'express'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
-import { isPlainObject } from '../../serialization/index.ts'
-import type { WireHandler } from '../../world/index.ts'
+import { isPlainObject } from '../../model/serialization/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import { nodeListener } from '../http/mount.ts'
 import {
   assertAcceptsUser,

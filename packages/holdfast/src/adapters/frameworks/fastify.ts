@@ -5,7 +5,7 @@
 import type { FastifyPluginAsync, FastifyReply, FastifyRequest } from 'fastify'
 import { publicRoutes } from '../../host/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
-import type { WireResponse } from '../../world/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
 import { NodeRequest } from '../http/mount.ts'
 import {
   assertAcceptsUser,

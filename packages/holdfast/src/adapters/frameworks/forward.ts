@@ -5,10 +5,10 @@
  *   W1. A body that the framework has read is subject to the same size limit as any other.
  *   W2. A webhook's signature is never checked against a body that was serialized again.
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { System } from '../../model/index.ts'
 import { createRouter } from '../../rpc/index.ts'
-import type { IncomingRequest } from '../../world/index.ts'
+import type { IncomingRequest } from '../../base/world/index.ts'
 import { tooLargeError } from '../http/mount.ts'
 
 /**

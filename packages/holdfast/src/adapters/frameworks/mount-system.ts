@@ -7,11 +7,11 @@
  *   P2. The application's server closes after the shutdown delay and before the services.
  */
 import { Server } from 'node:net'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { RunningSystem } from '../../host/index.ts'
 import type { System } from '../../model/index.ts'
 import { createRouter, problemReply } from '../../rpc/index.ts'
-import type { Listener, WireHandler } from '../../world/index.ts'
+import type { Listener, WireHandler } from '../../base/world/index.ts'
 import { type ServeOptions, serveWith } from '../serve.ts'
 import { closeServer, disableKeepAlive } from './application-server.ts'
 

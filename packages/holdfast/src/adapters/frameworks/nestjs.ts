@@ -23,7 +23,7 @@ import {
 } from '@nestjs/core'
 import type { Express } from 'express'
 import type { FastifyInstance } from 'fastify'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { assertKnownOptions, type System } from '../../model/index.ts'
 import type { ServeOptions } from '../serve.ts'
 import { disableKeepAlive } from './application-server.ts'

@@ -23,7 +23,7 @@
 // oxlint-disable-next-line import/no-unassigned-import -- undici fails to load on old Node.js versions.
 import './node-version-check.ts'
 import type { buildConnector, Dispatcher } from 'undici'
-import { type Code, HoldfastError } from '../../errors/index.ts'
+import { type Code, HoldfastError } from '../../base/errors/index.ts'
 import {
   type Abort,
   type AbortListener,
@@ -31,7 +31,7 @@ import {
   nodeRandom,
   type OutgoingRequest,
   type WireResponse,
-} from '../../world/index.ts'
+} from '../../base/world/index.ts'
 import type { Connector } from './connector.ts'
 import { createSharedLookup } from './dns-lookup.ts'
 import { createExternalDispatcher, type Undici } from './external-dispatcher.ts'

@@ -10,14 +10,14 @@
  *       incomplete request when the response is sent.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import {
   afterIo,
   type IncomingRequest,
   nodeTimers,
   type WireHandler,
   type WireResponse,
-} from '../../world/index.ts'
+} from '../../base/world/index.ts'
 import { verifiedPeers } from './verified-peer.ts'
 
 /**

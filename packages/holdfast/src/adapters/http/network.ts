@@ -4,7 +4,7 @@
  * A listener accepts both. An outgoing call uses a mux connection if the caller requests one and
  * the server accepts the upgrade (`adapters/mux/channel.ts`). Otherwise it uses HTTP.
  */
-import type { Network, Transport } from '../../world/index.ts'
+import type { Network, Transport } from '../../base/world/index.ts'
 import type { Connector } from './connector.ts'
 import { HttpClient, HTTP_CLIENT_CONSTANTS } from './client.ts'
 import { listen, SOCKET_CONSTANTS } from './server.ts'

@@ -1,7 +1,7 @@
 /**
  * Reports an unsupported Node.js version clearly, before undici fails with a less helpful error.
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 /**
  * The oldest version on which undici loads. The tested and supported versions are listed in

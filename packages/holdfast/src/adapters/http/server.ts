@@ -12,9 +12,14 @@
 import type { Server, ServerOptions } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { assert, catalog, type Code } from '../../errors/index.ts'
+import { assert, catalog, type Code } from '../../base/errors/index.ts'
 import { clientKey, FairSlots } from '../../policy/index.ts'
-import { type Address, type Listener, nodeTimers, type WireHandler } from '../../world/index.ts'
+import {
+  type Address,
+  type Listener,
+  nodeTimers,
+  type WireHandler,
+} from '../../base/world/index.ts'
 import { createListener } from './mount.ts'
 import { http } from './node-http.ts'
 import { formatOrigin, toListenError } from './origin.ts'

@@ -5,7 +5,7 @@
  * They are not edge options, because edges are printed and drawn in diagrams and must not contain
  * secrets.
  */
-import type { Network, OutgoingRequest } from '../../world/index.ts'
+import type { Network, OutgoingRequest } from '../../base/world/index.ts'
 
 /**
  * Wraps a network so that each request includes the headers that `headersFor` returns for its

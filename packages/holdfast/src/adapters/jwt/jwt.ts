@@ -6,7 +6,7 @@ import type { JWTVerifyGetKey } from 'jose'
 import { JWTClaimValidationFailed, JWTExpired } from 'jose/errors'
 import { decodeJwt } from 'jose/jwt/decode'
 import { jwtVerify } from 'jose/jwt/verify'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   assertOneOf,
@@ -18,7 +18,7 @@ import {
   Unverified,
   type Verifier,
 } from '../../model/index.ts'
-import { toDate, utf8 } from '../../world/index.ts'
+import { toDate, utf8 } from '../../base/world/index.ts'
 import { KeysUnavailable, parseKeySet, RemoteKeySet } from './key-set.ts'
 
 /** The claims of a verified token. */

@@ -7,11 +7,11 @@
  *   E2. Mux is disabled, because the sidecar cannot set or remove the headers inside its frames.
  */
 import { timingSafeEqual } from 'node:crypto'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { MeshConfig } from '../../host/index.ts'
 import { isInRanges, parseAddressRange, ServiceIdentities } from '../../policy/index.ts'
 import { problemReply } from '../../rpc/index.ts'
-import { type IncomingRequest, type Network, nodeRandom } from '../../world/index.ts'
+import { type IncomingRequest, type Network, nodeRandom } from '../../base/world/index.ts'
 import { HttpClient } from '../http/client.ts'
 import { listen } from '../http/server.ts'
 import { withHeaders } from '../http/with-headers.ts'

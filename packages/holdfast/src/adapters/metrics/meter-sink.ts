@@ -8,7 +8,7 @@ import {
   METRICS,
   type MetricSink,
   toAttributes,
-} from '../../metrics/index.ts'
+} from '../../host/metrics/index.ts'
 
 /** A sink that also reports gauges whenever the provider collects. */
 export interface MeterSink extends MetricSink {

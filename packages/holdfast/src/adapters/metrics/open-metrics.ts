@@ -9,10 +9,10 @@ import {
   MemorySink,
   readGauges,
   type ServiceSnapshot,
-} from '../../metrics/index.ts'
+} from '../../host/metrics/index.ts'
 import type { Environment, Service, System } from '../../model/index.ts'
 import type { TelemetryListener } from '../../telemetry/index.ts'
-import { uuid, type World } from '../../world/index.ts'
+import { uuid, type World } from '../../base/world/index.ts'
 import { findRegistrations } from '../telemetry/application-sdk.ts'
 import type { Instruments } from '../telemetry/instruments.ts'
 import { createMeterSink } from './meter-sink.ts'

@@ -20,8 +20,8 @@ import {
   prometheusName,
   type StoredSeries,
   toAttributes,
-} from '../../metrics/index.ts'
-import type { WireHandler } from '../../world/index.ts'
+} from '../../host/metrics/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import type { ProcessMetric } from './process-metrics.ts'
 
 const HEADERS = {

@@ -1,7 +1,7 @@
 /**
  * Reads where metrics go from the environment, without loading any OpenTelemetry package.
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { Environment } from '../../model/index.ts'
 import type { Registrations } from '../telemetry/application-sdk.ts'
 import { Variables } from '../telemetry/settings.ts'

@@ -11,14 +11,14 @@
  *       waits.
  *   N3. A rejected upgrade is remembered for `REJECTED_RETRY_MS` and no longer.
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import {
   type Abort,
   type Clock,
   nodeRandom,
   type OutgoingRequest,
   type WireResponse,
-} from '../../world/index.ts'
+} from '../../base/world/index.ts'
 import type { Connector } from '../http/connector.ts'
 import { ClientConnection } from './client-connection.ts'
 import { dial, type DialResult, STEP_MS_MAX } from './dial.ts'

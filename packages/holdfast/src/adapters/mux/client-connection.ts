@@ -11,8 +11,8 @@
  *   C4. Incomplete responses use at most `RESPONSE_BYTES_TOTAL_MAX` in total, and each is bounded
  *       by its request's limit.
  */
-import { type Code, HoldfastError } from '../../errors/index.ts'
-import type { Abort, OutgoingRequest, WireResponse } from '../../world/index.ts'
+import { type Code, HoldfastError } from '../../base/errors/index.ts'
+import type { Abort, OutgoingRequest, WireResponse } from '../../base/world/index.ts'
 import {
   resetCode,
   frame,

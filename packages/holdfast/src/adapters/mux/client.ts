@@ -1,8 +1,8 @@
 /**
  * The mux client, which keeps one mux connection per origin.
  */
-import { HoldfastError } from '../../errors/index.ts'
-import { nodeClock, type OutgoingRequest, type WireResponse } from '../../world/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { nodeClock, type OutgoingRequest, type WireResponse } from '../../base/world/index.ts'
 import type { Connector } from '../http/connector.ts'
 import { OriginPools } from '../http/origin-pools.ts'
 import { Channel } from './channel.ts'

@@ -16,7 +16,7 @@
  *       `ConnectionHandler.onClose` runs once.
  *   L3. No timer runs while the connection is idle.
  */
-import type { Clock, Timers } from '../../world/index.ts'
+import type { Clock, Timers } from '../../base/world/index.ts'
 import { SendWindow } from './send-window.ts'
 import {
   frame,

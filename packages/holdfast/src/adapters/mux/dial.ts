@@ -10,7 +10,7 @@
  */
 import https from 'node:https'
 import { Socket } from 'node:net'
-import { afterIo, nodeTimers } from '../../world/index.ts'
+import { afterIo, nodeTimers } from '../../base/world/index.ts'
 import type { Connector } from '../http/connector.ts'
 import { http } from '../http/node-http.ts'
 import { PROTOCOL, MUX_PATH } from './frame.ts'

@@ -11,7 +11,7 @@
  *   W2. Nothing is written while the transport applies backpressure. `bufferedBytes` counts the
  *       pending bytes, and the caller is responsible for bounding it.
  */
-import { assert } from '../../errors/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import { FRAME_HEADER_BYTES, frame, PAYLOAD_BYTES_MAX } from './frame.ts'
 
 /**

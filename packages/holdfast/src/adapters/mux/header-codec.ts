@@ -6,7 +6,7 @@
  *   H1. Decoding an encoded head returns the original, and each head has exactly one decoding.
  *   H2. The sender rejects any text that could be parsed as two lines.
  */
-import type { WireResponse } from '../../world/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
 import { throwProtocolError } from './frame.ts'
 
 /** A request without its body. */

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import type { WireHandler, WireResponse } from '../../world/index.ts'
+import { type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { WireHandler, WireResponse } from '../../base/world/index.ts'
 import { MuxPair, muxRequest } from '../../../../../test/support/mux-pair.ts'
 
 const echo: WireHandler = async ({ readBody }) => okResponse(await readBody(10_000_000))

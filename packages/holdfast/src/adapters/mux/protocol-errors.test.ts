@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../errors/index.ts'
-import type { WireHandler } from '../../world/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import { ManualWorld, settle } from '../../../../../test/support/manual-world.ts'
 import {
   encodeFrame,

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { WireHandler } from '../../world/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import { MuxPair, muxRequest } from '../../../../../test/support/mux-pair.ts'
 
 const CALLS = 40

@@ -17,7 +17,7 @@
  *       has been sent.
  *   A5. A handler's signal aborts when the client cancels the call or disconnects.
  */
-import type { WireHandler, WireResponse } from '../../world/index.ts'
+import type { WireHandler, WireResponse } from '../../base/world/index.ts'
 import {
   resetCode,
   frame,

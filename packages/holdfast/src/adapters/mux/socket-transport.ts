@@ -6,7 +6,13 @@
  *   K2. An ended connection is destroyed within `LINGER_MS_MAX`, whether or not the peer reads.
  */
 import type { Socket } from 'node:net'
-import { afterUnref, afterMicrotasks, afterIo, nodeClock, nodeTimers } from '../../world/index.ts'
+import {
+  afterUnref,
+  afterMicrotasks,
+  afterIo,
+  nodeClock,
+  nodeTimers,
+} from '../../base/world/index.ts'
 import type { Connection, Environment, Transport } from './connection.ts'
 
 /** How long a closing socket may take to send its remaining bytes, in milliseconds. */

@@ -11,8 +11,8 @@
  *   S3. Reading a body ends no later than the response. A read that is still pending then is
  *       rejected, and its buffers are released.
  */
-import { HoldfastError } from '../../errors/index.ts'
-import type { IncomingRequest } from '../../world/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { IncomingRequest } from '../../base/world/index.ts'
 import { throwProtocolError } from './frame.ts'
 import type { RequestHead } from './header-codec.ts'
 import { ReceiveWindow } from './receive-window.ts'

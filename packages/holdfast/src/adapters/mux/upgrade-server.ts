@@ -10,7 +10,7 @@
 import type { IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { WireHandler } from '../../world/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import { verifiedPeers } from '../http/verified-peer.ts'
 import { ServerConnection } from './server-connection.ts'
 import { lingeringClose } from './lingering-close.ts'

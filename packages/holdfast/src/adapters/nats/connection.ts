@@ -13,7 +13,7 @@ import {
   type NatsConnection,
   type NodeConnectionOptions,
 } from '@nats-io/transport-node'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 /** The servers to connect to and the identity to connect with. */
 export interface NatsAddress {

@@ -23,7 +23,7 @@
  * missing one.
  */
 import type { ConsumerConfig, JetStreamManager, JsMsg } from '@nats-io/jetstream'
-import { sleep, type Timers } from '../../world/index.ts'
+import { sleep, type Timers } from '../../base/world/index.ts'
 import type { PartitionNames } from './stream-config.ts'
 import { StallDetector } from './stall-detector.ts'
 

@@ -2,7 +2,7 @@
  * Reads the state of a service's JetStream streams for `holdfast doctor`, without changing them.
  */
 import { JetStreamApiCodes, JetStreamApiError, jetstreamManager } from '@nats-io/jetstream'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { connectNats, describeError, REQUEST_MS_MAX } from './connection.ts'
 import { inboxPrefix, streamName } from './names.ts'
 

@@ -4,12 +4,8 @@
  * @see docs/nats.md for its guarantees and limitations.
  */
 import type { NodeConnectionOptions } from '@nats-io/transport-node'
-import {
-  type BrokerFactory,
-  createQueuedBroker,
-  defaultBrokerPrefix,
-} from '../../messaging/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { type BrokerFactory, createQueuedBroker, defaultBrokerPrefix } from '../../events/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { inboxPrefix } from './names.ts'
 import { NatsQueues } from './queues.ts'
 

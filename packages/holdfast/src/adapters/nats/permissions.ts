@@ -5,7 +5,7 @@
  * producer can publish to its stream.
  */
 import { toEnvName } from '../../host/index.ts'
-import { defaultBrokerPrefix, listBrokerUsers, type BrokerUser } from '../../messaging/index.ts'
+import { defaultBrokerPrefix, listBrokerUsers, type BrokerUser } from '../../events/index.ts'
 import type { System } from '../../model/index.ts'
 import { inboxPrefix, REPLIES_TOKEN, streamName } from './names.ts'
 

@@ -27,12 +27,12 @@ import {
   type JsMsg,
 } from '@nats-io/jetstream'
 import { createInbox, headers, type NatsConnection } from '@nats-io/transport-node'
-import { Deadline } from '../../time/index.ts'
-import type { BrokerMessage, Queues, ReceivedMessage } from '../../messaging/index.ts'
-import type { Partition } from '../../outbox/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import type { BrokerMessage, Queues, ReceivedMessage } from '../../events/index.ts'
+import type { Partition } from '../../execution/outbox/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
-import { sleep, type World } from '../../world/index.ts'
+import { sleep, type World } from '../../base/world/index.ts'
 import { PartitionState, recreateConsumer, detectSkip, detectStall } from './consumer-health.ts'
 import {
   connectNats,

@@ -23,8 +23,8 @@ import {
   type StreamConfig,
 } from '@nats-io/jetstream'
 import { nanos } from '@nats-io/transport-node'
-import { PARTITIONS } from '../../outbox/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { PARTITIONS } from '../../execution/outbox/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
 import { streamName } from './names.ts'
 

@@ -22,7 +22,7 @@
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import type { DatabaseSync } from 'node:sqlite'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 /** The process that holds the lock. */
 interface Owner {

@@ -3,7 +3,7 @@
  * PostgreSQL server do not need it.
  */
 import { readFileSync } from 'node:fs'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 /**
  * Returns the URL of PGlite's `package.json`.

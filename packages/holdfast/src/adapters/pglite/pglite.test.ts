@@ -7,9 +7,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { isHoldfastError } from '../../errors/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
 import { type Database, openDatabase } from '../../db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import { connectPglite } from './pglite.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -16,9 +16,9 @@
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Connection, ConnectionPool } from '../../db/index.ts'
-import { nodeClock, nodeTimers, sleep } from '../../world/index.ts'
+import { nodeClock, nodeTimers, sleep } from '../../base/world/index.ts'
 import { FileLock } from './file-lock.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import { type Engine, hasWorkerFile, openInCurrentThread, openInWorker } from './engine.ts'

@@ -3,9 +3,9 @@
  * behind the application's queries.
  */
 import { type ConnectionPool, SERVICE_SCHEMA_SQL } from '../../db/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { Rows } from '../../model/index.ts'
-import { nodeTimers } from '../../world/index.ts'
+import { nodeTimers } from '../../base/world/index.ts'
 import { DEFAULT_TYPES } from './driver-isolation.ts'
 
 /** The part of a `pg.PoolClient` that Holdfast uses. */

@@ -9,8 +9,8 @@
 import { Socket } from 'node:net'
 import type { ClientConfig } from 'pg'
 import { databaseError } from '../../db/index.ts'
-import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import { nodeTimers } from '../../world/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { nodeTimers } from '../../base/world/index.ts'
 import { PgConnection } from './connection.ts'
 import { type CredentialsProvider, requestCredentials } from './credentials.ts'
 import {

@@ -2,7 +2,7 @@
  * Finds and creates databases on a PostgreSQL server.
  */
 import { databaseError } from '../../db/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
 import type { CredentialsProvider } from './credentials.ts'

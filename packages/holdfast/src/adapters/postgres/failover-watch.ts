@@ -12,8 +12,8 @@
  *   F3. A connection to a server that has been replaced is not handed out again.
  */
 import { isServerError } from '../../db/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
-import { nodeClock, nodeTimers } from '../../world/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { nodeClock, nodeTimers } from '../../base/world/index.ts'
 import type { PgConnection } from './connection.ts'
 
 /** A connection that has been in use or opening for this long causes probes. */

@@ -10,7 +10,7 @@
  *       client has the server connection next.
  */
 import { qualify } from '../../db/index.ts'
-import { nodeTimers, sleep } from '../../world/index.ts'
+import { nodeTimers, sleep } from '../../base/world/index.ts'
 import type { PgConnection } from './connection.ts'
 
 /** The delay between connection attempts, in milliseconds. */

@@ -10,7 +10,7 @@
  */
 import type { Connection, ConnectionPool } from '../../db/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
-import { afterUnref, nodeClock, nodeTimers, sleep } from '../../world/index.ts'
+import { afterUnref, nodeClock, nodeTimers, sleep } from '../../base/world/index.ts'
 import { checkout, type PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
 import type { CredentialsProvider } from './credentials.ts'

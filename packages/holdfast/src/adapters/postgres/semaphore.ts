@@ -6,8 +6,8 @@
  *   P2. Slots are granted in the order of the requests. A caller that timed out never gets a slot.
  */
 import type { PoolUsage } from '../../db/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
-import type { Timers } from '../../world/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { Timers } from '../../base/world/index.ts'
 
 interface Waiter {
   readonly admit: () => void

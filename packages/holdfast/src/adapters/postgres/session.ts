@@ -12,7 +12,7 @@
  */
 import { escapeLiteral } from 'pg'
 import { SERVICE_SCHEMA_SQL, type Statement } from '../../db/index.ts'
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 
 /** What is known about an open connection. */
 export interface Session {

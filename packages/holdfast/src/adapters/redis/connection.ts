@@ -10,7 +10,7 @@
  */
 import { once } from 'node:events'
 import { createClient, RESP_TYPES, TimeoutReadError } from '@redis/client'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 /** The timeout for connecting and for each command. */
 const REQUEST_MS_MAX = 5_000

@@ -5,7 +5,7 @@
  * therefore has its own selector, and only the producer's includes XADD. Redis also checks the
  * commands that a script runs.
  */
-import { defaultBrokerPrefix, listBrokerUsers } from '../../messaging/index.ts'
+import { defaultBrokerPrefix, listBrokerUsers } from '../../events/index.ts'
 import type { System } from '../../model/index.ts'
 import { edgePrefix, replyPrefix } from './names.ts'
 

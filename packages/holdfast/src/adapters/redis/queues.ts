@@ -4,18 +4,18 @@
  * As in the relay, polling guarantees delivery and notifications only reduce latency. A waiting
  * consumer is woken by Pub/Sub, but also polls twice per second.
  *
- * Invariants, in addition to M1 to M3 of `messaging/broker/queues.ts`:
+ * Invariants, in addition to M1 to M3 of `events/broker/queues.ts`:
  *   S1. At most one message of a queue is claimed at a time, by one consumer. The claim expires
  *       after CLAIM_TIMEOUT_MS without a heartbeat.
  *   S2. Startup fails if the server could evict acknowledged messages, or if it would lose them on
  *       restart while an edge relies on broker acknowledgement.
  */
-import { Deadline } from '../../time/index.ts'
-import type { BrokerMessage, Queues, ReceivedMessage } from '../../messaging/index.ts'
-import { type Partition, PARTITIONS } from '../../outbox/index.ts'
-import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import type { BrokerMessage, Queues, ReceivedMessage } from '../../events/index.ts'
+import { type Partition, PARTITIONS } from '../../execution/outbox/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
-import { sleep, uuid, type World } from '../../world/index.ts'
+import { sleep, uuid, type World } from '../../base/world/index.ts'
 import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
 import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
 import { edgePrefix, replyPrefix } from './names.ts'

@@ -3,12 +3,8 @@
  *
  * @see docs/redis.md for its guarantees and limitations.
  */
-import {
-  type BrokerFactory,
-  createQueuedBroker,
-  defaultBrokerPrefix,
-} from '../../messaging/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { type BrokerFactory, createQueuedBroker, defaultBrokerPrefix } from '../../events/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { RedisQueues } from './queues.ts'
 
 /** Connection settings and storage limits for the Redis broker. */

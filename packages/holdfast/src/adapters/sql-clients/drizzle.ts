@@ -10,7 +10,7 @@
  */
 import { type SQL, sql } from 'drizzle-orm'
 import { drizzle as remote, type PgRemoteDatabase } from 'drizzle-orm/pg-proxy'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   DATABASE_OPTIONS,

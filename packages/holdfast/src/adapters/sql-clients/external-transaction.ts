@@ -10,7 +10,7 @@
  *       Otherwise each statement would autocommit, and an event could be published for an order
  *       that was rolled back.
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { Rows, RowMode, SqlExecutor } from '../../model/index.ts'
 import { assertOutsideTransaction } from '../../db/index.ts'
 

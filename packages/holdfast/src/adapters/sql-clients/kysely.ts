@@ -16,7 +16,7 @@ import {
   PostgresQueryCompiler,
   type QueryResult,
 } from 'kysely'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   DATABASE_OPTIONS,

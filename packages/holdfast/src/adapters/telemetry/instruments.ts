@@ -1,7 +1,7 @@
 /**
  * Sets up the traces and logs of a process from its environment.
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { readRelease } from '../../host/index.ts'
 import type { Environment } from '../../model/index.ts'
 import {
@@ -15,7 +15,7 @@ import {
   type Tracer,
   withEventLog,
 } from '../../telemetry/index.ts'
-import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../world/index.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../base/world/index.ts'
 import { findRegistrations } from './application-sdk.ts'
 import { JoiningTracer } from './joining-tracer.ts'
 import { readTelemetrySettings, type TelemetrySettings } from './settings.ts'

@@ -17,7 +17,7 @@ import {
   type Trace,
   type Tracer,
 } from '../../telemetry/index.ts'
-import { nodeClock } from '../../world/index.ts'
+import { nodeClock } from '../../base/world/index.ts'
 import { findRegistrations, loadApi, type Registrations } from './application-sdk.ts'
 
 /** The values of the API's `SpanKind`. */

@@ -3,7 +3,7 @@
  *
  * @see https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/
  */
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { Environment } from '../../model/index.ts'
 import { LOG_LEVELS, type LogLevel, type Sampling } from '../../telemetry/index.ts'
 

@@ -16,7 +16,7 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace'
 import type { FinishedSpan } from '../../telemetry/index.ts'
-import type { Timers } from '../../world/index.ts'
+import type { Timers } from '../../base/world/index.ts'
 import { SDK_SPAN_KINDS } from './joining-tracer.ts'
 import type { ExportSettings } from './settings.ts'
 

@@ -6,7 +6,7 @@
  */
 import type { DestinationStream, Logger } from 'pino'
 import type { LogRecord } from '../../telemetry/index.ts'
-import { formatTimestamp } from '../../world/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
 
 /** The number of lines that are kept while pino is loading. */
 const PENDING_LINES_MAX = 1_000

@@ -4,8 +4,8 @@
  * Pools are separate per callee, so that a connection that was verified for one service is never
  * used for another one at the same address.
  */
-import { isHoldfastError } from '../../errors/index.ts'
-import type { OutgoingRequest, WireResponse } from '../../world/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
+import type { OutgoingRequest, WireResponse } from '../../base/world/index.ts'
 import type { Connector } from '../http/connector.ts'
 import { createSender, type Sender } from '../http/network.ts'
 import { GOAWAY_DETAIL } from '../mux/client-connection.ts'

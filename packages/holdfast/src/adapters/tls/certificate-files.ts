@@ -15,8 +15,8 @@
 import { createPrivateKey, type X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { HoldfastError } from '../../errors/index.ts'
-import { formatTimestamp, nodeClock } from '../../world/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { formatTimestamp, nodeClock } from '../../base/world/index.ts'
 import { parseCertificates, spiffeIdOf, trustedUntilMs } from './certificate-chain.ts'
 
 /** The paths of the PEM files. */

@@ -9,7 +9,7 @@
  *   M3. Replacing a valid certificate with another valid one fails no request.
  */
 import type { RequestListener, Server } from 'node:http'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
 import {
   describeInvalidIdentities,
@@ -25,7 +25,7 @@ import {
   type OutgoingRequest,
   type WireHandler,
   type WireResponse,
-} from '../../world/index.ts'
+} from '../../base/world/index.ts'
 import { httpNetwork } from '../http/network.ts'
 import { listen } from '../http/server.ts'
 import { verifiedPeers } from '../http/verified-peer.ts'

@@ -26,7 +26,7 @@ import {
   wrapFunctions,
   type WrapOptions,
 } from '../../rpc/index.ts'
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import {
   command,
   type Concurrency,
@@ -38,9 +38,9 @@ import {
   type Attempts,
   type BreakerOption,
 } from '../../model/index.ts'
-import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
+import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../base/world/index.ts'
 import { applicationTracer } from '../telemetry/joining-tracer.ts'
-import type { Duration } from '../../time/index.ts'
+import type { Duration } from '../../base/time/index.ts'
 
 /** Any function with the signature of `fetch`. */
 export type Fetch = (input: string | URL | Request, init?: RequestInit) => Promise<Response>

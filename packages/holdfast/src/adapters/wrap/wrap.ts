@@ -3,7 +3,7 @@
  * Holdfast.
  */
 import { type FunctionsOf, type Wrapped, wrapFunctions, type WrapOptions } from '../../rpc/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
 import { serviceCreating } from '../../host/index.ts'
 import {
   type Callable,
@@ -12,7 +12,7 @@ import {
   type Edge,
   invalidDeclaration,
 } from '../../model/index.ts'
-import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
+import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../base/world/index.ts'
 import { applicationTracer } from '../telemetry/joining-tracer.ts'
 
 /**

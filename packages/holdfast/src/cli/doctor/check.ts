@@ -5,8 +5,8 @@
  *   K1. A check passes only on evidence. One that cannot finish is unknown.
  *   K2. Only the text of a `HoldfastError` is reported, because other errors may quote a secret.
  */
-import { isHoldfastError } from '../../errors/index.ts'
-import { nodeTimers } from '../../world/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
+import { nodeTimers } from '../../base/world/index.ts'
 
 /** What a check found. For an unknown result, `fix` says how to find out. */
 export type Verdict =

@@ -10,7 +10,7 @@ import {
 import { type Database, openDatabase, verifySearchPath } from '../../db/index.ts'
 import type { Config } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
-import { type Clock, nodeRandom, nodeTimers } from '../../world/index.ts'
+import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import {
   type CheckResult,
   fail,

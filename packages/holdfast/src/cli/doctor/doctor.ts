@@ -3,10 +3,10 @@
  * nothing, and each check has a time limit (docs/doctor.md).
  */
 import { inspectCertificate } from '../../adapters/index.ts'
-import { escapeText, HoldfastError } from '../../errors/index.ts'
+import { escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { assertPortsAreProtected, readConfig } from '../../host/index.ts'
 import type { System } from '../../model/index.ts'
-import { nodeClock } from '../../world/index.ts'
+import { nodeClock } from '../../base/world/index.ts'
 import { paint, print, printJson } from '../output.ts'
 import { loadSystem } from '../project/load-system.ts'
 import { checkAddresses } from './addresses.ts'

@@ -5,8 +5,8 @@
  * linearizable read succeeds only if the leader reaches a majority, and changes nothing.
  */
 import { httpNetwork } from '../../adapters/index.ts'
-import { EtcdClient, type EtcdOptions, fieldOf } from '../../coordination/index.ts'
-import { nodeTimers } from '../../world/index.ts'
+import { EtcdClient, type EtcdOptions, fieldOf } from '../../db/leases/index.ts'
+import { nodeTimers } from '../../base/world/index.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, type Verdict } from './check.ts'
 
 /** Reads through each endpoint. */

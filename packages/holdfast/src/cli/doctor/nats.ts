@@ -3,7 +3,7 @@
  */
 import { inspectNats } from '../../adapters/index.ts'
 import type { Config } from '../../host/index.ts'
-import { defaultBrokerPrefix, listBrokerUsers } from '../../messaging/index.ts'
+import { defaultBrokerPrefix, listBrokerUsers } from '../../events/index.ts'
 import type { System } from '../../model/index.ts'
 import { fail, fromError, pass, unknown, type Verdict } from './check.ts'
 

@@ -2,7 +2,7 @@
  * Runs the statements of `holdfast doctor` in read-only transactions.
  */
 import type { Database } from '../../db/index.ts'
-import { assert } from '../../errors/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import { REQUEST_MS_MAX } from './check.ts'
 
 /** Returns the rows of a statement. */

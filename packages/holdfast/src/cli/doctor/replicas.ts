@@ -2,8 +2,8 @@
  * Checks that each replica of a service follows its primary, and can honor position tokens.
  */
 import { connectPostgres } from '../../adapters/index.ts'
-import { findMismatch, identifyServer, type ServerState } from '../../replicas/index.ts'
-import { type Clock, nodeRandom, nodeTimers } from '../../world/index.ts'
+import { findMismatch, identifyServer, type ServerState } from '../../features/replicas/index.ts'
+import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import {
   type CheckResult,
   fail,

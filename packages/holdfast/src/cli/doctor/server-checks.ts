@@ -7,10 +7,10 @@ import {
   inspectPrivileges,
   restoreStatus,
 } from '../../db/index.ts'
-import { isHoldfastError } from '../../errors/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
 import { serviceMigrationStatus } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
-import type { Clock } from '../../world/index.ts'
+import type { Clock } from '../../base/world/index.ts'
 import { formatDuration } from '../format.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, unknown, type Verdict } from './check.ts'
 import { readRow, readRows } from './read-rows.ts'

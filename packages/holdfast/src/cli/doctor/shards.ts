@@ -5,16 +5,16 @@ import { connectPostgres, postgresOptionsOf } from '../../adapters/index.ts'
 import { openDatabase } from '../../db/index.ts'
 import type { Config } from '../../host/index.ts'
 import type { Service, Sharding } from '../../model/index.ts'
-import { listMoves } from '../../shard-moves/index.ts'
+import { listMoves } from '../../features/sharding/moves/index.ts'
 import {
   checkShards,
   findKeyColumnProblems,
   findUndeclaredTables,
   readOwnership,
   type ShardDatabase,
-} from '../../sharding/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
-import { isHoldfastError } from '../../errors/index.ts'
+} from '../../features/sharding/routing/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
 import {
   type CheckResult,
   fail,

@@ -3,7 +3,7 @@
  * Other services are skipped, because their databases may not be configured.
  */
 import { connectService, missingDatabaseError } from '../../adapters/index.ts'
-import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import {
@@ -14,8 +14,8 @@ import {
   openDurableDatabase,
   verifySearchPath,
 } from '../../db/index.ts'
-import type { ShardDatabase } from '../../sharding/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
+import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 
 interface OpenOptions {
   readonly creates?: boolean

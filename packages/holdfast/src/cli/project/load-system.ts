@@ -4,7 +4,7 @@
 import { readdir } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { type System, findSystem } from '../../model/index.ts'
 import { findUserLocation } from '../../telemetry/index.ts'
 

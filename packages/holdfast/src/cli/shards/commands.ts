@@ -2,7 +2,7 @@
  * Declares the `holdfast shards` commands. `run.ts` implements them and is loaded on demand.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { type Duration, durationMs } from '../../time/index.ts'
+import { type Duration, durationMs } from '../../base/time/index.ts'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
 
 const DRAIN_OPTION = [

@@ -3,11 +3,11 @@
  * of an instance.
  */
 import { httpNetwork, nodeWorld, replicationUrlOf } from '../../adapters/index.ts'
-import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { isLoopback, readAdminTokens, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { type ShardOperations, ShardOperator } from '../../rebalancing/index.ts'
-import type { ShardDatabase } from '../../sharding/index.ts'
+import { type ShardOperations, ShardOperator } from '../../features/sharding/rebalancing/index.ts'
+import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
 import { withShardDatabases } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 import { type AdminAddress, readDevAdminFile } from './dev-admin-file.ts'

@@ -1,15 +1,15 @@
 /**
  * Prints the status of shards, plans and moves as text.
  */
-import { escapeText } from '../../errors/index.ts'
+import { escapeText } from '../../base/errors/index.ts'
 import {
   type CheckedPlan,
   type Finding,
   formatBuckets,
   isUnfinished,
   type ShardStatus,
-} from '../../rebalancing/index.ts'
-import type { Move } from '../../shard-moves/index.ts'
+} from '../../features/sharding/rebalancing/index.ts'
+import type { Move } from '../../features/sharding/moves/index.ts'
 import { formatCount, formatDuration, plural } from '../format.ts'
 import { paint, print } from '../output.ts'
 

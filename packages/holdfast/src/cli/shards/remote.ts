@@ -1,9 +1,9 @@
 /**
  * Operates on shards through the admin API of a running instance.
  */
-import { catalog, type Code, HoldfastError } from '../../errors/index.ts'
-import type { ShardOperations } from '../../rebalancing/index.ts'
-import { nodeTimers, withDeadline } from '../../world/index.ts'
+import { catalog, type Code, HoldfastError } from '../../base/errors/index.ts'
+import type { ShardOperations } from '../../features/sharding/rebalancing/index.ts'
+import { nodeTimers, withDeadline } from '../../base/world/index.ts'
 import type { AdminAddress } from './dev-admin-file.ts'
 
 const TIMEOUT_MS = 120_000

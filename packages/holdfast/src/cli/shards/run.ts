@@ -13,8 +13,8 @@ import {
   type MoveOptions,
   type PlanRequest,
   type ShardOperations,
-} from '../../rebalancing/index.ts'
-import type { Move } from '../../shard-moves/index.ts'
+} from '../../features/sharding/rebalancing/index.ts'
+import type { Move } from '../../features/sharding/moves/index.ts'
 import { userName } from '../dead-letters.ts'
 import { plural } from '../format.ts'
 import { print, printJson } from '../output.ts'

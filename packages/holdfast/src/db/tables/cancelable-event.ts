@@ -1,5 +1,5 @@
 /**
- * The table of delayed events that can still be canceled (`outbox/cancellation.ts`).
+ * The table of delayed events that can still be canceled (`execution/outbox/cancellation.ts`).
  */
 
 /** Creates `hf.cancelable_event`, and the index that finds its rows in the outbox. */

@@ -8,7 +8,7 @@
  *   L2. An attempt that is rejected here has the class `local`. It was not sent and does not count
  *       against the upstream.
  */
-import { assert, isHoldfastError } from '../../errors/index.ts'
+import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import { type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
 import {
   type EdgeRuntime,

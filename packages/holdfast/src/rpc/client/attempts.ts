@@ -12,7 +12,7 @@
  *       outer caller would be useless, the failure has the retry hint `never`.
  *   A4. Canceling a call ends it immediately, even during backoff.
  */
-import { assert, type RetryHint } from '../../errors/index.ts'
+import { assert, type RetryHint } from '../../base/errors/index.ts'
 import { firstAttemptLimitMs } from '../../model/index.ts'
 import {
   attemptTimeoutMs,
@@ -21,7 +21,7 @@ import {
   OUTCOME_TRAITS,
   type AttemptStep as Decision,
 } from '../../policy/index.ts'
-import type { AbortListener } from '../../world/index.ts'
+import type { AbortListener } from '../../base/world/index.ts'
 import {
   type EdgeRuntime,
   classifyResult,
@@ -291,7 +291,7 @@ export function attemptDeadlineStage(runtime: EdgeRuntime): Interceptor {
     onRequest: (call) => {
       const remainingMs = Math.max(0, call.attemptUntilMs - call.nowMs)
       // The local timeout must equal the one that is sent. Rounding down never extends the deadline
-      // (D1 in `time/deadline.ts`).
+      // (D1 in `base/time/deadline.ts`).
       call.attemptMs = Math.floor(remainingMs)
       if (call.attemptMs >= 1) return undefined
       return createFailure(runtime, call, 'HF_DEADLINE_EXPIRED', {

@@ -23,7 +23,7 @@
  * response depends on, such as the tenant whose credentials the call carries.
  */
 import { types } from 'node:util'
-import { assert, unreachable } from '../../errors/index.ts'
+import { assert, unreachable } from '../../base/errors/index.ts'
 import { deepFreeze } from '../../model/index.ts'
 import { ResponseCache, type InFlightRequest, type StaleValue } from '../../policy/index.ts'
 import {
@@ -34,13 +34,17 @@ import {
   type CallContext,
   type Interceptor,
 } from './types.ts'
-import { isPlainObject, canonicalJson, isRepresentableAsJson } from '../../serialization/index.ts'
+import {
+  isPlainObject,
+  canonicalJson,
+  isRepresentableAsJson,
+} from '../../model/serialization/index.ts'
 import {
   EMPTY_TOKEN,
   isPositionError,
   PositionSession,
   type PositionToken,
-} from '../../replicas/index.ts'
+} from '../../db/positions/index.ts'
 import { type ExchangedPositions, isRecentEnough, positionsForCaller } from './cached-positions.ts'
 import { isCallerError, withFullDeadline } from './call-stages.ts'
 import { type Degradation, staleDegradation } from '../protocol/degraded.ts'

@@ -11,7 +11,7 @@
  *       caller miss all older entries, including itself.
  */
 import type { EdgeOperation } from '../../model/index.ts'
-import { includes, type Position, type PositionToken } from '../../replicas/index.ts'
+import { includes, type Position, type PositionToken } from '../../db/positions/index.ts'
 import { isReadYourWrites } from './positions.ts'
 
 /** The token of a request, and the positions that its response reported. */

@@ -1,12 +1,12 @@
 /**
  * The client stages that run once per call, regardless of the number of attempts.
  */
-import { isPositionError, type PositionSession } from '../../replicas/index.ts'
-import type { Deadline } from '../../time/index.ts'
-import { type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { isPositionError, type PositionSession } from '../../db/positions/index.ts'
+import type { Deadline } from '../../base/time/index.ts'
+import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { type CallOptions, describeIssues, describeUnknownOption } from '../../model/index.ts'
 import { childTrace, currentContext, type PublicClient } from '../../telemetry/index.ts'
-import { type Abort, uuid } from '../../world/index.ts'
+import { type Abort, uuid } from '../../base/world/index.ts'
 import {
   type EdgeRuntime,
   type CallResult,
@@ -20,7 +20,7 @@ import { lowerCriticality, computeUserPriority } from '../protocol/criticality.t
 import { endCallSpan, startCallSpan } from './call-spans.ts'
 import { internalOptionsOf } from './internal-options.ts'
 import { validateKey, deriveKey } from '../protocol/idempotency-key.ts'
-import { publicIssues } from '../../serialization/index.ts'
+import { publicIssues } from '../../model/serialization/index.ts'
 import { createInputPreparer, parseFallback, type PreparedInput } from './values.ts'
 
 /**

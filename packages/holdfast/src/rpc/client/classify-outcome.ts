@@ -7,7 +7,7 @@
  *   O2. The code says which side failed, and the effect says whether the callee acted. Messages are
  *       never parsed.
  */
-import { catalog, type Code, type Effect } from '../../errors/index.ts'
+import { catalog, type Code, type Effect } from '../../base/errors/index.ts'
 import type { OutcomeClass } from '../../policy/index.ts'
 
 /** The codes whose class does not follow from their status and effect. */

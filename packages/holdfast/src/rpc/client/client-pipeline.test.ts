@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../time/index.ts'
+import { Deadline } from '../../base/time/index.ts'
 import { createServiceCallFactory } from './client.ts'
 import { clientStages } from './client-pipeline.ts'
-import { isHoldfastError } from '../../errors/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
 import { edge, Refused } from '../../model/index.ts'
 import { runInContext, newTrace } from '../../telemetry/index.ts'
 import type { ManualWorld } from '../../../../../test/support/manual-world.ts'

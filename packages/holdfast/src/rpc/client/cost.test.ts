@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, edge, query, type Schema } from '../../model/index.ts'
 import type { TelemetryEvent } from '../../telemetry/index.ts'
-import type { OutgoingRequest, Timers, World } from '../../world/index.ts'
+import type { OutgoingRequest, Timers, World } from '../../base/world/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { createClient } from './client.ts'
 

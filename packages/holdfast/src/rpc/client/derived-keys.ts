@@ -22,7 +22,7 @@
  * reordered.
  */
 import { createHash } from 'node:crypto'
-import { ownerOf } from '../../auth/index.ts'
+import { ownerOf } from '../../execution/auth/index.ts'
 import {
   type CallOptions,
   type EdgeOperation,
@@ -30,7 +30,7 @@ import {
   invalidDeclaration,
 } from '../../model/index.ts'
 import type { Claim } from '../../execution/index.ts'
-import { capture, canonicalJson } from '../../serialization/index.ts'
+import { capture, canonicalJson } from '../../model/serialization/index.ts'
 import { withInternalOptions } from './internal-options.ts'
 
 /** Derives the idempotency keys for one run of a handler. */

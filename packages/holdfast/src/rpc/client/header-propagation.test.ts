@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../time/index.ts'
+import { Deadline } from '../../base/time/index.ts'
 import { edge } from '../../model/index.ts'
 import { runInContext, newTrace } from '../../telemetry/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'

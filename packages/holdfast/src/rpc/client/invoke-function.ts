@@ -13,11 +13,11 @@
  *       or `classifyError` classifies it.
  *   W3. The return value is validated against the contract like any other response.
  */
-import { Deadline } from '../../time/index.ts'
-import { escapeText, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Refusal } from '../../model/index.ts'
 import { redactMessage, runInContext } from '../../telemetry/index.ts'
-import { type TimedSignal, withDeadline } from '../../world/index.ts'
+import { type TimedSignal, withDeadline } from '../../base/world/index.ts'
 import { resultFromValidation, parseRefusal } from './parse-response.ts'
 import {
   type EdgeRuntime,
@@ -29,7 +29,7 @@ import {
   createTimeoutFailure,
 } from './types.ts'
 import { failureForErrorClass, type ErrorClassification } from '../protocol/status.ts'
-import { validate } from '../../serialization/index.ts'
+import { validate } from '../../model/serialization/index.ts'
 
 /** The untyped form of `AttemptContext`, the second argument of a wrapped function. */
 export interface FunctionContext {

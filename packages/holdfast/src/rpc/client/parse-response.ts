@@ -6,9 +6,9 @@
  *   W1. The caller never receives a value that the contract does not describe.
  *   W2. A status code alone implies only the effect that `protocol/status.ts` assigns to it.
  */
-import { assert, isHoldfastError } from '../../errors/index.ts'
+import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import { describeIssues } from '../../model/index.ts'
-import type { WireResponse } from '../../world/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
 import { externalResponseStage } from './external/response.ts'
 import {
   type EdgeRuntime,
@@ -21,7 +21,7 @@ import {
 import { readDegraded } from '../protocol/degraded.ts'
 import { classifyResponse } from '../protocol/retry-hints.ts'
 import { readInputFault } from '../protocol/input-fault.ts'
-import { parseJson, type ValidationResult, validate } from '../../serialization/index.ts'
+import { parseJson, type ValidationResult, validate } from '../../model/serialization/index.ts'
 import { type Problem, readProblem } from '../protocol/problem-details.ts'
 import { classifyStatus, failureForErrorClass } from '../protocol/status.ts'
 import { header, isJson } from '../protocol/headers.ts'

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../time/index.ts'
-import type { HoldfastError } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import type { HoldfastError } from '../../base/errors/index.ts'
 import { edge } from '../../model/index.ts'
 import { runInContext, newTrace } from '../../telemetry/index.ts'
-import type { WireHandler } from '../../world/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { pay, payments } from '../../../../../test/support/payments.ts'
 import {

@@ -2,9 +2,9 @@
  * The position token of outgoing calls: where it starts, and how responses advance it.
  */
 import { edgeOperations, type EdgeOperation, hasReadYourWrites } from '../../model/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
-import { parseToken, PositionSession, type PositionToken } from '../../replicas/index.ts'
-import type { WireResponse } from '../../world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { parseToken, PositionSession, type PositionToken } from '../../db/positions/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
 import { header } from '../protocol/headers.ts'
 
 /** A caller's session, and its token when the call began. All attempts send that token. */

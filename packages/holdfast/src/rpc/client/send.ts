@@ -5,8 +5,8 @@
  *   X1. An attempt leaves no timer behind.
  *   X2. A timeout has the outcome `failed` only if the network reports that nothing was sent.
  */
-import { encodePrincipal } from '../../auth/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { encodePrincipal } from '../../execution/auth/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { childTraceparent, formatTraceparent, type TraceBaggage } from '../../telemetry/index.ts'
 import {
   type OutgoingRequest,
@@ -17,8 +17,8 @@ import {
   type Transport,
   utf8,
   type WireResponse,
-} from '../../world/index.ts'
-import { formatToken } from '../../replicas/index.ts'
+} from '../../base/world/index.ts'
+import { formatToken } from '../../db/positions/index.ts'
 import { receivePositions } from './positions.ts'
 import { sendWithCredentials } from './external/credentials.ts'
 import { toExternalRequest } from './external/envelope.ts'

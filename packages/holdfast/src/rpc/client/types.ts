@@ -2,7 +2,7 @@
  * Types shared by the stages of the client pipeline: the state of an edge, the context of a call,
  * and its result.
  */
-import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../errors/index.ts'
+import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../base/errors/index.ts'
 import type { CallOptions, Criticality, EdgeOperation, Principal } from '../../model/index.ts'
 import type { TelemetryListener, PublicClient, Span, Trace, Tracer } from '../../telemetry/index.ts'
 import type {
@@ -20,14 +20,14 @@ import type {
   TimedSignal,
   WireResponse,
   World,
-} from '../../world/index.ts'
+} from '../../base/world/index.ts'
 import type { BreakerRegistry } from './breaker-registry.ts'
 import type { CallPositions } from './positions.ts'
 import type { Upstream } from './upstream.ts'
 import { classifyFailure } from './classify-outcome.ts'
 import type { Degradation } from '../protocol/degraded.ts'
-import type { PositionToken } from '../../replicas/index.ts'
-import type { Credentials } from '../../context/index.ts'
+import type { PositionToken } from '../../db/positions/index.ts'
+import type { Credentials } from '../../execution/context/index.ts'
 
 /**
  * Returns the origin (`http://host:port`) of a callee's only instance, or the origins of all its

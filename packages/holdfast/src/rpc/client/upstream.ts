@@ -22,7 +22,7 @@ import {
   RetryBudget,
   selectSubset,
 } from '../../policy/index.ts'
-import type { Clock } from '../../world/index.ts'
+import type { Clock } from '../../base/world/index.ts'
 
 /** An attempt in the bulkhead's queue. `wake` is called when it gets a slot. */
 export interface Waiter {

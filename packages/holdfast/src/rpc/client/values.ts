@@ -11,7 +11,7 @@ import {
   andThen,
   type ValidationResult,
   validate,
-} from '../../serialization/index.ts'
+} from '../../model/serialization/index.ts'
 import type { EdgeRuntime } from './types.ts'
 
 /** An input that passed its schema, or the reason why it did not. */

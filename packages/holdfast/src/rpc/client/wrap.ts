@@ -11,7 +11,7 @@
  *   F3. A policy that cannot be enforced for a function throws. Hedging, for example, needs a
  *       second endpoint.
  */
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import type {
   HandlerOutput,
   CallerOutput,
@@ -29,7 +29,7 @@ import type {
   Schema,
 } from '../../model/index.ts'
 import type { TelemetryListener, Tracer } from '../../telemetry/index.ts'
-import type { Network, World } from '../../world/index.ts'
+import type { Network, World } from '../../base/world/index.ts'
 import type { Caller, Stage } from './types.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
 import { createCallFactory } from './client.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../errors/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
 import { DEADLINE_MS_MAX } from '../../model/index.ts'
 import { parseTraceparent } from '../../telemetry/index.ts'
 import { readCriticality } from './criticality.ts'

@@ -5,7 +5,7 @@
  * A service marks such a 5xx response with `holdfast-fault: input`. Its caller keeps the mark on
  * the error and marks its own response too, so the mark reaches every service in the call chain.
  */
-import { type Code, isHoldfastError } from '../../errors/index.ts'
+import { type Code, isHoldfastError } from '../../base/errors/index.ts'
 import { Refused } from '../../model/index.ts'
 import { header } from './headers.ts'
 

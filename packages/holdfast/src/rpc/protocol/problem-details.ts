@@ -13,9 +13,15 @@
  *
  * @see RFC 9457
  */
-import { catalog, type Code, type Effect, escapeText, HoldfastError } from '../../errors/index.ts'
-import type { WireResponse } from '../../world/index.ts'
-import { parseJson } from '../../serialization/index.ts'
+import {
+  catalog,
+  type Code,
+  type Effect,
+  escapeText,
+  HoldfastError,
+} from '../../base/errors/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
+import { parseJson } from '../../model/serialization/index.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
 
 /** The media type of a problem document. */

@@ -5,7 +5,7 @@
  * Those two may be sent while an earlier attempt is still running. A 503 proves nothing by itself,
  * because many gateways send it when the server behind them fails in the middle of a request.
  */
-import type { Code, RetryHint } from '../../errors/index.ts'
+import type { Code, RetryHint } from '../../base/errors/index.ts'
 import type { OutcomeClass } from '../../policy/index.ts'
 
 /**

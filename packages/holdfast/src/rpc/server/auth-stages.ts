@@ -10,11 +10,11 @@
  *   U4. A denied request has no effect, claims no idempotency key and receives no stored response.
  *   U5. A request that needs a credential and has none is rejected before admission, without I/O.
  */
-import type { ServiceContext } from '../../context/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
 import { routeRequest } from './shard-routing.ts'
-import { confineToTenant, receivePrincipal } from '../../auth/index.ts'
+import { confineToTenant, receivePrincipal } from '../../execution/auth/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
 import {
   type AuthorizationRule,

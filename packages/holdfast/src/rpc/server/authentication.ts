@@ -18,9 +18,9 @@ import {
   parsePrincipal,
   readCredential,
   redactError,
-} from '../../auth/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
-import { assert, HoldfastError } from '../../errors/index.ts'
+} from '../../execution/auth/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import {
   type Authenticator,
   type CredentialContext,
@@ -29,7 +29,7 @@ import {
   type Verifier,
 } from '../../model/index.ts'
 import { type AddressRange, isInRanges, RateLimiter } from '../../policy/index.ts'
-import type { IncomingRequest } from '../../world/index.ts'
+import type { IncomingRequest } from '../../base/world/index.ts'
 
 /** The failed authentications that one client address may cause. */
 export const FAILURE_BUDGET = { perSecond: 10, burst: 100 } as const

@@ -14,7 +14,7 @@
  *   X6. The response says whether a successful call with this input was undone, also on a replay.
  *   X7. A key that the caller chose identifies one call, so a different input is an error.
  */
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { describeIssues, type Handler } from '../../model/index.ts'
 import {
   beginCompensationStatement,
@@ -29,8 +29,8 @@ import {
   lockCompensated,
 } from '../../execution/index.ts'
 import type { Transaction } from '../../db/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
-import { validate } from '../../serialization/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { validate } from '../../model/serialization/index.ts'
 import { currentContext } from '../../telemetry/index.ts'
 import { REFUSED_STATUS } from '../protocol/problem-details.ts'
 import { bodyFor } from './serialize-response.ts'

@@ -9,7 +9,7 @@
  *       and replayed.
  *   E3. An output or business error that violates the contract rolls the transaction back.
  */
-import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Handler, SagaWriter } from '../../model/index.ts'
 import {
   type Claim,
@@ -22,12 +22,12 @@ import {
   openHandlerScope,
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
-import { UnstorableEventError } from '../../outbox/index.ts'
-import { createProjectionReader } from '../../projections/index.ts'
-import { bindStreamReader } from '../../streams/index.ts'
-import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
+import { UnstorableEventError } from '../../execution/outbox/index.ts'
+import { createProjectionReader } from '../../features/event-sourcing/projections/index.ts'
+import { bindStreamReader } from '../../features/event-sourcing/streams/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
-import { confineToTenant } from '../../auth/index.ts'
+import { confineToTenant } from '../../execution/auth/index.ts'
 import { captureContext, createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'

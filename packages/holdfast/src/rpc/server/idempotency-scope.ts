@@ -10,7 +10,7 @@
  * only to its caller, so it stays valid when a release adds or removes the principal. Its scope is
  * separate, so that a key which a service forwards from a user cannot collide with it.
  */
-import { ownerOf } from '../../auth/index.ts'
+import { ownerOf } from '../../execution/auth/index.ts'
 import type { Command, NamedOperation } from '../../model/index.ts'
 import { header } from '../protocol/headers.ts'
 import type { RequestContext } from './types.ts'
@@ -23,7 +23,7 @@ export const WEBHOOK_SENDER = 'public:webhook:'
 
 /**
  * Returns the inbox scope that `command` has for the sender of this request. Retention relies on
- * its prefix (`messaging/envelope/retention.ts`).
+ * its prefix (`events/envelope/retention.ts`).
  */
 export function inboxScopeOf(
   command: NamedOperation<Command>,

@@ -13,8 +13,8 @@
  *   B3. A key that Holdfast has generated belongs to one input, so it needs no record.
  */
 import { createHash } from 'node:crypto'
-import type { ServiceContext } from '../../context/index.ts'
-import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { hasGeneratedKey } from './idempotency-scope.ts'
 import { operationNameOf, operationOf, type RequestContext } from './types.ts'

@@ -29,7 +29,7 @@ import {
   LatencyHistogram,
   DropHeadQueue,
 } from '../../policy/index.ts'
-import type { World } from '../../world/index.ts'
+import type { World } from '../../base/world/index.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
 
 /** The interval at which event loop lag is measured while there is work, in milliseconds. */

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../time/index.ts'
-import { type Code, isHoldfastError } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { type Code, isHoldfastError } from '../../base/errors/index.ts'
 import type { Criticality } from '../../model/index.ts'
 import type { TelemetryEvent } from '../../telemetry/index.ts'
 import { OUTCOME_TRAITS } from '../../policy/index.ts'

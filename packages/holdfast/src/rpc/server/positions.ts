@@ -5,17 +5,17 @@
  * report `latest`, which costs no statement. An instance that does have replicas, as during a rolling
  * deploy, then asks the primary, and an edge cache is not used.
  */
-import type { ServiceContext } from '../../context/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Transaction, TransactionOptions } from '../../db/index.ts'
-import { assert } from '../../errors/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import { hasReadYourWrites } from '../../model/index.ts'
+import { readLinearizably } from '../../features/replicas/index.ts'
 import {
   formatToken,
   invalidTokenError,
   parseToken,
   PositionSession,
-  readLinearizably,
-} from '../../replicas/index.ts'
+} from '../../db/positions/index.ts'
 import { servicesWithPositions } from '../client/positions.ts'
 import { header } from '../protocol/headers.ts'
 import type { Reply } from '../protocol/problem-details.ts'

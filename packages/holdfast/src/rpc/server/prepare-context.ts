@@ -1,7 +1,7 @@
 /**
  * The context passed to a handler's prepare phase.
  */
-import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../../execution/context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
 import {
   type BindToContext,
@@ -9,8 +9,8 @@ import {
   createLogger,
   currentPrincipal,
 } from '../../telemetry/index.ts'
-import type { Deadline } from '../../time/index.ts'
-import type { TimedSignal } from '../../world/index.ts'
+import type { Deadline } from '../../base/time/index.ts'
+import type { TimedSignal } from '../../base/world/index.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
 
 /** The service in which a prepare phase runs, and the deadline of its `read` transactions. */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Call } from '../../model/index.ts'
-import { TimedSignal } from '../../world/index.ts'
+import { TimedSignal } from '../../base/world/index.ts'
 import { pay } from '../../../../../test/support/payments.ts'
 import {
   charge,

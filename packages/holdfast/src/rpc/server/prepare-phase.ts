@@ -12,9 +12,15 @@
  *       retries.
  *   Q4. A response that is based on a degraded response is also marked as degraded, transitively.
  */
-import { assert, catalog, type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import {
+  assert,
+  catalog,
+  type Code,
+  HoldfastError,
+  isHoldfastError,
+} from '../../base/errors/index.ts'
 import type { Handler } from '../../model/index.ts'
-import { isPositionError } from '../../replicas/index.ts'
+import { isPositionError } from '../../db/positions/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
 import { trackSagaRead } from './positions.ts'

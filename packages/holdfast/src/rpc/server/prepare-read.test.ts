@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { z } from 'zod'
-import { isHoldfastError } from '../../errors/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
 import {
   type BasePrepareContext,
   contract,

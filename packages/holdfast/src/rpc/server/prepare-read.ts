@@ -5,13 +5,13 @@
  *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
  *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
  */
-import { confineToTenant } from '../../auth/index.ts'
+import { confineToTenant } from '../../execution/auth/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
 import { currentTransaction, findDatabaseError } from '../../db/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { Call } from '../../model/index.ts'
-import type { Deadline } from '../../time/index.ts'
+import type { Deadline } from '../../base/time/index.ts'
 
 /** Distinguishes errors of this service's database from those that a callee reports about its own. */
 const readErrors = new WeakSet<HoldfastError>()

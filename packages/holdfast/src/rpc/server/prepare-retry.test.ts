@@ -18,7 +18,7 @@ import {
   system,
   subscribe,
 } from '../../model/index.ts'
-import type { WireHandler } from '../../world/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { json } from '../../../../../test/support/scripted-server.ts'
 import {

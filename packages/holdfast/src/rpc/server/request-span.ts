@@ -4,7 +4,7 @@
  *
  * @see https://opentelemetry.io/docs/specs/semconv/rpc/rpc-spans/
  */
-import type { ServiceContext } from '../../context/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
 import { withBasePath } from '../../model/index.ts'
 import type { Span, SpanDetails, Trace } from '../../telemetry/index.ts'
 import { refusalOf, type Reply } from '../protocol/problem-details.ts'

@@ -17,7 +17,7 @@
  * exhaustion recommends the jitter.
  */
 import type { Quota } from '../../model/index.ts'
-import { randomInteger } from '../../world/index.ts'
+import { randomInteger } from '../../base/world/index.ts'
 import type { ServerContext, Interceptor } from './types.ts'
 import { header } from '../protocol/headers.ts'
 

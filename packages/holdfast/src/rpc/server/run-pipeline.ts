@@ -18,8 +18,8 @@
  *   P4. A request gets one response, even if the inner stages produce another after an early
  *       response.
  */
-import { assert } from '../../errors/index.ts'
-import type { Clock } from '../../world/index.ts'
+import { assert } from '../../base/errors/index.ts'
+import type { Clock } from '../../base/world/index.ts'
 import type {
   ServerContext,
   Stage,

@@ -10,7 +10,7 @@
  *   R3. The status, headers and cookies of the public route are stored with the body, and internal
  *       callers never receive them.
  */
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { describeIssues, type Refusal, type Schema } from '../../model/index.ts'
 import {
   jsonOf,
@@ -19,7 +19,7 @@ import {
   type Serialized,
   serialize,
   andThen,
-} from '../../serialization/index.ts'
+} from '../../model/serialization/index.ts'
 import { RESPONSE_BYTES_MAX } from '../client/send.ts'
 import { serializeRefusal, REFUSED_STATUS } from '../protocol/problem-details.ts'
 import { type ResponseHead, ResponseHeadBuilder } from './http/response-head.ts'

@@ -16,7 +16,7 @@
  */
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, REQUESTS_IN_FLIGHT_MAX } from '../../model/index.ts'
 import { ADMISSION_CONSTANTS } from '../../policy/index.ts'
-import { TOKEN_ENTRIES_MAX } from '../../replicas/index.ts'
+import { TOKEN_ENTRIES_MAX } from '../../db/positions/index.ts'
 import { authenticate, authorize, credentials } from './auth-stages.ts'
 import { FAILURE_BUDGET } from './authentication.ts'
 import { BODY_BYTES_MAX } from './body.ts'

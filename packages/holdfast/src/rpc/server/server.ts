@@ -1,8 +1,8 @@
 /**
  * The RPC server, which turns a service into request handlers for a transport.
  */
-import type { WireHandler } from '../../world/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
+import type { WireHandler } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
 import { type CallFactory, createServiceCallFactory, type Permits } from '../client/client.ts'
 import { AccessControl } from './access-control.ts'
 import { Authentication } from './authentication.ts'

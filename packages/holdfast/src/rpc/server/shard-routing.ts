@@ -1,10 +1,10 @@
 /**
  * Chooses the bucket of a request to a sharded service, and runs scatter-gather queries.
  */
-import { confineToTenant } from '../../auth/index.ts'
-import { type ServiceContext, useOf } from '../../context/index.ts'
+import { confineToTenant } from '../../execution/auth/index.ts'
+import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
-import { assert, HoldfastError } from '../../errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import type { Handler } from '../../model/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
 import { operationOf, type RequestContext } from './types.ts'

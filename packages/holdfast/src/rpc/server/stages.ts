@@ -2,12 +2,12 @@
  * The server stages that run before execution. Each one passes the request on or rejects it, and
  * none has a business effect.
  */
-import { Deadline } from '../../time/index.ts'
-import { escapeText, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { describeIssues } from '../../model/index.ts'
 import { formatTraceparent, runInContext, type TelemetryEvent } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
-import { TimedSignal, timerAt } from '../../world/index.ts'
+import { TimedSignal, timerAt } from '../../base/world/index.ts'
 import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
 import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
@@ -30,7 +30,7 @@ import { isOperatorOnly, problemReply, refusalOf, type Reply } from '../protocol
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import { endRequestSpan } from './request-span.ts'
 import type { PublicPolicy } from './public-request.ts'
-import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
+import { type ValidationResult, publicIssues, validate } from '../../model/serialization/index.ts'
 import { header, readDeadlineMs } from '../protocol/headers.ts'
 
 /**

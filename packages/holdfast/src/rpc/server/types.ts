@@ -1,8 +1,8 @@
 /**
  * The types of the server pipeline: its stages, their shared context and the state of one request.
  */
-import { Deadline } from '../../time/index.ts'
-import { assert } from '../../errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import {
   childTrace,
   readTraceBaggage,
@@ -14,9 +14,9 @@ import {
 } from '../../telemetry/index.ts'
 import { type Criticality, DEADLINE_MS_MAX, type Principal } from '../../model/index.ts'
 import { criticalities } from '../../policy/index.ts'
-import type { IncomingRequest, TimedSignal, WireResponse } from '../../world/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
-import { PositionSession } from '../../replicas/index.ts'
+import type { IncomingRequest, TimedSignal, WireResponse } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { PositionSession } from '../../db/positions/index.ts'
 import type { CallFactory } from '../client/client.ts'
 import { priorityOfTrace, readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import type { Degradation } from '../protocol/degraded.ts'

@@ -6,7 +6,7 @@
  * would still miss the new rows, and a scope cannot be computed once the principal is not sent.
  */
 import type { Database } from '../../db/index.ts'
-import { HoldfastError } from '../../errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { keyScopeOf, type Service } from '../../model/index.ts'
 import { GENERATED, WEBHOOK_SENDER } from './idempotency-scope.ts'
 

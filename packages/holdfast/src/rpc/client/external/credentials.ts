@@ -12,7 +12,7 @@
  *       one per call.
  *   K5. No error contains credentials, or anything that a source threw other than a `HoldfastError`.
  */
-import { assert, HoldfastError, isHoldfastError } from '../../../errors/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import {
   type CredentialsSource,
   describeUnknownOption,
@@ -20,7 +20,7 @@ import {
   HTTP_TOKEN,
   type IssuedCredentials,
 } from '../../../model/index.ts'
-import type { Abort, Clock, OutgoingRequest, WireResponse } from '../../../world/index.ts'
+import type { Abort, Clock, OutgoingRequest, WireResponse } from '../../../base/world/index.ts'
 import type { CallContext, EdgeRuntime } from '../types.ts'
 import { sendFollowingRedirects } from './redirect.ts'
 

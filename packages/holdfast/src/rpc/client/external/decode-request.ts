@@ -2,7 +2,7 @@
  * Decodes a request to an external service into an operation and its input. It is the inverse of
  * `request.ts`, and lets a stub implement a contract.
  */
-import { HoldfastError } from '../../../errors/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
 import {
   type Command,
   type Contract,
@@ -16,7 +16,7 @@ import {
   kindOf,
   parseJson,
   type TextField,
-} from '../../../serialization/index.ts'
+} from '../../../model/serialization/index.ts'
 import { header } from '../../protocol/headers.ts'
 import { readKey } from '../../protocol/idempotency-key.ts'
 import { DELIMITERS, FORM_TYPE, type Layout, layoutOf } from './layout.ts'

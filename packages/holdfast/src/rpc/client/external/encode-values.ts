@@ -3,7 +3,7 @@
  * no unambiguous encoding is rejected.
  */
 import type { FieldStyle } from '../../../model/index.ts'
-import { isPlainObject } from '../../../serialization/index.ts'
+import { isPlainObject } from '../../../model/serialization/index.ts'
 import { DELIMITERS } from './layout.ts'
 
 type Path = readonly (string | number)[]

@@ -2,7 +2,7 @@
  * Adapts the request of one attempt to an external service: its base path, its headers and its
  * idempotency header.
  */
-import { ACCEPT_ENCODING, type OutgoingRequest } from '../../../world/index.ts'
+import { ACCEPT_ENCODING, type OutgoingRequest } from '../../../base/world/index.ts'
 import { header } from '../../protocol/headers.ts'
 import { writeUnquotedKey } from '../../protocol/idempotency-key.ts'
 import type { CallContext, EdgeRuntime } from '../types.ts'

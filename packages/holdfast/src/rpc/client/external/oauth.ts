@@ -1,13 +1,13 @@
 /**
  * The OAuth 2.0 client credentials grant (RFC 6749, section 4.4), as a source of credentials.
  */
-import { HoldfastError } from '../../../errors/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
 import {
   assertKnownOptions,
   type CredentialsSource,
   type IssuedCredentials,
 } from '../../../model/index.ts'
-import { utf8, type WireResponse } from '../../../world/index.ts'
+import { utf8, type WireResponse } from '../../../base/world/index.ts'
 import { FORM_TYPE } from './layout.ts'
 
 /** The options of `oauthClientCredentials`. */

@@ -18,7 +18,7 @@
  *     command that never ran.
  */
 import { voidSchema } from '../../../model/index.ts'
-import type { OutgoingRequest, WireResponse } from '../../../world/index.ts'
+import type { OutgoingRequest, WireResponse } from '../../../base/world/index.ts'
 import type { EdgeRuntime, CallContext } from '../types.ts'
 import { header } from '../../protocol/headers.ts'
 import type { ExternalOperation } from './layout.ts'

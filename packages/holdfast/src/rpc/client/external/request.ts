@@ -12,7 +12,7 @@
  *       that names the field.
  */
 import { ROUTE_PARAMETER } from '../../../model/index.ts'
-import { isPlainObject, publicIssues } from '../../../serialization/index.ts'
+import { isPlainObject, publicIssues } from '../../../model/serialization/index.ts'
 import { type EncodedRequest, type EdgeRuntime, createFailure, type Interceptor } from '../types.ts'
 import { toDelimitedText, toJson, toPairs, toText, UnencodableValue } from './encode-values.ts'
 import { type Layout, layoutOf } from './layout.ts'

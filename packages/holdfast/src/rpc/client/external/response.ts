@@ -15,10 +15,10 @@ import {
   type ExternalResponse,
   type HoldfastErrorOptions,
   isHoldfastError,
-} from '../../../errors/index.ts'
+} from '../../../base/errors/index.ts'
 import { describeIssues, type Issue, voidSchema } from '../../../model/index.ts'
 import type { OutcomeClass } from '../../../policy/index.ts'
-import { decompress, type WireResponse } from '../../../world/index.ts'
+import { decompress, type WireResponse } from '../../../base/world/index.ts'
 import {
   type EdgeRuntime,
   type CallResult,
@@ -32,7 +32,7 @@ import { RESPONSE_BYTES_MAX } from '../send.ts'
 import { readDegraded } from '../../protocol/degraded.ts'
 import { header, isJson } from '../../protocol/headers.ts'
 import { classifyResponse } from '../../protocol/retry-hints.ts'
-import { parseJson, publicIssues, validate } from '../../../serialization/index.ts'
+import { parseJson, publicIssues, validate } from '../../../model/serialization/index.ts'
 import { type Problem, readProblem } from '../../protocol/problem-details.ts'
 import { classifyStatus, failureForErrorClass } from '../../protocol/status.ts'
 

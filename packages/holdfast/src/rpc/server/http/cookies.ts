@@ -1,9 +1,9 @@
 /**
  * Reads the `Cookie` header and writes `Set-Cookie` (RFC 6265).
  */
-import { decodeCookieValue } from '../../../auth/index.ts'
+import { decodeCookieValue } from '../../../execution/auth/index.ts'
 import { type CookieOptions, describeUnknownOption, HTTP_TOKEN } from '../../../model/index.ts'
-import { durationMs } from '../../../time/index.ts'
+import { durationMs } from '../../../base/time/index.ts'
 
 /** Returns the first cookie with this name, which is the one with the most specific path. */
 export function readCookie(header: string | undefined, name: string): string | undefined {

@@ -12,7 +12,7 @@
  * @see https://fetch.spec.whatwg.org/#http-cors-protocol
  */
 import type { Cors, System } from '../../../model/index.ts'
-import type { IncomingRequest, WireHandler, WireResponse } from '../../../world/index.ts'
+import type { IncomingRequest, WireHandler, WireResponse } from '../../../base/world/index.ts'
 import { header } from '../../protocol/headers.ts'
 import { type CallableOperation, createRouter } from '../router.ts'
 import { addToList } from './response-head.ts'

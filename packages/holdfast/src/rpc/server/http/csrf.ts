@@ -8,7 +8,7 @@
  *
  * Source: the Fetch Metadata section of OWASP's CSRF Prevention Cheat Sheet.
  */
-import { HoldfastError } from '../../../errors/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
 import type { Cors } from '../../../model/index.ts'
 import { header } from '../../protocol/headers.ts'
 

@@ -9,7 +9,7 @@
  *   I3. A webhook's body is parsed only after its signature has been verified. Its query string is
  *       not signed, so it must have none.
  */
-import { assert } from '../../../errors/index.ts'
+import { assert } from '../../../base/errors/index.ts'
 import type { HttpRoute, Issue, Schema } from '../../../model/index.ts'
 import {
   andThen,
@@ -19,7 +19,7 @@ import {
   kindOf,
   type TextField,
   validate,
-} from '../../../serialization/index.ts'
+} from '../../../model/serialization/index.ts'
 import { header } from '../../protocol/headers.ts'
 import { excerpt, malformedError, parseJsonBody, readBytes } from '../body.ts'
 import type { Params } from '../router.ts'

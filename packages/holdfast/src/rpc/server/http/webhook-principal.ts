@@ -1,9 +1,9 @@
 /**
  * Derives the principal of a verified webhook, so that its handler runs within one tenant.
  */
-import { parsePrincipal } from '../../../auth/index.ts'
+import { parsePrincipal } from '../../../execution/auth/index.ts'
 import { findDatabaseError } from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../errors/index.ts'
+import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import type { Principal, Service, WebhookPrincipalContext } from '../../../model/index.ts'
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Reads the secrets of webhook routes from the environment, and checks them when a service starts.
  */
-import { HoldfastError } from '../../../errors/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
 import type { Environment, Service, Webhook } from '../../../model/index.ts'
 
 /** Each secret costs one HMAC of the body per request, and a rotation needs two. */

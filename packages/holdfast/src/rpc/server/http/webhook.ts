@@ -10,8 +10,8 @@
  * Sources: the Standard Webhooks specification 1.0, and the webhook guides of Stripe and GitHub.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { ServiceContext } from '../../../context/index.ts'
-import { HoldfastError } from '../../../errors/index.ts'
+import type { ServiceContext } from '../../../execution/context/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
 import type {
   VerifiedWebhook,
   Webhook,
@@ -19,8 +19,8 @@ import type {
   WebhookScheme,
   WebhookVerifier,
 } from '../../../model/index.ts'
-import { isPlainObject, parseJson } from '../../../serialization/index.ts'
-import { durationMs } from '../../../time/index.ts'
+import { isPlainObject, parseJson } from '../../../model/serialization/index.ts'
+import { durationMs } from '../../../base/time/index.ts'
 import { readWebhookSecrets, toWebhookKey } from './webhook-secrets.ts'
 
 /** A sender signs with each of its active secrets, of which there are rarely more than two. */

@@ -1,0 +1,14 @@
+/**
+ * A sleep that reports an abort as a result instead of an error.
+ */
+import { sleep, type World } from '../world/index.ts'
+
+/** Waits for `ms`. Returns false if the signal aborts first. */
+export async function pause(world: World, ms: number, signal: AbortSignal): Promise<boolean> {
+  try {
+    await sleep(world.timers, ms, signal)
+    return !signal.aborted
+  } catch {
+    return false
+  }
+}

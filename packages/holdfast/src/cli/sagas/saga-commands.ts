@@ -1,0 +1,104 @@
+/**
+ * Declares the `holdfast sagas` commands. `sagas.ts` implements them and is loaded on demand.
+ */
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+
+const NAME_ARGUMENT = ['<name>', "the saga, such as 'checkout' or 'orders:checkout'"] as const
+const REASON_OPTION = ['--reason <text>', 'why; recorded in the history'] as const
+
+const STATUSES = [
+  'unfinished',
+  'stuck',
+  'paused',
+  'unmatched',
+  'running',
+  'compensating',
+  'completed',
+  'compensated',
+  'all',
+] as const
+
+const COUNT_MAX = 100_000
+
+const sagas = () => import('./sagas.ts')
+
+/** Adds the subcommands of `holdfast sagas`. */
+export function addSagaCommands(parent: Command): void {
+  parent
+    .command('list')
+    .description('list sagas; exit with 1 if a listed saga is stuck')
+    .argument(...FOLDER_ARGUMENT)
+    .addOption(
+      new Option('--status <status>', "'unmatched' finds events that no saga has consumed")
+        .choices(STATUSES)
+        .default('unfinished'),
+    )
+    .option('--name <name>', "only this saga, such as 'checkout' or 'orders:checkout'")
+    .option('--key <key>', 'only sagas with this concurrency key')
+    .option('--limit <count>', 'the most sagas to list for each service', parseCount, 100)
+    .option('--after <id>', 'continue after this ID; needs --name')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await sagas()).runList(folder, options))
+  parent
+    .command('show')
+    .description('print the steps, state and history of one saga')
+    .argument(...NAME_ARGUMENT)
+    .argument('<id>')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (name, id, folder, options) => (await sagas()).runShow(name, id, folder, options))
+  addChange(parent, 'retry', '<id>')
+    .description('retry the failing steps or compensations of a saga now')
+    .addOption(
+      new Option(
+        '--assume <outcome>',
+        "record an outcome instead of retrying; needs --reason. For a step, 'succeeded' continues the saga and 'failed' compensates it. For a step that is being compensated, only 'succeeded' is allowed, and it means that the step has been undone",
+      ).choices(['succeeded', 'failed']),
+    )
+    .action(async (name, id, folder, options) =>
+      (await sagas()).runRetry(name, id, folder, options),
+    )
+  addChange(parent, 'cancel', '<id>')
+    .description('compensate a saga that has not passed its pivot')
+    .action(async (name, id, folder, options) =>
+      (await sagas()).runCancel(name, id, folder, options),
+    )
+  addPauseCommands(parent)
+}
+
+function addPauseCommands(parent: Command): void {
+  addChange(parent, 'pause', '[id]')
+    .description('start no more steps of one saga, or of all sagas with a name')
+    .option('--all', 'all sagas with this name, including new ones; omit the ID')
+    .action(async (name, _id, _folder, options, command: Command) =>
+      (await sagas()).runSetPaused(true, name, command.args.slice(1), options),
+    )
+  addChange(parent, 'resume', '[id]')
+    .description('continue one paused saga, or all sagas with a name')
+    .option('--all', 'all sagas with this name; omit the ID')
+    .option(
+      '--concurrency <count>',
+      'with --all, execute at most this many at once until the next resume',
+      parseCount,
+    )
+    .action(async (name, _id, _folder, options, command: Command) =>
+      (await sagas()).runSetPaused(false, name, command.args.slice(1), options),
+    )
+}
+
+function addChange(parent: Command, name: string, id: '<id>' | '[id]'): Command {
+  return parent
+    .command(name)
+    .argument(...NAME_ARGUMENT)
+    .argument(id)
+    .argument(...FOLDER_ARGUMENT)
+    .option(...REASON_OPTION)
+    .option(...BY_OPTION)
+    .option(...JSON_OPTION)
+}
+
+function parseCount(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= COUNT_MAX) return Number(text)
+  throw new InvalidArgumentError(`Pass an integer from 1 to ${COUNT_MAX}.`)
+}

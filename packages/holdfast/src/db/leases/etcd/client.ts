@@ -1,0 +1,135 @@
+/**
+ * A client for the JSON gateway of etcd 3.4 and later, which tries each endpoint in turn.
+ *
+ * It uses the gateway instead of a gRPC library so that its requests go through `World`. A request
+ * that fails may still have taken effect, and is sent again to the next endpoint.
+ */
+import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { describeUnknownOption } from '../../../model/index.ts'
+import { type World, withDeadline } from '../../../base/world/index.ts'
+
+/** The location of an etcd cluster that grants the leases of leaders. */
+export interface EtcdOptions {
+  /**
+   * The client URLs of 1 to 9 members, such as `https://etcd-1:2379`. If etcd requires
+   * authentication, include `user:password@` in each.
+   */
+  readonly endpoints: readonly string[]
+  /**
+   * The prefix of all keys. Deployments that share a cluster need different prefixes.
+   *
+   * @defaultValue 'holdfast'
+   */
+  readonly prefix?: string | undefined
+}
+
+const ENDPOINTS_MAX = 9
+const RESPONSE_BYTES_MAX = 65_536
+
+/** Describes what is wrong with the options, without their values, or returns `undefined`. */
+export function describeEtcdProblem(options: EtcdOptions): string | undefined {
+  const { endpoints, prefix } = options
+  const unknown = describeUnknownOption(options, ['endpoints', 'prefix'])
+  if (unknown !== undefined) return unknown
+  if (prefix === '') return 'the prefix must not be empty'
+  const count = Array.isArray(endpoints) ? endpoints.length : 0
+  if (count >= 1 && count <= ENDPOINTS_MAX && endpoints.every(isEndpoint)) return undefined
+  return `expected 1 to ${ENDPOINTS_MAX} URLs such as http://host:2379, without a path (the values are not shown)`
+}
+
+function isEndpoint(text: string): boolean {
+  const url = URL.parse(text)
+  if (url === null || /%(?![\da-f]{2})/i.test(text)) return false
+  return /^https?:$/.test(url.protocol) && `${url.pathname}${url.search}${url.hash}` === '/'
+}
+
+/** Reads a nested field of a response. The gateway omits fields that are 0, false or empty. */
+export function fieldOf(json: unknown, ...path: readonly (string | number)[]): unknown {
+  return path.reduce((value: unknown, key): unknown => Reflect.get(Object(value), key), json)
+}
+
+/** Sends requests to one etcd cluster. */
+export class EtcdClient {
+  readonly #world: Pick<World, 'timers' | 'network'>
+  readonly #timeoutMs: number
+  /** The endpoint that responded last comes first. */
+  #endpoints: readonly URL[]
+  #authToken: string | undefined
+
+  /** `timeoutMs` applies to each request to one endpoint. */
+  constructor(
+    world: Pick<World, 'timers' | 'network'>,
+    endpoints: readonly string[],
+    timeoutMs: number,
+  ) {
+    this.#world = world
+    this.#endpoints = endpoints.map((each) => new URL(each))
+    this.#timeoutMs = timeoutMs
+  }
+
+  /**
+   * Calls a method such as `kv/txn`, and returns the parsed response.
+   *
+   * @throws HF_LEASE_STORE_UNAVAILABLE (effect unknown) if every endpoint fails.
+   */
+  async call(method: string, body: object): Promise<unknown> {
+    const endpoints = this.#endpoints
+    const failures: string[] = []
+    for (const [index, endpoint] of endpoints.entries()) {
+      try {
+        await this.#authenticate(endpoint)
+        const response = await this.#post(endpoint, method, body)
+        this.#endpoints = [...endpoints.slice(index), ...endpoints.slice(0, index)]
+        return response
+      } catch (error) {
+        // The token may have expired, or may be unknown to a member that has restarted.
+        this.#authToken = undefined
+        failures.push(`${endpoint.host}: ${isHoldfastError(error) ? error.detail : 'not JSON'}`)
+      }
+    }
+    throw unavailableError(`etcd ${method} failed. ${failures.join('; ')}`)
+  }
+
+  async #authenticate(endpoint: URL): Promise<void> {
+    if (endpoint.username === '' || this.#authToken !== undefined) return
+    const response = await this.#post(endpoint, 'auth/authenticate', {
+      name: decodeURIComponent(endpoint.username),
+      password: decodeURIComponent(endpoint.password),
+    })
+    this.#authToken = String(fieldOf(response, 'token'))
+  }
+
+  async #post({ origin }: URL, method: string, body: object): Promise<unknown> {
+    const timed = withDeadline(this.#world.timers, this.#timeoutMs, () =>
+      unavailableError(`no response within ${Math.ceil(this.#timeoutMs)} ms`),
+    )
+    try {
+      const response = await this.#world.network.send(origin, {
+        method: 'POST',
+        path: `/v3/${method}`,
+        headers: {
+          'content-type': 'application/json',
+          // A member that is cut off from the quorum then fails at once instead of waiting.
+          'grpc-metadata-hasleader': 'true',
+          ...(this.#authToken === undefined ? {} : { authorization: this.#authToken }),
+        },
+        body: new TextEncoder().encode(JSON.stringify(body)),
+        signal: timed.signal,
+        responseBytesMax: RESPONSE_BYTES_MAX,
+      })
+      const json: unknown = JSON.parse(new TextDecoder().decode(response.body))
+      // A streaming method wraps its response in `result`, and reports errors with status 200.
+      const result = fieldOf(json, 'result') ?? json
+      if (response.status === 200 && fieldOf(result, 'header') !== undefined) return result
+      const message = fieldOf(json, 'message') ?? fieldOf(json, 'error', 'message')
+      const reason = typeof message === 'string' ? message.slice(0, 200) : 'unexpected response'
+      throw unavailableError(`${reason} (status ${response.status})`)
+    } finally {
+      timed.release()
+    }
+  }
+}
+
+function unavailableError(detail: string): HoldfastError {
+  return new HoldfastError('HF_LEASE_STORE_UNAVAILABLE', { detail })
+}

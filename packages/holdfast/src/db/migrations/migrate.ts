@@ -1,0 +1,307 @@
+/**
+ * Applies pending migrations to a database.
+ *
+ * Each step takes an advisory lock, rereads the applied migrations, and then applies and records
+ * the next file in one transaction. Any number of processes can therefore start at once: the lock
+ * serializes them, and each skips the files that another has applied. The lock ends with its
+ * transaction, so it works behind a pooler. `migration-steps.ts` applies the files that cannot run
+ * in one transaction.
+ *
+ * Invariants:
+ *   M1. A file is applied at most once, and its row exists if and only if it was applied.
+ *   M2. An applied file cannot be changed or removed while a later file exists, and no new file can
+ *       be inserted before it. For generated files, only the first rule holds.
+ *   M3. A failed file leaves no changes, unless it runs in steps, which the error then reports.
+ *   M4. Session settings that a file changes, as `pg_dump` output does, are reset. They affect
+ *       neither the next file nor the next user of the connection.
+ *   M5. Applied migrations numbered above the newest file belong to a newer release and do not
+ *       prevent an older one from starting. Both releases use the same tables during a rolling
+ *       deploy and after a rollback.
+ */
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { Database, Transaction } from '../database.ts'
+import { qualify } from '../framework-schema.ts'
+import { type Migration, checksumOf, fileNameOf, sortMigrations } from './migration.ts'
+import { findAdoptable } from './migration-adoption.ts'
+import { MIGRATION_ROLE_FIX, NOT_PERMITTED, sqlStateOf } from './migration-errors.ts'
+import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
+import { atomicScriptOf } from './migration-plan.ts'
+import { runScript } from './migration-script.ts'
+import {
+  type FollowUp,
+  forgetProgress,
+  isPartlyApplied,
+  StepRunner,
+  type WithLock,
+} from './migration-steps.ts'
+import { incompleteRestoreError } from '../restore.ts'
+import { FRAMEWORK_MIGRATIONS, MIGRATION_TABLE, PRERELEASE_MIGRATION_NAME } from '../schema.ts'
+
+/** Says whether a migration belongs to Holdfast's tables or to the service's. */
+export type MigrationScope = 'hf' | 'service'
+
+/** Identifies a migration by its scope and file name. */
+export interface MigrationStep {
+  readonly scope: MigrationScope
+  readonly fileName: string
+}
+
+/** Describes the result of `migrate`. */
+export interface MigrateResult {
+  /** The migrations that this call applied, in order. */
+  readonly applied: readonly MigrationStep[]
+  /** The migrations that this call recorded without running them, because another tool had. */
+  readonly adopted: readonly MigrationStep[]
+  /** The migrations that a newer release applied, for which this release has no files. */
+  readonly newer: readonly MigrationStep[]
+}
+
+/** Lists the applied migrations and those that `migrate` would apply next, in order. */
+export interface MigrationStatus {
+  readonly applied: readonly MigrationStep[]
+  readonly pending: readonly MigrationStep[]
+}
+
+/** Configures `migrate`. */
+export interface MigrateOptions {
+  /**
+   * The timeout for one transaction in ms, including the wait for other processes.
+   *
+   * @defaultValue 300,000
+   */
+  readonly timeoutMs?: number
+  /** The last file that the database already contains. It and earlier ones are only recorded. */
+  readonly baseline?: string | undefined
+}
+
+const TIMEOUT_MS_DEFAULT = 300_000
+
+/** The first key is the bytes of 'hold'. The second differs for each service in a database. */
+const LOCK_KEYS = `1752132708, hashtext('hf.migration')`
+
+const LOCK = `select pg_advisory_xact_lock(${LOCK_KEYS})`
+
+/**
+ * Checked before the table is created. Otherwise every start would rewrite the table's comments,
+ * and a write to the system catalog makes all sessions replan their statements.
+ */
+const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
+  to_regnamespace(split_part('hf.migration', '.', 1)) is not null as "hasSchema"`
+
+/**
+ * Applies the pending migrations, starting with Holdfast's own.
+ *
+ * @throws HF_MIGRATION_INVALID if the files conflict with each other or with the applied
+ *   migrations.
+ * @throws HF_MIGRATION_CHANGED if the contents of an applied file have changed.
+ * @throws HF_MIGRATION_FAILED with the file, line and SQLSTATE. Earlier migrations stay applied.
+ */
+export async function migrate(
+  database: Database,
+  migrations: readonly Migration[],
+  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline }: MigrateOptions = {},
+): Promise<MigrateResult> {
+  const withLock: WithLock = async (work) =>
+    withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
+  const steps = new StepRunner(database, withLock)
+  const existing = filesUpTo(sortMigrations(migrations), baseline)
+  const result: Record<keyof MigrateResult, MigrationStep[]> = {
+    applied: [],
+    adopted: [],
+    newer: [],
+  }
+  for (const [scope, available] of groupByScope(migrations)) {
+    for (;;) {
+      const outcome = await withLock(async (tx) =>
+        applyNext(tx, { scope, available, existing, steps }),
+      )
+      if (typeof outcome === 'function') {
+        await outcome()
+        continue
+      }
+      result[outcome.kind].push(...outcome.files.map((fileName) => ({ scope, fileName })))
+      if (outcome.kind === 'newer') break
+    }
+  }
+  return result
+}
+
+/** Waits for a running migration step, and holds back the next one until the transaction ends. */
+export async function excludeMigrations(tx: Transaction): Promise<void> {
+  await tx.query(`select count(pg_advisory_xact_lock_shared(${LOCK_KEYS}))`)
+}
+
+function filesUpTo(files: readonly Migration[], last: string | undefined): readonly Migration[] {
+  if (last === undefined) return []
+  const index = files.findIndex((file) =>
+    [last, `${last}.sql`, `${last}/migration.sql`].includes(fileNameOf(file)),
+  )
+  if (index >= 0) return files.slice(0, index + 1)
+  throw new HoldfastError('HF_MIGRATION_INVALID', {
+    detail: `the baseline '${last}' is not one of the migrations`,
+    fix: 'Use a name that `holdfast migrate --dry-run` prints.',
+  })
+}
+
+/**
+ * Returns the applied and pending migrations. It writes nothing, even to an empty database.
+ *
+ * @throws the same errors as `migrate`, except HF_MIGRATION_FAILED.
+ */
+export async function migrationStatus(
+  database: Database,
+  migrations: readonly Migration[],
+): Promise<MigrationStatus> {
+  const timeoutMs = 10_000
+  const statuses = await database.transaction({ timeoutMs, readOnly: true }, async (tx) => {
+    const { rows } = await tx.query<{ is: boolean }>(
+      "select to_regclass('hf.migration') is not null as is",
+    )
+    const hasTable = rows[0]?.is === true
+    const all = groupByScope(migrations).map(async ([scope, available]) => {
+      const records = hasTable ? await readApplied(tx, scope) : []
+      const { pending } = compareHistory(records, available)
+      const adoptable = scope === 'hf' ? [] : await findAdoptable(tx, available, pending)
+      return {
+        applied: [...records.map(fileNameOfRecord), ...adoptable.map(fileNameOf)],
+        pending: pending.filter((each) => !adoptable.includes(each)).map(fileNameOf),
+        scope,
+      }
+    })
+    return Promise.all(all)
+  })
+  const list = (kind: keyof MigrationStatus): MigrationStep[] =>
+    statuses.flatMap((each) => each[kind].map((fileName) => ({ scope: each.scope, fileName })))
+  return { applied: list('applied'), pending: list('pending') }
+}
+
+function groupByScope(migrations: readonly Migration[]): [MigrationScope, Migration[]][] {
+  return [
+    ['hf', sortMigrations(FRAMEWORK_MIGRATIONS)],
+    ['service', sortMigrations(migrations)],
+  ]
+}
+
+/** Runs `work` in a transaction that holds the migration lock. */
+async function withMigrationLock<T>(
+  database: Database,
+  timeoutMs: number,
+  work: (tx: Transaction) => Promise<T>,
+): Promise<T> {
+  return database.transaction({ timeoutMs, lockTimeoutMs: timeoutMs }, async (tx) => {
+    await tx.query(LOCK)
+    const { rows } = await tx.query<{ exists: boolean; hasSchema: boolean }>(TABLE_EXISTS)
+    if (rows[0]?.exists !== true) {
+      // `if not exists` would need the privilege to create schemas even if this one exists.
+      const createSchema = rows[0]?.hasSchema === true ? '' : `create schema ${tx.schema};`
+      const createTable = qualify(MIGRATION_TABLE, tx.schema)
+      await tx.script(`set local client_min_messages = warning; ${createSchema}${createTable}`)
+    }
+    return work(tx)
+  })
+}
+
+/** Covers the statements around a file, such as the one that creates the table of migrations. */
+function explainMissingPrivilege(error: unknown): never {
+  if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED') || sqlStateOf(error) !== NOT_PERMITTED)
+    throw error
+  const { detail, data } = error
+  throw new HoldfastError('HF_MIGRATION_FAILED', {
+    detail,
+    data,
+    fix: MIGRATION_ROLE_FIX,
+    cause: error,
+  })
+}
+
+interface Work {
+  readonly scope: MigrationScope
+  readonly available: readonly Migration[]
+  /** The files up to the baseline. */
+  readonly existing: readonly Migration[]
+  readonly steps: StepRunner
+}
+
+interface Outcome {
+  readonly kind: keyof MigrateResult
+  readonly files: readonly string[]
+}
+
+/**
+ * Applies the next pending migration, or one step of it. If there is none, returns those that a
+ * newer release applied.
+ */
+async function applyNext(
+  tx: Transaction,
+  { scope, available, existing, steps }: Work,
+): Promise<Outcome | FollowUp> {
+  const records = await readApplied(tx, scope)
+  const { pending, newer } = compareHistory(records, available)
+  const [next] = pending
+  if (next === undefined) return { kind: 'newer', files: newer.map(fileNameOfRecord) }
+  if (scope === 'hf') {
+    if (records.length === 0) await assertNoFrameworkTables(tx)
+    await runScript(tx, next, qualify(next.sql, tx.schema))
+    return record(tx, scope, 'applied', [next])
+  }
+  const declared = pending.filter((each) => existing.includes(each))
+  const adoptable = declared.length > 0 ? declared : await findAdoptable(tx, available, pending)
+  if (adoptable.length > 0) {
+    for (const each of adoptable) await forgetProgress(tx, each)
+    return record(tx, scope, 'adopted', adoptable)
+  }
+  if (newer.length > 0 && pending.length === available.length) throw unrelatedFilesError(newer)
+  const script = (await isPartlyApplied(tx, next)) ? undefined : atomicScriptOf(next)
+  if (script !== undefined) await runScript(tx, next, script)
+  const followUp = script === undefined ? await steps.advance(tx, next) : undefined
+  return followUp ?? record(tx, scope, 'applied', [next])
+}
+
+async function record(
+  tx: Transaction,
+  scope: MigrationScope,
+  kind: Outcome['kind'],
+  migrations: readonly Migration[],
+): Promise<Outcome> {
+  for (const each of migrations) {
+    const number = each.path === undefined ? each.number : null
+    await tx.query(RECORD, [scope, number, each.path ?? each.name, checksumOf(each)])
+  }
+  return { kind, files: migrations.map(fileNameOf) }
+}
+
+// Generated migrations are numbered in the order in which they were applied.
+const RECORD = `
+  insert into hf.migration (scope, number, name, checksum)
+  select $1, coalesce($2::int, max(number) + 1, 1), $3, $4 from hf.migration where scope = $1`
+
+async function assertNoFrameworkTables(tx: Transaction): Promise<void> {
+  const { rows } = await tx.query(`select where to_regclass('hf.outbox') is not null`)
+  if (rows.length > 0)
+    throw incompleteRestoreError('hf.migration is empty, although the tables exist')
+}
+
+async function readApplied(tx: Transaction, scope: MigrationScope): Promise<MigrationRecord[]> {
+  const { rows } = await tx.query<MigrationRecord>(
+    'select number, name, checksum from hf.migration where scope = $1 order by number',
+    [scope],
+  )
+  if (scope === 'hf' && rows[0]?.name === PRERELEASE_MIGRATION_NAME) throw prereleaseSchemaError()
+  return rows
+}
+
+function prereleaseSchemaError(): HoldfastError {
+  return new HoldfastError('HF_MIGRATION_CHANGED', {
+    detail:
+      'The tables in schema hf were created by a pre-release version of Holdfast and cannot be upgraded.',
+    fix: 'For a development database, delete the .holdfast directory and start again. On a PostgreSQL server, drop and recreate the database. Both delete all of its data.',
+  })
+}
+
+function unrelatedFilesError(records: readonly MigrationRecord[]): HoldfastError {
+  const [first] = records.map(fileNameOfRecord)
+  return new HoldfastError('HF_MIGRATION_INVALID', {
+    detail: `none of the ${records.length} applied migration(s), such as ${first}, is among the files`,
+    fix: 'Check the folder and the database. If you squashed the migrations, run `holdfast migrate --service <name> --baseline <file>` with the squashed file.',
+  })
+}

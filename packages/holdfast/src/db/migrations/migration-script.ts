@@ -1,0 +1,49 @@
+/**
+ * Runs SQL from a migration file in an open transaction (M3 and M4 in `migrate.ts`).
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { Transaction } from '../database.ts'
+import { fileNameOf, type Migration } from './migration.ts'
+import { migrationFailedError } from './migration-errors.ts'
+import type { Step } from './migration-plan.ts'
+
+/**
+ * Limits the wait of a migration for a table lock. Other queries on the table queue behind it while
+ * it waits.
+ */
+export const LIMIT_LOCK_WAIT = 'set local lock_timeout = 5000'
+
+/** `reset all` does not reset the session user or the role. */
+const RESET = 'reset session authorization; reset role; reset all'
+
+/**
+ * Runs the script of a whole file, or one step.
+ *
+ * @throws HF_MIGRATION_FAILED
+ */
+export async function runScript(
+  tx: Transaction,
+  migration: Migration,
+  part: string | Step,
+): Promise<void> {
+  const [sql, step] = typeof part === 'string' ? [part, undefined] : [part.sql, part]
+  const transactionId = 'select pg_current_xact_id()::text as id'
+  const before = await tx.query<{ id: string }>(transactionId)
+  await tx.script(LIMIT_LOCK_WAIT)
+  try {
+    await tx.script(sql)
+  } catch (error) {
+    throw migrationFailedError(migration, error, step)
+  }
+  const after = await tx.query<{ id: string }>(transactionId)
+  if (before.rows[0]?.id !== after.rows[0]?.id) throw transactionEndedError(migration)
+  await tx.script(RESET)
+}
+
+function transactionEndedError(migration: Migration): HoldfastError {
+  return new HoldfastError('HF_MIGRATION_FAILED', {
+    detail: `${fileNameOf(migration)} ends its transaction with COMMIT or ROLLBACK`,
+    effect: 'unknown',
+    fix: 'Remove BEGIN, COMMIT and ROLLBACK from the file, and manually revert any changes that it committed.',
+  })
+}

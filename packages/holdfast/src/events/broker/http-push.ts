@@ -1,0 +1,245 @@
+/**
+ * HTTP push delivery, in which the relay posts messages directly to the consumer's inbox without a
+ * message broker.
+ *
+ * The outbox provides durability and the inbox provides deduplication, so the transport needs
+ * neither. An acknowledgment means that the consumer has committed, and not just that an
+ * intermediary has stored the message.
+ *
+ * Invariants:
+ *   H1. Only a 2xx response is an acknowledgment.
+ *   H2. HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
+ *       consumer, knows that nothing was sent.
+ *   H3. A possible outage never dead-letters an event. Once an event has failed many times, a lost
+ *       connection or a timeout counts against it only if the consumer and its database passed a
+ *       health probe just before.
+ */
+import { Deadline } from '../../base/time/index.ts'
+import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HTTP_PUSH } from '../../model/index.ts'
+import {
+  type OutgoingRequest,
+  type Random,
+  randomInteger,
+  type WireResponse,
+  withDeadline,
+} from '../../base/world/index.ts'
+import {
+  header,
+  classifyResponse,
+  readProblem,
+  type ErrorClass,
+  EVENTS_PATH,
+} from '../../rpc/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import type { Broker } from './broker.ts'
+import {
+  EVENT_MEDIA_TYPE,
+  BATCH_MEDIA_TYPE,
+  writeBinary,
+  writeEnvelope,
+  writeEnvelopes,
+} from '../envelope/envelope.ts'
+import type { Message } from '../envelope/message.ts'
+import { OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
+
+/** An acknowledgment is empty and a problem details document is short. */
+const RESPONSE_BYTES_MAX = 65_536
+
+/** The timeout of a health probe. The probe needs no concurrency slot and writes only one row. */
+const PROBE_TIMEOUT_MS = 1_000
+
+/**
+ * One HTTP delivery. For a batch, `message` is the first message and supplies the edge, trace and
+ * attempt number.
+ */
+interface PushRequest {
+  readonly target: string
+  readonly message: Message
+  /** A description of the content, for error messages. */
+  readonly description: string
+  /** The request headers that the envelope requires. */
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: Uint8Array
+  readonly timeoutMs: number
+}
+
+/** Creates a broker that delivers over HTTP, with one message or one batch per request. */
+export function httpPush(serviceContext: ServiceContext): Broker {
+  const { name: caller } = serviceContext.service
+  const binaryEdges = new Set(
+    serviceContext.system.eventEdges
+      .filter(({ contentMode }) => contentMode === 'binary')
+      .map(({ name }) => name),
+  )
+  const encode = (message: Message): EncodedBody =>
+    binaryEdges.has(message.edge)
+      ? writeBinary(message, caller)
+      : withContentType(EVENT_MEDIA_TYPE, writeEnvelope(message, caller))
+  return {
+    guarantees: HTTP_PUSH,
+    async deliver(target, message, timeoutMs) {
+      const push = { target, message, description: message.event, ...encode(message), timeoutMs }
+      await (message.attempt > OUTAGE_ATTEMPTS_MAX
+        ? probeAndPost(serviceContext, push)
+        : post(serviceContext, push))
+    },
+    async deliverAll(target, messages, timeoutMs) {
+      const [message] = messages
+      if (message === undefined) return
+      const description = `${messages.length} events`
+      const batch = withContentType(BATCH_MEDIA_TYPE, writeEnvelopes(messages, caller))
+      await post(serviceContext, { target, message, description, ...batch, timeoutMs })
+    },
+  }
+}
+
+type EncodedBody = Pick<PushRequest, 'headers' | 'body'>
+
+function withContentType(type: string, body: Uint8Array): EncodedBody {
+  return { headers: { [header.contentType]: type }, body }
+}
+
+/**
+ * Probes the consumer and then posts an event that is close to being dead-lettered. To the relay, a
+ * consumer that is down looks like one that this event crashes, and a hung database looks like a
+ * slow handler. The probe tells them apart.
+ */
+async function probeAndPost(serviceContext: ServiceContext, push: PushRequest): Promise<void> {
+  const deadline = Deadline.in(serviceContext.world.clock, push.timeoutMs)
+  const wasHealthy = await probeHealth(serviceContext, push)
+  try {
+    await post(serviceContext, { ...push, timeoutMs: Math.ceil(deadline.remainingMs()) })
+  } catch (error) {
+    if (wasHealthy || !isHoldfastError(error) || !OUTAGE_CODES.has(error.code)) throw error
+    const { edge } = push.message
+    throw new HoldfastError('HF_EVENT_UNACKNOWLEDGED', { edge, detail: error.detail, cause: error })
+  }
+}
+
+/** The errors that an outage of the consumer or its database can cause. */
+const OUTAGE_CODES: ReadonlySet<Code> = new Set([
+  'HF_CONNECTION_LOST',
+  'HF_CALL_TIMEOUT',
+  'HF_DB_TIMEOUT',
+  'HF_DEADLINE_EXPIRED',
+])
+
+/**
+ * Returns true if the consumer itself responds and is healthy. A host responds to this request as
+ * it does to `/readyz`.
+ */
+async function probeHealth(
+  serviceContext: ServiceContext,
+  { target }: PushRequest,
+): Promise<boolean> {
+  const { network, random, timers } = serviceContext.world
+  const timed = withDeadline(
+    timers,
+    PROBE_TIMEOUT_MS,
+    () => new Error('the health probe timed out'),
+  )
+  try {
+    // The probe uses the delivery path so that a gateway routes it the same way, and GET so that it
+    // has no side effects.
+    const response = await network.send(pickOrigin(serviceContext.resolve(target), random), {
+      callee: target,
+      method: 'GET',
+      path: EVENTS_PATH,
+      headers: { [header.caller]: serviceContext.service.name },
+      body: undefined,
+      signal: timed.signal,
+      responseBytesMax: RESPONSE_BYTES_MAX,
+    })
+    // An instance that denies the probe says nothing about its health.
+    return response.status < GATEWAY_STATUS_MIN && response.status !== 403
+  } catch {
+    return false
+  } finally {
+    timed.release()
+  }
+}
+
+async function post(serviceContext: ServiceContext, push: PushRequest): Promise<void> {
+  const { target, message, description, timeoutMs } = push
+  const createTimeoutError = (): HoldfastError =>
+    new HoldfastError('HF_CALL_TIMEOUT', {
+      edge: message.edge,
+      detail: `${target} did not acknowledge ${description} within ${timeoutMs} ms`,
+    })
+  const origin = pickOrigin(serviceContext.resolve(target), serviceContext.world.random)
+  const timed = withDeadline(serviceContext.world.timers, timeoutMs, createTimeoutError)
+  try {
+    const request = buildRequest(serviceContext.service.name, push, timed.signal)
+    const response = await serviceContext.world.network.send(origin, request)
+    if (response.status < 200 || response.status > 299)
+      throw responseToError(message, target, response)
+  } catch (error) {
+    if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) serviceContext.unreachable?.(target)
+    throw timed.signal.aborted ? createTimeoutError() : error
+  } finally {
+    timed.release()
+  }
+}
+
+/** Any instance can receive the delivery, because all instances share one database. */
+function pickOrigin(origins: string | readonly string[], random: Random): string {
+  if (typeof origins === 'string') return origins
+  return origins[randomInteger(random, origins.length)] ?? ''
+}
+
+function buildRequest(
+  caller: string,
+  { target, message, headers, body, timeoutMs }: PushRequest,
+  signal: AbortSignal,
+): OutgoingRequest {
+  return {
+    callee: target,
+    method: 'POST',
+    path: EVENTS_PATH,
+    headers: {
+      ...headers,
+      [header.traceparent]: message.traceparent,
+      [header.deadline]: String(timeoutMs),
+      [header.caller]: caller,
+      [header.attempt]: String(message.attempt),
+    },
+    body,
+    signal,
+    responseBytesMax: RESPONSE_BYTES_MAX,
+  }
+}
+
+/** Converts a response from `target` that is not an acknowledgment into an error. */
+export function responseToError(
+  message: Pick<Message, 'edge'>,
+  target: string,
+  response: WireResponse,
+): HoldfastError {
+  const problem = readProblem(response)
+  const { kind, retryAfterMs } = classifyResponse(response.status, response.headers)
+  return new HoldfastError(problem?.code ?? fallbackErrorCode(response.status, kind), {
+    edge: message.edge,
+    detail:
+      problem?.detail ??
+      `${target} responded with status ${response.status} and no problem details`,
+    effect: problem?.effect ?? 'unknown',
+    ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+  })
+}
+
+/** A status of 502 or above may come from a gateway that received no response from the consumer. */
+const GATEWAY_STATUS_MIN = 502
+
+/**
+ * Returns the error code for a response that has none. `errorClass` is how a call would classify
+ * the response.
+ */
+function fallbackErrorCode(status: number, errorClass: ErrorClass): Code {
+  // A service mesh or a proxy denies the producer, which is not the fault of this event.
+  if (status === 403) return 'HF_CALLER_DENIED'
+  if (errorClass === 'busy' || errorClass === 'throttled' || errorClass === 'unavailable')
+    return 'HF_CALL_REJECTED'
+  return status >= GATEWAY_STATUS_MIN ? 'HF_CONNECTION_LOST' : 'HF_EVENT_UNDELIVERED'
+}

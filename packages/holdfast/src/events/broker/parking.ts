@@ -1,0 +1,137 @@
+/**
+ * Parks events that a consumer failed to handle: stores them in the consumer's own outbox, under
+ * the edge on which they arrived, so that they can be retried. The producer has already deleted its
+ * copy if the broker acknowledged the event.
+ *
+ * Failed events therefore use the same table and the same commands, regardless of the transport.
+ * The consumer's relay delivers parked rows to the consumer itself.
+ *
+ * Invariants:
+ *   K1. A key is blocked while it has a parked row, unless that row is a skipped dead letter.
+ *   K2. Parking is idempotent.
+ *   K3. At most PARKED_MAX rows are parked per queue, with or without a key, not counting skipped
+ *       dead letters. At that limit the queue stops, and the broker's limit and the producer's
+ *       backlog apply backpressure.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import type { Envelope } from '../envelope/envelope.ts'
+import { inEventContext } from '../envelope/event-context.ts'
+import {
+  type OutboxHeaders,
+  buildSizeHeader,
+  type Partition,
+} from '../../execution/outbox/index.ts'
+import { decideRetry } from '../relay/retry-policy.ts'
+
+/** The maximum number of parked rows per queue. */
+const PARKED_MAX = 10_000
+
+/** The parked messages of one queue. */
+export class Parking {
+  readonly #serviceContext: ServiceContext
+  readonly #queue: Partition
+  readonly #nonBlockingTypes: readonly string[]
+
+  /**
+   * `skips` lists the event types, such as `orders.placed`, whose dead letters do not block their
+   * key.
+   */
+  constructor(serviceContext: ServiceContext, queue: Partition, skips: readonly string[]) {
+    this.#serviceContext = serviceContext
+    this.#queue = queue
+    this.#nonBlockingTypes = skips
+  }
+
+  /**
+   * Returns the given keys that are blocked.
+   *
+   * @throws HF_OUTBOX_FULL (effect none) if the queue has reached its limit of parked rows.
+   */
+  async findBlockedKeys(keys: readonly string[]): Promise<readonly string[]> {
+    const { edge, partition } = this.#queue
+    const { rows } = await this.#serviceContext.database.query<{ keys: string[]; parked: number }>(
+      SELECT_BLOCKED_KEYS,
+      [edge, partition, [...new Set(keys)], this.#nonBlockingTypes],
+    )
+    const { keys: blocked = [], parked = 0 } = rows[0] ?? {}
+    if (parked < PARKED_MAX) return blocked
+    throw new HoldfastError('HF_OUTBOX_FULL', {
+      edge,
+      detail: `${parked} events are parked in this partition, the limit is ${PARKED_MAX}`,
+      fix: 'Redrive or skip the dead letters of this edge. Run `holdfast dead-letters list` to see them.',
+      retryAfterMs: 10_000,
+    })
+  }
+
+  /**
+   * Parks a message. Without a `failure`, the message is only waiting behind a parked message with
+   * the same key.
+   */
+  async park(envelope: Envelope, failure: HoldfastError | undefined): Promise<void> {
+    const { edge, partition } = this.#queue
+    const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope
+    const payloadJson = JSON.stringify(payload)
+    const headers: OutboxHeaders = {
+      event,
+      time,
+      traceparent,
+      ...(ageFrom === undefined ? {} : { since: ageFrom }),
+      ...(hlc === undefined ? {} : { hlc }),
+      ...(envelope.principal === undefined ? {} : { principal: envelope.principal }),
+      ...(version === undefined ? {} : { version }),
+      ...(envelope.streamPosition === undefined ? {} : { streamPosition: envelope.streamPosition }),
+      ...buildSizeHeader(payloadJson),
+    }
+    const decision = failure && decideRetry(failure, 0, this.#serviceContext.world.random)
+    await this.#serviceContext.database.query(PARK, [
+      edge,
+      partition,
+      id,
+      key,
+      payloadJson,
+      JSON.stringify(headers),
+      decision === undefined || decision.kind === 'unreachable' ? 0 : decision.attempts,
+      decision?.error ?? null,
+      decision?.kind === 'retry' ? decision.delayMs : null,
+    ])
+    if (decision !== undefined)
+      inEventContext(traceparent, edge, () => this.#reportFailure(envelope, decision))
+    this.#serviceContext.wake()
+  }
+
+  #reportFailure({ id, key, event }: Envelope, decision: ReturnType<typeof decideRetry>): void {
+    this.#serviceContext.onTelemetry({
+      type: 'event.delivery_failed',
+      service: this.#serviceContext.service.name,
+      edge: this.#queue.edge,
+      event,
+      id,
+      key,
+      attempts: 'attempts' in decision ? decision.attempts : 0,
+      retryInMs: decision.kind === 'retry' ? decision.delayMs : undefined,
+      error: decision.error,
+    })
+  }
+}
+
+const SELECT_BLOCKED_KEYS = `
+  select
+    coalesce(array_agg(distinct key) filter (where key <> '' and key = any($3::text[])), '{}') as keys,
+    count(*)::int as parked
+  from (
+    select key from hf.outbox
+    where edge = $1 and partition = $2
+      and (due_at is distinct from 'infinity' or headers ->> 'event' <> all($4::text[]))
+    limit ${PARKED_MAX}) as parked`
+
+/**
+ * If the event is already parked, locking its row makes this commit wait until that row is
+ * replicated (I4 in `execution/inbox.ts`).
+ */
+const PARK = `
+  insert into hf.outbox (edge, partition, id, key, payload, headers, attempts, last_error, due_at)
+  select $1, $2, $3, $4, $5::jsonb, $6::jsonb, $7, $8,
+    case when $8::text is null then null when $9::float8 is null then 'infinity'
+      else clock_timestamp() + $9 * interval '1 millisecond' end
+  where not exists (select 1 from hf.outbox where edge = $1 and partition = $2 and id = $3 for key share)`

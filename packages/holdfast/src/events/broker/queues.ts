@@ -1,0 +1,79 @@
+/**
+ * The minimal interface that an adapter for a message broker implements.
+ *
+ * Each queue holds one partition of one edge. Ordering, poison messages and consumer
+ * acknowledgments are handled above this interface, in the same way for all brokers, which keeps
+ * adapters small.
+ *
+ * Invariants of every adapter (test/conformance):
+ *   M1. `put` resolves only after the broker has stored the message.
+ *   M2. The messages of a queue are taken in the order in which they were stored, each only after
+ *       the previous one was acknowledged.
+ *   M3. A message that was taken but not acknowledged is redelivered.
+ */
+import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
+import type { Partition } from '../../execution/outbox/index.ts'
+
+/** One entry in a queue, containing a single event or a batch of events. */
+export interface BrokerMessage {
+  /**
+   * The deduplication ID. The broker may drop a second message with the same ID, but is not
+   * required to.
+   */
+  readonly id: string
+  /** The media type of `body`. */
+  readonly type: string
+  readonly body: Uint8Array
+  /** The address for the consumer's response. It is absent if the sender does not wait for one. */
+  readonly replyTo?: string
+}
+
+/** A broker message that a consumer has taken from its queue. */
+export interface ReceivedMessage extends Omit<BrokerMessage, 'id'> {
+  /** The number of times that the message was taken before. */
+  readonly redeliveries: number
+  /**
+   * Signals that processing continues, so that the broker does not redeliver the message. It must
+   * be cheap.
+   */
+  keepAlive(): void
+  /** Removes the message from its queue, and resolves once the broker has recorded that. */
+  ack(): Promise<void>
+  /** Returns the message to its position in the queue, to be redelivered after `delayMs`. */
+  nack(delayMs: number): void
+}
+
+/** The queues of one message broker. */
+export interface Queues {
+  readonly guarantees: BrokerGuarantees
+  /**
+   * False once the servers are known to lose acknowledged messages. Every edge is then acknowledged
+   * end to end, regardless of its `ack` option.
+   *
+   * @defaultValue true
+   */
+  readonly isTrusted?: boolean
+  /**
+   * Connects, and creates or verifies the queues of these edges.
+   *
+   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED (effect none)
+   */
+  open(edges: readonly EventEdge[]): Promise<void>
+  /**
+   * Appends a message to a queue.
+   *
+   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_FULL, HF_BODY_TOO_LARGE
+   */
+  put(queue: Partition, message: BrokerMessage, timeoutMs: number): Promise<void>
+  /**
+   * Returns the next message, or `undefined` if none arrives within `waitMs` or the signal aborts.
+   */
+  take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined>
+  /**
+   * Returns this process's reply address, and calls `onReply` for each reply that arrives there.
+   */
+  listen(onReply: (correlationId: string, body: Uint8Array) => void): string
+  /** Sends a reply to `<address>.<correlationId>`. The reply may be lost. */
+  reply(replyTo: string, body: Uint8Array): void
+  close(): Promise<void>
+}

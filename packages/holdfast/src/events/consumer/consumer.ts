@@ -1,0 +1,534 @@
+/**
+ * The consumer's end of an event edge: receives one or more events of one edge, runs their
+ * handlers, and acknowledges the delivery.
+ *
+ * Invariants:
+ *   C1. The response is 204 only after the effect has been committed, by this delivery or an
+ *       earlier one.
+ *   C2. The effect is committed once per message and edge, while the inbox row is retained.
+ *   C3. `prepare` runs outside any transaction and is skipped if the message was already consumed.
+ *   C4. Each handler invocation has its own transaction. If one fails, the delivery fails, although
+ *       other events in it may be committed. The sender then delivers them one at a time, and C2
+ *       drops the duplicates.
+ *   C5. Any error from the handler rolls back its transaction and is reported as HF_HANDLER_FAILED,
+ *       a database error (HF_DB_*) or HF_DEPENDENCY_UNAVAILABLE. An error that a dependency
+ *       returned to `prepare` is never passed on as this service's own.
+ *   C6. The consumer responds at the sender's deadline even if work is still pending. Otherwise,
+ *       hung deliveries would eventually occupy all of the service's concurrency slots.
+ *   C7. No event of a delivery is processed unless the caller may deliver all of them.
+ */
+import { Deadline, getHybridClock, formatHlc } from '../../base/time/index.ts'
+import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { receivePrincipal } from '../../execution/auth/index.ts'
+import { describeIssues, type Principal, type Subscription } from '../../model/index.ts'
+import {
+  childTrace,
+  runInContext,
+  parseTraceparent,
+  type Trace,
+  type OperationContext,
+} from '../../telemetry/index.ts'
+import {
+  type Claim,
+  executeEventHandler,
+  openHandlerScope,
+  findStoredResponse,
+  copyForAttempt,
+} from '../../execution/index.ts'
+import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { type IncomingRequest, type WireResponse, withDeadline } from '../../base/world/index.ts'
+import {
+  AccessControl,
+  type CallFactory,
+  createServiceCallFactory,
+  problemReply,
+  header,
+  readDeadlineMs,
+  createPrepareContext,
+  publicClientId,
+  EVENTS_PATH,
+} from '../../rpc/index.ts'
+import { applyDelivered, withCatchUp } from '../../features/event-sourcing/followers/index.ts'
+import { validate } from '../../model/serialization/index.ts'
+import type { Placement, ServiceContext } from '../../execution/context/index.ts'
+import type { OutboxChange } from '../../execution/outbox/index.ts'
+import {
+  EVENT_MEDIA_TYPE,
+  BATCH_MEDIA_TYPE,
+  type Envelope,
+  readBinary,
+  readEnvelope,
+  readEnvelopes,
+} from '../envelope/envelope.ts'
+import { checkEventAge } from '../envelope/retention.ts'
+import { isBinaryMode } from '../envelope/binary-mode.ts'
+import { runInKeyOrder } from './key-order.ts'
+import { startProcessSpans, type TracedEvent } from './process-span.ts'
+import { upcastPayload } from '../envelope/upcast.ts'
+
+/** Larger data should be stored elsewhere, with a reference in the event. */
+const BODY_BYTES_MAX = 1_048_576
+
+/** The response header that tells the sender that the delivery was a duplicate. */
+const DUPLICATE = 'holdfast-duplicate'
+
+/** The state of one accepted delivery. */
+interface DeliveryContext {
+  readonly serviceContext: ServiceContext
+  readonly deadline: Deadline
+  readonly signal: AbortSignal
+  readonly dependencies: CallFactory
+  /** The context of the first event that failed, in which the failure is reported. */
+  failed?: OperationContext
+}
+
+/** A validated event of a delivery, ready for its handler. */
+interface ReceivedEvent extends TracedEvent {
+  readonly subscription: Subscription
+  /** The payload as parsed by the subscriber's schema. */
+  readonly event: unknown
+  readonly context: OperationContext
+  /** Present in a sharded service. */
+  readonly placement: Placement | undefined
+}
+
+/** Handles one delivery and returns its response. It never rejects. */
+export async function receive(
+  serviceContext: ServiceContext,
+  request: IncomingRequest,
+  dependencies: CallFactory = createServiceCallFactory(serviceContext),
+  accessControl: AccessControl = new AccessControl(serviceContext),
+): Promise<WireResponse> {
+  const { clock, random } = serviceContext.world
+  const parent = parseTraceparent(request.headers[header.traceparent])
+  const trace = childTrace(random, parent)
+  let operation = EVENTS_PATH
+  let accepted: DeliveryContext | undefined
+  try {
+    const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
+    const delivery = { serviceContext, deadline, signal: request.signal, dependencies }
+    accepted = delivery
+    const sent = await readRequest(delivery, request)
+    accessControl.assertMayDeliver(request, sent)
+    const envelopes = deduplicate(sent)
+    if (envelopes[0] !== undefined) operation = operationNameOf(serviceContext, envelopes[0])
+    const traceOf = ({ traceparent }: Envelope): Trace =>
+      envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
+    const receivedEvents = await Promise.all(
+      envelopes.map((each) =>
+        parseReceivedEvent(
+          delivery,
+          each,
+          traceOf(each),
+          envelopes.length === 1 ? parent : undefined,
+        ),
+      ),
+    )
+    let duplicates = 0
+    await runInKeyOrder(receivedEvents, async (group) => {
+      const count = await consumeAndReport(delivery, group)
+      duplicates += count
+    })
+    return buildAckResponse(duplicates === receivedEvents.length)
+  } catch (error) {
+    const context = accepted?.failed ?? { operation, trace, deadline: undefined }
+    return runInContext(context, () => buildErrorResponse(serviceContext, error, context))
+  }
+}
+
+async function parseReceivedEvent(
+  { serviceContext, deadline }: DeliveryContext,
+  envelope: Envelope,
+  trace: Trace,
+  parent: Trace | undefined,
+): Promise<ReceivedEvent> {
+  const subscription = findSubscription(serviceContext, envelope)
+  checkEventAge(serviceContext, envelope)
+  const event = await validatePayload(envelope, subscription)
+  const operation = operationNameOf(serviceContext, envelope)
+  // A payload can contain bad input from a public client, which must not open a circuit breaker for
+  // everyone. Breakers therefore count each subscription as one public client. Counting each event
+  // or ordering key as a client would not help, because one client can create any number of them.
+  const client = { id: publicClientId(operation), hasShortDeadline: false }
+  const principal = await validatePrincipal(serviceContext, envelope, subscription)
+  const { shardBy } = subscription
+  return {
+    placement:
+      shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event),
+    envelope,
+    subscription,
+    event,
+    parent,
+    context: { trace, deadline, client, principal, operation, caller: subscription.event.contract },
+  }
+}
+
+/** Returns the event's principal, if it has one and this service's contract declares one. */
+async function validatePrincipal(
+  { service, system }: ServiceContext,
+  { event, principal }: Envelope,
+  { event: { contract: producer } }: Subscription,
+): Promise<Principal | undefined> {
+  const schema = service.contract['~contract'].principal
+  if (schema === undefined || principal === undefined) return undefined
+  if (system.external.some(({ name }) => name === producer)) {
+    throw new HoldfastError('HF_EVENT_INVALID', {
+      detail: `${event}: it has a principal, but an external producer cannot act for a user`,
+      fix: 'Send the event without the attribute `holdfastprincipal`.',
+    })
+  }
+  const parsed = await receivePrincipal(schema, principal)
+  if ('principal' in parsed) return parsed.principal
+  throw new HoldfastError('HF_EVENT_INVALID', {
+    detail: `${event}: its principal is invalid: ${parsed.problem}`,
+  })
+}
+
+/**
+ * Runs one handler invocation, reports its events to telemetry, and returns how many were
+ * duplicates.
+ */
+async function consumeAndReport(
+  delivery: DeliveryContext,
+  group: readonly ReceivedEvent[],
+): Promise<number> {
+  const { serviceContext } = delivery
+  const startedMs = serviceContext.world.clock.monotonicMs()
+  const spans = startProcessSpans(serviceContext.tracer, group)
+  const receivedEvents = group.map((each, index) => {
+    const trace = spans[index]
+    return trace === undefined ? each : { ...each, context: { ...each.context, trace } }
+  })
+  const [first] = receivedEvents
+  assert(first !== undefined, 'a handler must receive at least one event')
+  // Only the prepare phase and the handler act for a user.
+  const shared = { ...first.context, principal: undefined }
+  let newEvents: ReadonlySet<string>
+  try {
+    newEvents = await runInContext(shared, () => consume(route(delivery, first), receivedEvents))
+  } catch (error) {
+    delivery.failed ??= shared
+    for (const span of spans) span?.end(toFailure(error).code)
+    throw error
+  }
+  for (const [index, { envelope, context }] of receivedEvents.entries()) {
+    spans[index]?.end(undefined, { 'holdfast.duplicate': !newEvents.has(envelope.id) })
+    serviceContext.onTelemetry({
+      type: 'event.consumed',
+      service: serviceContext.service.name,
+      edge: envelope.edge,
+      event: envelope.event,
+      id: envelope.id,
+      duplicate: !newEvents.has(envelope.id),
+      durationMs: serviceContext.world.clock.monotonicMs() - startedMs,
+      traceId: context.trace.traceId,
+    })
+  }
+  return receivedEvents.filter(({ envelope }) => !newEvents.has(envelope.id)).length
+}
+
+/** Returns the delivery as it runs on the event's bucket. */
+function route(delivery: DeliveryContext, { placement }: ReceivedEvent): DeliveryContext {
+  const serviceContext = placement && delivery.serviceContext.shards?.contextFor(placement)
+  return serviceContext === undefined ? delivery : { ...delivery, serviceContext }
+}
+
+async function readRequest(
+  delivery: DeliveryContext,
+  request: IncomingRequest,
+): Promise<readonly Envelope[]> {
+  const body = (): Uint8Array | Promise<Uint8Array> => {
+    const bytes = request.readBody(BODY_BYTES_MAX)
+    return bytes instanceof Promise
+      ? awaitUntilDeadline(delivery, bytes, 'the request body was received')
+      : bytes
+  }
+  if (isBinaryMode(request.headers)) return [readBinary(request.headers, await body())]
+  const type = request.headers[header.contentType] ?? 'absent'
+  const kind = type.split(';', 1)[0]?.trim().toLowerCase()
+  if (kind === EVENT_MEDIA_TYPE) return [readEnvelope(await body())]
+  if (kind === BATCH_MEDIA_TYPE) return readEnvelopes(await body())
+  throw new HoldfastError('HF_REQUEST_MALFORMED', {
+    detail: `the content type is ${type.slice(0, 80)}, not ${EVENT_MEDIA_TYPE} or ${BATCH_MEDIA_TYPE}`,
+    fix: `Send one CloudEvent 1.0 with \`content-type: ${EVENT_MEDIA_TYPE}\`.`,
+  })
+}
+
+/** Keeps the first event with each ID, so that a batch handler never sees an event twice. */
+function deduplicate(envelopes: readonly Envelope[]): readonly Envelope[] {
+  const ids = new Set<string>()
+  return envelopes.filter(({ id }) => !ids.has(id) && ids.add(id))
+}
+
+/**
+ * @throws HF_EVENT_NO_SUBSCRIPTION (effect none) if the edge does not target this service or does
+ *   not carry the event.
+ */
+function findSubscription(serviceContext: ServiceContext, { edge, event }: Envelope): Subscription {
+  const known = serviceContext.system.eventEdges.find(
+    ({ name, target }) => name === edge && target === serviceContext.service.name,
+  )
+  const found = serviceContext.service.subscriptions.find(
+    (each) => `${each.event.contract}.${each.event.name}` === event,
+  )
+  if (known !== undefined && found?.event.contract === known.source) return found
+  throw new HoldfastError('HF_EVENT_NO_SUBSCRIPTION', {
+    detail: `${serviceContext.service.name} has no subscription to ${event} over ${edge}`,
+  })
+}
+
+/** Consumes the events and returns the IDs of those that were not duplicates. */
+async function consume(
+  delivery: DeliveryContext,
+  receivedEvents: readonly ReceivedEvent[],
+): Promise<ReadonlySet<string>> {
+  const { serviceContext, deadline } = delivery
+  const [first] = receivedEvents
+  assert(first !== undefined, 'a delivery must contain at least one message')
+  const scope = `event:${first.envelope.edge}`
+  const { prepare } = first.subscription.handler
+  const claim = { scope, id: first.envelope.id }
+  if (
+    prepare !== undefined &&
+    (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
+  )
+    return new Set()
+  const prepared = await runInContext(first.context, () => runPrepare(delivery, first, claim))
+  if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
+  const ids = receivedEvents.map(({ envelope }) => envelope.id)
+  const transact = (): Promise<ReadonlySet<string>> =>
+    executeEventHandler(
+      serviceContext,
+      { scope, ids, timeoutMs: deadline.remainingMs() },
+      (tx, newIds) => {
+        const newEvents = receivedEvents.filter(({ envelope }) => newIds.has(envelope.id))
+        return runHandler(serviceContext, tx, newEvents, prepared)
+      },
+    )
+  return first.subscription.follower === undefined ? transact() : withCatchUp(delivery, transact)
+}
+
+/** Calls the handler once: with the only event, or with all of them for a batch subscription. */
+async function runHandler(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  receivedEvents: readonly ReceivedEvent[],
+  prepared: unknown,
+): Promise<readonly OutboxChange[]> {
+  const [first] = receivedEvents
+  assert(first !== undefined, 'a handler must receive at least one event')
+  const { handler, maxBatchSize } = first.subscription
+  const events = receivedEvents.map(({ event, envelope: { id, hlc }, context }) => ({
+    principal: context.principal,
+    event: copyForAttempt(event),
+    id,
+    hlc: hlc ?? formatHlc(getHybridClock(serviceContext.world.clock).tick()),
+  }))
+  const received =
+    maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
+  // The events of a batch belong to different users, so the batch as a whole acts for none.
+  const principal = maxBatchSize === undefined ? first.context.principal : undefined
+  return runInContext({ ...first.context, principal }, async () => {
+    const scope = openHandlerScope(serviceContext, tx)
+    const follower = serviceContext.service.followers.find(
+      ({ name }) => name === first.subscription.follower,
+    )
+    if (follower !== undefined)
+      await applyDelivered({ serviceContext, follower }, tx, first.envelope)
+    // The cast is safe because the handler was declared for this payload, contract and database.
+    await handler.run({ ...scope.context, ...received } as never)
+    if (first.subscription.isAwaitedBySaga === true)
+      await signalSagas(serviceContext, tx, receivedEvents)
+    return scope.collect()
+  })
+}
+
+/** Stores the events for the sagas that wait for them. */
+async function signalSagas(
+  { sagas }: ServiceContext,
+  tx: Transaction,
+  receivedEvents: readonly ReceivedEvent[],
+): Promise<void> {
+  assert(sagas !== undefined, 'a service with sagas runs in a host')
+  for (const { subscription, event, envelope, context } of receivedEvents) {
+    const { id: eventId, version = 1, payload = null } = envelope
+    await sagas.signal(tx, {
+      declared: subscription.event,
+      parsed: event,
+      tenant: context.principal?.tenant,
+      eventId,
+      version,
+      payload,
+    })
+  }
+}
+
+async function validatePayload(
+  envelope: Envelope,
+  { event: declared }: Subscription,
+): Promise<unknown> {
+  const { event } = envelope
+  const result = await upcastAndValidate(envelope, declared)
+  if (result.issues === undefined) return result.value
+  throw new HoldfastError('HF_EVENT_INVALID', {
+    detail: `${event}: ${describeIssues(result.issues)}`,
+  })
+}
+
+/**
+ * Upcasts and validates the payload. If an upcaster throws, that is reported as an invalid event
+ * and not as a handler failure.
+ */
+async function upcastAndValidate(
+  envelope: Envelope,
+  declared: Subscription['event'],
+): Promise<Awaited<ReturnType<typeof validate>>> {
+  try {
+    return await validate(declared.payload, upcastPayload(envelope, declared))
+  } catch (cause) {
+    if (isHoldfastError(cause)) throw cause
+    const kind = cause instanceof Error ? cause.name : typeof cause
+    throw new HoldfastError('HF_EVENT_INVALID', {
+      detail: `${envelope.event}: its upcaster threw ${kind}`,
+      cause,
+    })
+  }
+}
+
+/**
+ * Runs the handler's `prepare` phase before the transaction. A failure there counts as a failure of
+ * the handler.
+ */
+async function runPrepare(
+  delivery: DeliveryContext,
+  { envelope, subscription, event }: ReceivedEvent,
+  claim: Claim,
+): Promise<unknown> {
+  const { serviceContext, deadline, dependencies } = delivery
+  const { prepare } = subscription.handler
+  if (prepare === undefined) return undefined
+  const timed = withDeadline(
+    serviceContext.world.timers,
+    deadline.remainingMs(),
+    () => createDeadlineError(envelope),
+    delivery.signal,
+  )
+  try {
+    // The cast below is safe because the handler was declared for this event's payload.
+    const call = dependencies.bind(timed, undefined, claim)
+    const preparing = prepare(
+      createPrepareContext({ event, id: envelope.id }, call, timed, delivery) as never,
+    )
+    return await awaitUntilDeadline(
+      delivery,
+      preparing,
+      `the prepare phase for ${envelope.event} finished`,
+    )
+  } catch (cause) {
+    throw isDependencyUnavailable(cause) ? createDependencyError(cause) : createHandlerError(cause)
+  } finally {
+    timed.release()
+  }
+}
+
+/**
+ * Returns true if a dependency was unreachable, too slow or unavailable, which does not indicate a
+ * bad message.
+ */
+function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
+  if (!isHoldfastError(cause)) return false
+  // A denial ends when the dependency is deployed with the edge.
+  if (cause.code === 'HF_CALLER_DENIED') return true
+  const { status } = catalog[cause.code]
+  return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
+}
+
+function createDependencyError(cause: HoldfastError): HoldfastError {
+  const { retryAfterMs, message, effect } = cause
+  return new HoldfastError('HF_DEPENDENCY_UNAVAILABLE', {
+    detail: message,
+    effect,
+    cause,
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+  })
+}
+
+/** Waits for `work` until the sender's deadline. */
+async function awaitUntilDeadline<T>(
+  { serviceContext, deadline }: DeliveryContext,
+  work: Promise<T> | T,
+  step: string,
+): Promise<T> {
+  const { promise: expired, reject } = Promise.withResolvers<never>()
+  const detail = `the sender's deadline passed before ${step}`
+  const cancel = serviceContext.world.timers.after(deadline.remainingMs(), () =>
+    reject(new HoldfastError('HF_DEADLINE_EXPIRED', { detail })),
+  )
+  try {
+    return await Promise.race([expired, work])
+  } finally {
+    cancel()
+  }
+}
+
+function createDeadlineError({ edge, event }: Envelope): HoldfastError {
+  return new HoldfastError('HF_DEADLINE_EXPIRED', {
+    edge,
+    detail: `the sender's deadline passed before ${event} could be committed`,
+  })
+}
+
+function createHandlerError(cause: unknown): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: cause instanceof Error ? cause.name : `it threw a ${typeof cause}`,
+    cause,
+  })
+}
+
+function toFailure(error: unknown): HoldfastError {
+  return isHoldfastError(error) ? error : (findDatabaseError(error) ?? createHandlerError(error))
+}
+
+function buildAckResponse(isDuplicate: boolean): WireResponse {
+  const headers = isDuplicate ? { [DUPLICATE]: 'true' } : {}
+  return { status: 204, headers, body: new Uint8Array() }
+}
+
+/** Builds the response to a failed delivery. Server errors are also reported to telemetry. */
+function buildErrorResponse(
+  serviceContext: ServiceContext,
+  error: unknown,
+  { operation, trace }: { readonly operation: string; readonly trace: Trace },
+): WireResponse {
+  const failure = toFailure(error)
+  if (catalog[failure.code].status >= 500) {
+    serviceContext.onTelemetry({
+      type: 'error',
+      service: serviceContext.service.name,
+      operation,
+      code: failure.code,
+      error,
+      traceId: trace.traceId,
+    })
+  }
+  const { status, headers, body } = problemReply(failure, trace.traceId, {
+    kind: errorKindOf(failure),
+  })
+  return { status, headers, body }
+}
+
+/**
+ * Returns the class name of the thrown error, or the SQLSTATE, so that an operator can tell causes
+ * apart.
+ */
+function errorKindOf({ code, detail, data }: HoldfastError): string | undefined {
+  const sqlState: unknown = Reflect.get(Object(data), 'sqlState')
+  const kind = code === 'HF_HANDLER_FAILED' ? detail : sqlState
+  // Only a plain identifier is sent. Any other text could contain private data.
+  return typeof kind === 'string' && /^\w{1,64}$/.test(kind) ? kind : undefined
+}
+
+/** Returns the operation name for telemetry, such as `inventory<orders.placed`. */
+function operationNameOf({ service }: ServiceContext, { event }: Envelope): string {
+  return `${service.name}<${event}`
+}

@@ -1,0 +1,79 @@
+/**
+ * Finds and discards orphaned events, which are addressed to a subscriber that the system no longer
+ * has.
+ *
+ * When a service is renamed or unsubscribes, existing outbox rows keep the old edge name. The relay
+ * only knows the current edges, so without this check those rows would never be sent or noticed.
+ *
+ * Invariants:
+ *   Z1. Orphaned events are left alone until an operator decides, because processes of the previous
+ *       release still deliver them during a rolling deploy.
+ *   Z2. The check costs one index lookup per edge, plus a count of at most COUNT_MAX rows per
+ *       unknown edge.
+ */
+import type { System } from '../../model/index.ts'
+import { type Database, queryWithRelaySettings } from '../../db/index.ts'
+import { type Decision, buildAuditInsert } from './dead-letters.ts'
+
+/** The pending events of an edge that the system no longer has. */
+export interface OrphanedEvents {
+  /** The former edge name, such as `orders>inventory`. */
+  readonly edge: string
+  /** The number of events, capped at 1,000,000. */
+  readonly events: number
+  /** The age of the oldest event, in milliseconds. */
+  readonly oldestMs: number
+}
+
+const COUNT_MAX = 1_000_000
+
+/**
+ * Returns a service's orphaned events by edge. An edge is omitted until its oldest event is a
+ * minute old, because another release may still deliver it.
+ */
+export async function findOrphanedEvents(
+  database: Database,
+  { eventEdges }: Pick<System, 'eventEdges'>,
+): Promise<readonly OrphanedEvents[]> {
+  const params = [eventEdges.map(({ name }) => name)]
+  const [found] = await queryWithRelaySettings(database, [{ text: SELECT_ORPHANED, params }])
+  // The query determines the row type.
+  return (found?.rows ?? []) as readonly OrphanedEvents[]
+}
+
+const SELECT_ORPHANED = `
+  with recursive found as (
+    select min(edge) as edge from hf.outbox
+    union all
+    select (select min(edge) from hf.outbox where edge > found.edge) from found where edge is not null)
+  select edge, events, "oldestMs" from found cross join lateral (
+    select count(*)::int as events,
+      (extract(epoch from clock_timestamp() - min(created_at)) * 1000)::float8 as "oldestMs"
+    from (select created_at from hf.outbox where outbox.edge = found.edge limit ${COUNT_MAX}) as each) as waiting
+  where edge <> all($1::text[]) and "oldestMs" > 60000`
+
+/** The maximum number of events that one statement discards. */
+const PURGE_BATCH_SIZE = 10_000
+
+/**
+ * Discards the pending events of one edge, except the types in `retainedTypes` (such as
+ * `orders.placed`), and returns how many there were. Each is recorded like a skipped dead letter.
+ */
+export async function purgeOrphanedEvents(
+  database: Database,
+  edge: string,
+  { by, reason }: Decision,
+  retainedTypes: readonly string[] = [],
+): Promise<number> {
+  const { rowCount } = await database.query(PURGE, [edge, 'skip', by, reason, retainedTypes])
+  if (rowCount < PURGE_BATCH_SIZE) return rowCount
+  return rowCount + (await purgeOrphanedEvents(database, edge, { by, reason }, retainedTypes))
+}
+
+const PURGE = `
+  with letter as (
+    delete from hf.outbox where ctid = any(array(
+      select ctid from hf.outbox where edge = $1 and coalesce(headers ->> 'event', '') <> all($5::text[])
+      limit ${PURGE_BATCH_SIZE}))
+    returning bucket, edge, id, key, headers, payload)
+  ${buildAuditInsert('letter', ['$2', '$3', '$4'])}`

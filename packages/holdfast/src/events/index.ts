@@ -1,0 +1,37 @@
+/**
+ * Event delivery between services.
+ *
+ * The `relay` reads the outbox and sends each event, in an `envelope`, through a `broker` to the
+ * `consumer`. Events that keep failing become `dead-letters`.
+ */
+export type { Broker, BrokerFactory } from './broker/broker.ts'
+export { httpPush } from './broker/http-push.ts'
+export { createQueuedBroker } from './broker/queued-broker.ts'
+export type { BrokerMessage, Queues, ReceivedMessage } from './broker/queues.ts'
+export { receive } from './consumer/consumer.ts'
+export {
+  listBlockingEvents,
+  listDeadLetterCauses,
+  listDecisions,
+  type DeadLetterFilter,
+  type DeadLetterDetails,
+  type Decision,
+  listRetryCauses,
+  type FailureCause,
+  listDeadLetters,
+  previewDeadLetters,
+  redrive,
+  getDeadLetterDetails,
+  skip,
+} from './dead-letters/dead-letters.ts'
+export {
+  purgeOrphanedEvents,
+  type OrphanedEvents,
+  findOrphanedEvents,
+} from './dead-letters/orphaned.ts'
+export type { RelayHealth } from './relay/health.ts'
+export { createRelay } from './relay/relay.ts'
+export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
+export { withSendSpans } from './broker/traced-broker.ts'
+export type { Relay } from './relay/relay.ts'
+export { EVENT_MEDIA_TYPE, writeEnvelope } from './envelope/envelope.ts'

@@ -1,0 +1,117 @@
+/**
+ * Periodic maintenance of Holdfast's own tables. It deletes expired rows in small steps, resumes
+ * delivery of leftover parked events, and reports orphaned events.
+ *
+ * Invariants:
+ *   P1. No error stops maintenance. The next round picks up any unfinished work.
+ *   P2. It runs one statement at a time, each on a bounded part of a table, so that it does not
+ *       delay other work.
+ *   P3. A round continues where the previous one ended and never scans a range twice.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { EventEdge } from '../../model/index.ts'
+import { purgeQuotas } from '../../db/index.ts'
+import { purgeCancelable } from '../../execution/outbox/index.ts'
+import { randomInteger, sleep } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
+import { findOrphanedEvents } from '../dead-letters/orphaned.ts'
+
+/**
+ * Rounds run every 10 to 20 minutes. The jitter keeps processes from cleaning up at the same time.
+ */
+const ROUND_INTERVAL_MS_MIN = 600_000
+
+/**
+ * The number of inbox ranges per round (1 GB), which keeps cleanup from dominating the database's
+ * load.
+ */
+const RANGES_PER_ROUND_MAX = 1_000
+
+/** The callbacks that receive the findings of maintenance. */
+export interface MaintenanceOptions {
+  readonly onError: (error: unknown) => void
+  /**
+   * Called for an incoming edge that has parked events. The relay may already be handling that
+   * edge.
+   */
+  readonly onParkedEdge: (edge: EventEdge) => void
+}
+
+/** Runs the maintenance of one service's database. */
+export class Maintenance {
+  readonly #serviceContext: ServiceContext
+  readonly #onError: (error: unknown) => void
+  readonly #onParkedEdge: (edge: EventEdge) => void
+  readonly #shutdown = new AbortController()
+  #running: Promise<void> = Promise.resolve()
+  /** The inbox range that was scanned last. */
+  #lastRange: number | undefined
+
+  constructor(serviceContext: ServiceContext, { onError, onParkedEdge }: MaintenanceOptions) {
+    this.#serviceContext = serviceContext
+    this.#onError = onError
+    this.#onParkedEdge = onParkedEdge
+  }
+
+  /** Starts maintenance. Call it only once. */
+  start(): void {
+    this.#running = this.#run()
+  }
+
+  /** Stops after the current statement. */
+  async stop(): Promise<void> {
+    this.#shutdown.abort()
+    await this.#running
+  }
+
+  async #run(): Promise<void> {
+    const { timers, random } = this.#serviceContext.world
+    while (!this.#shutdown.signal.aborted) {
+      await sleep(
+        timers,
+        ROUND_INTERVAL_MS_MIN * (1 + random.float()),
+        this.#shutdown.signal,
+      ).catch(() => {})
+      if (this.#shutdown.signal.aborted) return
+      await this.#checkLeftoverRows().catch(this.#onError)
+      await this.#purgeExpiredRows().catch(this.#onError)
+    }
+  }
+
+  /** Finds outbox rows that are parked or orphaned. */
+  async #checkLeftoverRows(): Promise<void> {
+    const { database, service, system } = this.#serviceContext
+    const isParked = ({ source, target }: EventEdge): boolean =>
+      target === service.name && source !== target
+    const parked = system.eventEdges.filter(isParked)
+    const eventEdges = system.eventEdges.filter((each) => !isParked(each))
+    for (const { edge, events, oldestMs } of await findOrphanedEvents(database, { eventEdges })) {
+      const own = parked.find(({ name }) => name === edge)
+      if (own !== undefined) {
+        this.#onParkedEdge(own)
+        continue
+      }
+      const summary = `${events} events are pending, the oldest for ${Math.round(oldestMs / 1_000)} s`
+      const detail = `${summary}. Run \`holdfast dead-letters list\` to see how to resolve this`
+      this.#onError(new HoldfastError('HF_EVENT_ORPHANED', { edge, detail }))
+    }
+  }
+
+  async #purgeExpiredRows(): Promise<void> {
+    const { database, service, world } = this.#serviceContext
+    if (service.quota?.scope === 'global') await purgeQuotas(database)
+    for (let count = 0; count < RANGES_PER_ROUND_MAX; count += 1) {
+      if (this.#shutdown.signal.aborted || !(await purgeCancelable(database))) break
+    }
+    const rangeCount = await countInboxRanges(database)
+    for (let count = 0; count < Math.min(rangeCount, RANGES_PER_ROUND_MAX); count += 1) {
+      if (this.#shutdown.signal.aborted) return
+      // The first range is random. Otherwise, short-lived processes would never reach the end of a
+      // large inbox.
+      this.#lastRange =
+        ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
+      await purgeInboxRange(database, service.contract, this.#lastRange)
+    }
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Manages the leases that allow this process to relay outbox partitions.
+ *
+ * Invariants:
+ *   U1. By the database clock, at most one process holds a partition. The holder treats its lease
+ *       as expired earlier than the database does (L2 in `lease.ts`).
+ *   U2. A dispatch never continues under a new lease. It stops when the fencing token changes, even
+ *       if the same process has reacquired the partition.
+ *   U3. A relay that cannot reach a consumer does not prevent other relays from trying. It releases
+ *       the edge during any backoff that is longer than a lease. Backoff delays grow, so an outage
+ *       that affects all relays causes little lease contention.
+ *   U4. A relay that takes over an expired lease stays in crash-recovery mode for
+ *       CRASH_RECOVERY_MS, because a poison message may have crashed the previous holder.
+ */
+import { Deadline } from '../../base/time/index.ts'
+import { createLeaseStore, HeldLeases } from '../../db/leases/index.ts'
+import { uuid } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import type { Partition } from '../../execution/outbox/index.ts'
+
+/**
+ * The lifetime of a lease without renewal, which is also the longest interruption after a relay
+ * crashes.
+ */
+export const LEASE_MS = 5_000
+
+/**
+ * This exceeds the longest retry backoff, so that a failed message is retried while crash recovery
+ * is still active.
+ */
+const CRASH_RECOVERY_MS = 60_000
+
+/** The leases of one relay. */
+export class PartitionLeases {
+  readonly #serviceContext: ServiceContext
+  readonly #leases: HeldLeases
+  #partitions: readonly Partition[]
+  #timeline = 0n
+  #crashRecoveryUntil: Deadline
+
+  constructor(serviceContext: ServiceContext, partitions: readonly Partition[]) {
+    const { clock, random } = serviceContext.world
+    this.#serviceContext = serviceContext
+    this.#partitions = partitions
+    this.#crashRecoveryUntil = Deadline.in(clock, 0)
+    const store = createLeaseStore({
+      database: serviceContext.database,
+      clock,
+      holder: uuid(random, clock.wallMs()),
+      ttlMs: LEASE_MS,
+    })
+    this.#leases = new HeldLeases({
+      store,
+      clock,
+      ttlMs: LEASE_MS,
+      onChange: (name, change) =>
+        serviceContext.onTelemetry({
+          type: 'lease',
+          service: serviceContext.service.name,
+          name,
+          change,
+        }),
+    })
+  }
+
+  /** Adds partitions to acquire, starting with the next renewal. */
+  add(partitions: readonly Partition[]): void {
+    this.#partitions = [...this.#partitions, ...partitions]
+  }
+
+  /** True once a third of the lease time has passed since the last attempt to renew. */
+  get isRenewalDue(): boolean {
+    return this.#leases.nextRenewal.hasPassed()
+  }
+
+  /** Releases the partitions that are not wanted, renews the others and acquires the free ones. */
+  async renew(isWanted: (partition: Partition) => boolean): Promise<void> {
+    const wanted = new Set(this.#partitions.filter(isWanted).map(leaseNameOf))
+    // The state is updated in the same turn as the leases, before any dispatch can use them.
+    await this.#leases.renew(wanted, (leases) => {
+      if (leases.some(({ isInherited }) => isInherited))
+        this.#crashRecoveryUntil = Deadline.in(this.#serviceContext.world.clock, CRASH_RECOVERY_MS)
+      for (const { token } of leases) {
+        const timeline = token >> 32n
+        if (timeline > this.#timeline) this.#timeline = timeline
+      }
+    })
+  }
+
+  /**
+   * The database timeline, taken from the high bits of the fencing tokens. It increases after a
+   * failover (L5 in `lease.ts`).
+   */
+  get timeline(): bigint {
+    return this.#timeline
+  }
+
+  /**
+   * True while a message that crashed the previous holder may be retried (V5 in `dispatcher.ts`).
+   */
+  get isRecoveringFromCrash(): boolean {
+    return !this.#crashRecoveryUntil.hasPassed()
+  }
+
+  /** Returns the partitions that are currently held. */
+  held(): readonly Partition[] {
+    return this.#partitions.filter((each) => this.tokenOf(each) !== undefined)
+  }
+
+  /**
+   * Returns the fencing token of a partition, or `undefined` if its lease is not held or may have
+   * expired.
+   */
+  tokenOf(partition: Partition): bigint | undefined {
+    return this.#leases.get(leaseNameOf(partition))?.token
+  }
+
+  /** Releases all leases. */
+  async release(): Promise<void> {
+    await this.#leases.release()
+  }
+}
+
+function leaseNameOf({ edge, partition }: Partition): string {
+  return `relay:${edge}:${partition}`
+}

@@ -1,0 +1,186 @@
+/**
+ * Sends the rows of one fetch. Messages that have never failed are sent in batches, and the rest
+ * individually. Each key is sent in order, up to its first failure.
+ *
+ * This module returns the results and writes nothing to the database, so no transaction is open
+ * during network calls.
+ *
+ * A batch is acknowledged as a whole or not at all. A failed batch is immediately resent one
+ * message at a time, which identifies the failing message. From then on, that message's key is sent
+ * individually. The inbox deduplicates any messages of the batch that had already taken effect.
+ *
+ * Invariants:
+ *   D1. A message is sent only after the previous message with its key, or behind it in the same
+ *       batch.
+ *   D2. At most CONCURRENT_KEYS_MAX requests per partition are in flight.
+ *   D3. No new request starts once `shouldContinue` returns false. In-flight requests are awaited.
+ */
+import { BATCH_BYTES_MAX } from './batch-sizer.ts'
+import type { OutboxRow } from '../../execution/outbox/index.ts'
+import { isUnreachable } from './retry-policy.ts'
+
+/**
+ * The number of keys per partition that are sent concurrently, which makes 16 for an edge with four
+ * partitions.
+ */
+const CONCURRENT_KEYS_MAX = 4
+
+/** A message that was not acknowledged, and the reason. */
+export interface Undelivered {
+  readonly message: OutboxRow
+  readonly failure: unknown
+}
+
+/**
+ * The result of sending a batch. A message that was neither sent nor deferred is in none of the
+ * lists.
+ */
+export interface SendResult {
+  readonly delivered: readonly OutboxRow[]
+  readonly undelivered: readonly Undelivered[]
+  /** The messages that were not sent because their event type is paused. */
+  readonly deferred: readonly OutboxRow[]
+}
+
+/** A `SendResult` that is still being built. */
+interface MutableSendResult {
+  readonly delivered: OutboxRow[]
+  readonly undelivered: Undelivered[]
+  readonly deferred: OutboxRow[]
+}
+
+/** The functions that send messages and control sending. */
+export interface Senders {
+  readonly sendOne: (message: OutboxRow) => Promise<void>
+  /** Sends several messages in one request. It is absent if the edge does not support batches. */
+  readonly sendMany?: (messages: readonly OutboxRow[]) => Promise<void>
+  /** Returns the maximum number of messages for `sendMany`. */
+  readonly batchSizeMax: () => number
+  readonly shouldContinue: () => boolean
+  /** Returns true while the message's event type is paused. */
+  readonly isPaused: (message: OutboxRow) => boolean
+}
+
+/** Sends every message that is currently allowed to be sent. It never rejects. */
+export async function sendBatch(
+  batch: readonly OutboxRow[],
+  senders: Senders,
+): Promise<SendResult> {
+  const { sendMany } = senders
+  const result: MutableSendResult = { delivered: [], undelivered: [], deferred: [] }
+  if (sendMany === undefined) {
+    await sendIndividually(batch, senders, result)
+    return result
+  }
+  const { batchable, individual } = splitByBatchability(batch, senders)
+  const failed = await sendInBatches(batchable, { ...senders, sendMany }, result)
+  await sendIndividually([...failed, ...individual], senders, result)
+  return result
+}
+
+/** Separates the keys that have a failed or paused message, which are sent individually. */
+function splitByBatchability(
+  batch: readonly OutboxRow[],
+  { isPaused }: Senders,
+): { readonly batchable: OutboxRow[]; readonly individual: OutboxRow[] } {
+  const individualKeys = new Set(
+    batch.filter((each) => each.attempts > 0 || isPaused(each)).map(groupKeyOf),
+  )
+  return {
+    batchable: batch.filter((each) => !individualKeys.has(groupKeyOf(each))),
+    individual: batch.filter((each) => individualKeys.has(groupKeyOf(each))),
+  }
+}
+
+/** Sends batches sequentially, and returns the messages that must be resent individually. */
+async function sendInBatches(
+  messages: readonly OutboxRow[],
+  { sendMany, batchSizeMax, shouldContinue }: Senders & Required<Pick<Senders, 'sendMany'>>,
+  { delivered, undelivered }: MutableSendResult,
+): Promise<readonly OutboxRow[]> {
+  for (let from = 0; from < messages.length && shouldContinue();) {
+    const batch = takeBatch(messages, from, batchSizeMax())
+    try {
+      await sendMany(batch)
+    } catch (failure) {
+      const [message] = batch
+      const isCauseKnown = batch.length === 1 || isUnreachable(failure)
+      if (message !== undefined && isCauseKnown) undelivered.push({ message, failure })
+      // Resending the batch individually attributes the failure to a message. Later batches wait
+      // for the next fetch.
+      return isCauseKnown ? [] : batch
+    }
+    delivered.push(...batch)
+    from += batch.length
+  }
+  return []
+}
+
+/** Returns the next messages that fit in one batch, and always at least one. */
+function takeBatch(
+  messages: readonly OutboxRow[],
+  from: number,
+  batchSizeMax: number,
+): readonly OutboxRow[] {
+  let to = from + 1
+  let bytes = messages[from]?.bytes ?? 0
+  while (to < messages.length && to - from < batchSizeMax) {
+    bytes += messages[to]?.bytes ?? 0
+    if (bytes > BATCH_BYTES_MAX) break
+    to += 1
+  }
+  return messages.slice(from, to)
+}
+
+async function sendIndividually(
+  messages: readonly OutboxRow[],
+  { sendOne, shouldContinue, isPaused }: Senders,
+  { delivered, undelivered, deferred }: MutableSendResult,
+): Promise<void> {
+  const groups = groupByKey(messages)
+  const sendGroup = async (group: readonly OutboxRow[]): Promise<void> => {
+    for (const message of group) {
+      if (!shouldContinue()) return
+      if (isPaused(message)) {
+        deferred.push(message)
+        return
+      }
+      try {
+        await sendOne(message)
+      } catch (failure) {
+        undelivered.push({ message, failure })
+        return
+      }
+      delivered.push(message)
+    }
+  }
+  const worker = async (): Promise<void> => {
+    for (let group = groups.shift(); group !== undefined; group = groups.shift())
+      await sendGroup(group)
+  }
+  await Promise.all(Array.from({ length: CONCURRENT_KEYS_MAX }, worker))
+}
+
+/**
+ * Groups the messages by key, in order. A message without a key forms its own group. Groups with
+ * the fewest attempts go first, because an untried message is the most likely to close an open
+ * event type breaker.
+ */
+function groupByKey(messages: readonly OutboxRow[]): OutboxRow[][] {
+  const groups = new Map<string, OutboxRow[]>()
+  for (const message of messages) {
+    const name = groupKeyOf(message)
+    const group = groups.get(name)
+    if (group === undefined) groups.set(name, [message])
+    else group.push(message)
+  }
+  return [...groups.values()].toSorted((left, right) => attemptsOf(left) - attemptsOf(right))
+}
+
+function attemptsOf([first]: readonly OutboxRow[]): number {
+  return first?.attempts ?? 0
+}
+
+function groupKeyOf({ key, id }: OutboxRow): string {
+  return key === '' ? `id ${id}` : `key ${key}`
+}

@@ -1,0 +1,89 @@
+/**
+ * Sends the heartbeat for the subscriptions that this release declares, and tracks the abandoned
+ * ones.
+ *
+ * A subscription is abandoned when it is active but no running instance of the producer declares
+ * it: it was removed or rolled back. If the consumer rejects its events too, the relay makes them
+ * dead letters that do not block their keys, so that the edge's other subscriptions keep working.
+ * They are redriven when the subscription returns.
+ */
+import { Deadline } from '../../base/time/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { redrive } from '../dead-letters/dead-letters.ts'
+import {
+  ABANDONED_MS,
+  declaredRoutes,
+  HEARTBEAT_MS,
+  isProducer,
+  readSubscriptions,
+  type Route,
+  tryActivate,
+  undeclaredFix,
+  subtractRoutes,
+} from '../../execution/outbox/index.ts'
+import type { RelayProblem } from './health.ts'
+
+const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declared again' }
+
+/** The active subscriptions of one producer, as one of its instances sees them. */
+export class SubscriptionMonitor {
+  readonly #serviceContext: ServiceContext
+  readonly #declared: readonly Route[]
+  /** Edges with a subscription that was abandoned and is declared by this release. */
+  readonly #restoredEdges = new Map<string, Deadline>()
+  #abandoned: readonly Route[] = []
+  #nextHeartbeat: Deadline
+
+  constructor(serviceContext: ServiceContext) {
+    this.#serviceContext = serviceContext
+    this.#declared = declaredRoutes(serviceContext.system, serviceContext.service.name)
+    this.#nextHeartbeat = Deadline.in(serviceContext.world.clock, 0)
+  }
+
+  /** The event types on an edge whose subscription was abandoned at the last heartbeat. */
+  abandonedOn(edge: string): readonly string[] {
+    return this.#abandoned.filter((each) => each.edge === edge).map(({ event }) => event)
+  }
+
+  /** One problem for each abandoned subscription. */
+  problems(): readonly RelayProblem[] {
+    return this.#abandoned.map(({ edge, event }) => ({
+      subject: edge,
+      reason: `HF_EVENT_ORPHANED: no running instance declares the subscription to ${event}. ${undeclaredFix(edge)}`,
+    }))
+  }
+
+  /** The time until `refresh` has something to do, in milliseconds. */
+  get dueInMs(): number {
+    return isProducer(this.#serviceContext) ? this.#nextHeartbeat.remainingMs() : HEARTBEAT_MS
+  }
+
+  /** Sends a heartbeat if one is due. */
+  async refresh(): Promise<void> {
+    if (!this.#nextHeartbeat.hasPassed() || !isProducer(this.#serviceContext)) return
+    const { database, service, world } = this.#serviceContext
+    this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
+    const all = await readSubscriptions(database, this.#declared)
+    const active = all.filter(({ event }) => event.startsWith(`${service.name}.`))
+    const withoutHeartbeat = active.filter(({ isAbandoned }) => isAbandoned)
+    this.#abandoned = subtractRoutes(withoutHeartbeat, this.#declared)
+    // Keep redriving for a while: other relays go on dead-lettering these events until their next
+    // heartbeat shows that the subscription is back.
+    for (const { edge } of subtractRoutes(withoutHeartbeat, this.#abandoned))
+      this.#restoredEdges.set(edge, Deadline.in(world.clock, ABANDONED_MS))
+    // A failover to an asynchronous standby can lose an activation.
+    await tryActivate(database, subtractRoutes(this.#declared, active))
+    await this.#redriveRestored()
+  }
+
+  async #redriveRestored(): Promise<void> {
+    for (const [edge, until] of this.#restoredEdges) {
+      await redrive(
+        this.#serviceContext.database,
+        { edge, code: 'HF_EVENT_NO_SUBSCRIPTION' },
+        RESTORED_DECISION,
+      )
+      if (until.hasPassed()) this.#restoredEdges.delete(edge)
+    }
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * Runs a handler's statements under the service's tenant role, so that row-level security applies
+ * to them.
+ *
+ * Each statement is sent between one that sets the role and the tenant and one that resets the
+ * role, in the same round trip. Holdfast's own statements can therefore run anywhere in the
+ * transaction, and no rollback to a savepoint can leave a later statement with the wrong role.
+ *
+ * Invariants:
+ *   T1. Every statement of a handler runs as the tenant role, with its principal's tenant.
+ *   T2. Both settings are local to the transaction, so a pooled connection keeps neither.
+ *   T3. A service does not start if its tenant role is exempt from row-level security.
+ *   T4. A statement runs without a tenant only for an entry point that is in `withoutTenant`.
+ */
+import type { Database, Statement, Transaction } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import {
+  entryPointOf,
+  type Principal,
+  type RowMode,
+  type Rows,
+  type Service,
+  type SqlExecutor,
+} from '../../model/index.ts'
+import { currentContext } from '../../telemetry/index.ts'
+
+const ENTER = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
+const LEAVE: Statement = { text: `select set_config('role', null, true)`, params: [] }
+
+/** An aborted transaction accepts only this statement, so nothing can be sent before it. */
+const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\s[^;]*;?\s*$/i
+
+/** Returns the executor for application code. All of its statements must go through it. */
+export function confineToTenant(
+  { tenancy }: Pick<Service, 'tenancy'>,
+  tx: Transaction,
+  principal: Principal | undefined,
+): SqlExecutor {
+  if (tenancy === undefined) return tx.application
+  if (principal?.tenant === undefined) {
+    const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown')
+    if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
+  }
+  const enter = { text: ENTER, params: [tenancy.role, principal?.tenant ?? ''] }
+  return {
+    '~schema': tx.schema,
+    query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
+      const before = ROLLBACK_TO.test(text) ? [] : [enter]
+      const result = tx
+        .queryAll([...before, { text, params, rowMode, isApplication: true }, LEAVE])
+        // The caller wrote the statement and specifies its row type.
+        .then((results) => results[before.length] as Rows<Row>)
+      // The commit reports a failed statement that was not awaited.
+      result.catch(() => undefined)
+      return result
+    },
+  }
+}
+
+/** Throws synchronously, so that a statement that is not awaited also fails its handler (T4). */
+function refuseStatements(entryPoint: string): SqlExecutor {
+  return {
+    query: () => {
+      throw new HoldfastError('HF_HANDLER_FAILED', {
+        detail: `'${entryPoint}' ran a statement without a tenant, which would match no rows`,
+        fix: `Start the work on behalf of a principal that has a tenant. If it needs no tenant's rows, add '${entryPoint}' to tenancy.withoutTenant.`,
+      })
+    },
+  }
+}
+
+const INSPECT_ROLE = `
+  select rolsuper or rolbypassrls as "isExempt", pg_has_role(r.oid, 'member') as "isGranted",
+    (select min(c.oid::regclass::text) from pg_class c
+     where c.relrowsecurity and not c.relforcerowsecurity and pg_has_role(r.oid, c.relowner, 'usage')) as owned,
+    (select min(c.oid::regclass::text) from pg_class c join pg_policy p on p.polrelid = c.oid
+     where not c.relrowsecurity and has_schema_privilege(r.oid, c.relnamespace, 'usage')) as disabled
+  from pg_roles r where rolname = $1`
+
+interface RoleRow {
+  readonly isExempt: boolean
+  readonly isGranted: boolean
+  readonly owned: string | null
+  readonly disabled: string | null
+}
+
+/** Checks that row-level security applies to the tenant role (T3). @throws HF_CONFIG_INVALID */
+export async function verifyTenancy({ name, tenancy }: Service, database: Database): Promise<void> {
+  if (tenancy === undefined) return
+  const { rows } = await database.query<RoleRow>(INSPECT_ROLE, [tenancy.role])
+  const problem = describeRoleProblem(rows[0])
+  if (problem === undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `service '${name}': the tenant role '${tenancy.role}' ${problem}`,
+    fix: 'Set up the role and the policies in a migration, as docs/multi-tenancy.md describes.',
+  })
+}
+
+function describeRoleProblem(role: RoleRow | undefined): string | undefined {
+  if (role === undefined) return 'does not exist'
+  if (role.isExempt) return 'is a superuser or has BYPASSRLS'
+  if (!role.isGranted) return "is not granted to the service's database user"
+  if (role.owned !== null) return `owns the table ${role.owned}, so its policies do not apply`
+  if (role.disabled === null) return undefined
+  return `is not restricted on ${role.disabled}, which has a policy but does not enable row-level security`
+}

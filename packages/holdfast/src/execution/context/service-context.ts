@@ -1,0 +1,100 @@
+/**
+ * The service context: everything that a service's edges need from the process that they run in.
+ *
+ * The host builds one context per service, in production and in the simulator. The RPC and
+ * messaging code accesses the process only through it.
+ */
+import type { Environment, ExternalCredentials, Service, System, Use } from '../../model/index.ts'
+import type { LogSink, TelemetryListener, Tracer } from '../../telemetry/index.ts'
+import type { EtcdOptions } from '../../db/leases/index.ts'
+import type { Database } from '../../db/index.ts'
+import type { ReplicaRouter } from '../../features/replicas/index.ts'
+import type { World } from '../../base/world/index.ts'
+import type { SagaAccess } from './saga-access.ts'
+import type { ShardRouter } from './shards.ts'
+
+/** Holds the declarations and runtime dependencies of one running service. */
+export interface ServiceContext {
+  readonly service: Service
+  readonly system: System
+  readonly world: World
+  readonly database: Database
+  /** Routes queries to read replicas. @defaultValue none: `database` serves every query */
+  readonly replicas?: ReplicaRouter | undefined
+  /** Returns an application dependency. Read it with `useOf`. @defaultValue no dependencies */
+  readonly use?: Use
+  /**
+   * Returns the origin (`http://host:port`) of a service in the system, or the origins of its
+   * instances.
+   *
+   * @throws HF_CALL_NOT_SENT if the service has no known address.
+   */
+  readonly resolve: (target: string) => string | readonly string[]
+  /**
+   * Called when a dependency cannot be reached, because its address may have changed.
+   *
+   * @defaultValue none
+   */
+  readonly unreachable?: (target: string) => void
+  /** The credentials for external services. @defaultValue none */
+  readonly credentials?: Credentials | undefined
+  /** The variables from which authenticators read their settings. @defaultValue none */
+  readonly environment?: Environment | undefined
+  /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
+  readonly public?: PublicOptions | undefined
+  /** @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
+  /** The service's sagas. @defaultValue none, so that starting a saga fails */
+  readonly sagas?: SagaAccess
+  /** Present in a sharded service, whose contexts share it. */
+  readonly shards?: ShardRouter<ServiceContext> | undefined
+  /** The name of the shard that `database` is, in a sharded service. */
+  readonly shard?: string | undefined
+  /** Present in a context from `shards.contextFor`. */
+  readonly bucket?: number | undefined
+  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
+  readonly etcd?: EtcdOptions | undefined
+  readonly onTelemetry: TelemetryListener
+  /** Receives each committed event with its JSON payload, for tests. It must not throw. */
+  readonly onEmitted?:
+    | ((emitted: { readonly event: string; readonly payload: unknown }) => void)
+    | undefined
+  /** @defaultValue none, so that trace context is only propagated */
+  readonly tracer?: Tracer | undefined
+  /** Receives the lines of handlers. @defaultValue they are discarded */
+  readonly logs?: LogSink | undefined
+  /**
+   * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The
+   * call is cheap. A lost notification delays delivery by at most one poll interval.
+   */
+  readonly wake: (edges?: readonly string[]) => void
+}
+
+/**
+ * What a service does with an internal request that no declared edge allows. Both modes report it
+ * as an `access.denied` telemetry event. `'enforce'` denies it, and `'audit'` lets it proceed.
+ */
+export type AccessMode = 'enforce' | 'audit'
+
+/** Configures how a service handles public requests. See `docs/public-port.md`. */
+export interface PublicOptions {
+  /**
+   * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are trusted, such as
+   * `'10.0.0.0/8'`.
+   *
+   * @defaultValue none: the client is the peer of the connection
+   */
+  readonly trustedProxies?: readonly string[]
+  /**
+   * The deadline of a public request, 1 to 60,000 ms. A client can only shorten it.
+   *
+   * @defaultValue 5,000
+   */
+  readonly timeoutMs?: number
+}
+
+/**
+ * Maps external services to the secret headers to send to them. The headers never appear in logs,
+ * output or diagrams.
+ */
+export type Credentials = ReadonlyMap<string, ExternalCredentials>

@@ -1,0 +1,61 @@
+/**
+ * The interface through which a sharded service reaches its shards. The `sharding` folder
+ * implements it.
+ */
+import type { Transaction, TransactionOptions } from '../../db/index.ts'
+import type { Sharding, ShardKeyContext, ShardKeyFunction } from '../../model/index.ts'
+import type { LoadMeter } from '../../features/sharding/load/index.ts'
+
+/** A shard key in its canonical spelling, and its bucket. */
+export interface Placement {
+  readonly key: string
+  readonly bucket: number
+}
+
+/** A bucket, and the key for which it is used if that is known. */
+export interface RoutingTarget extends Pick<Placement, 'bucket'> {
+  readonly key?: string
+  /** True for Holdfast's own small transactions, which would dilute the load of the keys. */
+  readonly isUnmetered?: boolean
+}
+
+/** One database of a sharded service. */
+export interface Shard<Context> {
+  readonly name: string
+  /** Its `database` is this shard's, without a fence. */
+  readonly context: Context
+}
+
+/** Routes work to the shards of a service. `Context` is `ServiceContext`. */
+export interface ShardRouter<Context = unknown> {
+  readonly sharding: Sharding
+  /** Counts this instance's routed transactions. */
+  readonly load: LoadMeter
+  /** The configured shards. The first has the directory and what exists once per service. */
+  readonly all: readonly Shard<Context>[]
+  /** The context for work without a shard key. It is the first shard's, without the sharded tables. */
+  readonly unsharded: Context
+  /**
+   * Evaluates a shard key function. `of` names the entry point in errors.
+   *
+   * @throws HF_SHARD_KEY_INVALID (effect none)
+   */
+  place(shardBy: ShardKeyFunction, context: ShardKeyContext, of: string): Placement
+  /**
+   * Returns the context for work on one bucket. Each statement and transaction of its `database` is
+   * fenced and runs on the bucket's owner, after waiting for a cut-over if necessary.
+   */
+  contextFor(target: RoutingTarget): Context
+  /**
+   * Runs `work` in read-only transactions that cover each bucket exactly once. `owned` returns the
+   * SQL condition for the buckets of one transaction.
+   */
+  scatter<T>(
+    options: TransactionOptions,
+    work: (tx: Transaction, owned: (column: string) => string) => Promise<T>,
+  ): Promise<readonly T[]>
+  /** Returns the name of the shard that the cache has for a bucket. */
+  routeOf(bucket: number): string | undefined
+  /** Updates the cache from the shards that respond, and releases waiting requests. It never rejects. */
+  refresh(): Promise<void>
+}

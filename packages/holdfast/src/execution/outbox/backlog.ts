@@ -1,0 +1,228 @@
+/**
+ * Measures the backlog of each edge, so that a producer can reject or drop events when too many are
+ * pending.
+ *
+ * With an unbounded outbox, a subscriber's outage eventually fills the producer's disk and takes
+ * the producer down too. With a limit, the producer rejects new events first, or drops them if the
+ * contract allows it.
+ *
+ * Querying the backlog on every emit would cost the most when the backlog is longest. Instead, each
+ * process's relay measures it periodically, and the process adjusts that count as it commits and
+ * delivers events. The limit can be exceeded by at most the events of its open transactions plus
+ * those that other processes emit between two measurements. Caller-managed transactions measure the
+ * backlog themselves, because their process may have no relay
+ * (`execution/external-transaction.ts`).
+ *
+ * Invariants:
+ *   L1. An event is rejected or dropped only if the last measurement, the events that this process
+ *       has committed since, and the events of the current transaction together reach the
+ *       contract's limit.
+ *   L2. Measuring takes at most one twentieth of the time.
+ *   L3. Delayed events, dead letters and the events that they block do not count toward the age of
+ *       a backlog. After an operator's decision, a dead letter's age counts from that decision, as
+ *       does the age of events that it blocked for more than a day (`dead-letters.ts`).
+ */
+import { Deadline } from '../../base/time/index.ts'
+import type { Contract, Event, EventEdge, Rows } from '../../model/index.ts'
+import {
+  type Database,
+  type Executor,
+  queryWithRelaySettings,
+  type Statement,
+} from '../../db/index.ts'
+import type { Clock } from '../../base/world/index.ts'
+import { PARTITIONS } from './partition.ts'
+import { noWatermark, selectBlockingRows, keyNotIn, type WatermarkLookup } from './reader.ts'
+import { declaredRoutes, type Route, subtractRoutes } from './subscriptions.ts'
+
+/** The pending events of one subscriber. */
+export interface Backlog {
+  readonly edge: string
+  /**
+   * The measured number of events, adjusted by this process's commits and deliveries since then.
+   */
+  readonly events: number
+  /** How long the oldest event has been deliverable, in milliseconds. */
+  readonly oldestMs: number
+  /** The events with an active subscription on this edge, for example `orders.placed`. */
+  readonly subscribed: readonly string[]
+}
+
+/** The minimum interval between measurements. */
+const INTERVAL_MS_MIN = 1_000
+
+/** The delay after a measurement is at least this multiple of its duration. */
+const DELAY_FACTOR = 20
+
+/** The timeout of a measurement. A slow server counts a few million events in this time. */
+const MEASURE_TIMEOUT_MS = 30_000
+
+/**
+ * Measures the backlogs of a service's edges, including those that only another release declares.
+ */
+export class BacklogGauge {
+  readonly #database: object
+  readonly #clock: Clock
+  readonly #edges: readonly string[]
+  /**
+   * The subscriptions whose dead letters do not block their key, such as `orders>inventory
+   * orders.placed`.
+   */
+  readonly #nonBlockingSubscriptions: readonly string[]
+  readonly #countMax: number
+  readonly #producer: string | undefined
+  readonly #declared: readonly Route[]
+  #nextMeasurement: Deadline
+
+  constructor(
+    { database, clock }: { readonly database: object; readonly clock: Clock },
+    edges: readonly EventEdge[],
+    contract: Contract,
+  ) {
+    this.#database = database
+    this.#clock = clock
+    this.#edges = edges.map(({ name }) => name)
+    this.#nonBlockingSubscriptions = edges.flatMap(({ name, source, nonBlockingEvents }) =>
+      nonBlockingEvents.map((event) => `${name} ${source}.${event}`),
+    )
+    this.#countMax = Math.max(0, ...eventsOf(contract).map(({ backlog }) => backlog.eventsMax))
+    this.#producer = eventsOf(contract).length === 0 ? undefined : contract['~contract'].name
+    this.#declared = declaredRoutes({ eventEdges: edges })
+    this.#nextMeasurement = Deadline.in(clock, 0)
+  }
+
+  /** Measures the backlogs, unless a measurement is running or has just finished. */
+  async measure(database: Database, watermarkOf: WatermarkLookup = noWatermark): Promise<void> {
+    await this.#runMeasurement(watermarkOf, async (statement) => {
+      const [rows] = await queryWithRelaySettings(database, [statement], {
+        timeoutMs: MEASURE_TIMEOUT_MS,
+      })
+      return rows
+    })
+  }
+
+  /** Like `measure`, but runs in a caller-managed transaction. */
+  async measureInTransaction(executor: Executor): Promise<void> {
+    await this.#runMeasurement(noWatermark, async ({ text, params }) =>
+      executor.query(text, params),
+    )
+  }
+
+  async #runMeasurement(
+    watermarkOf: WatermarkLookup,
+    query: (statement: Statement) => Promise<Rows<unknown> | undefined>,
+  ): Promise<void> {
+    if (this.#edges.length === 0 && this.#producer === undefined) return
+    if (!this.#nextMeasurement.hasPassed()) return
+    const startedMs = this.#clock.monotonicMs()
+    this.#nextMeasurement = Deadline.in(this.#clock, MEASURE_TIMEOUT_MS)
+    const partitions = this.#edges.flatMap((edge) =>
+      Array.from({ length: PARTITIONS }, (_, partition) => ({ edge, partition })),
+    )
+    const params = [
+      partitions.map(({ edge }) => edge),
+      partitions.map(({ partition }) => partition),
+      partitions.map(watermarkOf),
+      this.#countMax,
+      this.#nonBlockingSubscriptions,
+      this.#producer ?? '',
+    ]
+    try {
+      const result = await query({ text: MEASURE, params, isPlannedOnce: true })
+      // The query determines the row type.
+      const rows = (result?.rows ?? []) as readonly Backlog[]
+      backlogsByDatabase.set(this.#database, new Map(rows.map((row) => [row.edge, row])))
+      const active = rows.flatMap(({ edge, subscribed }) =>
+        subscribed.map((event) => ({ edge, event })),
+      )
+      undeclaredByDatabase.set(this.#database, subtractRoutes(active, this.#declared))
+    } finally {
+      // The delay also applies after a failed measurement (L2).
+      const durationMs = this.#clock.monotonicMs() - startedMs
+      this.#nextMeasurement = Deadline.in(
+        this.#clock,
+        Math.max(INTERVAL_MS_MIN, DELAY_FACTOR * durationMs),
+      )
+    }
+  }
+}
+
+/**
+ * Adjusts the cached backlog of an edge. `change` is positive for committed events and negative for
+ * delivered ones.
+ */
+export function adjustBacklog(database: object, edge: string, change: number): void {
+  const backlogs = backlogsByDatabase.get(baseOf(database))
+  const known = backlogs?.get(edge)
+  if (known !== undefined)
+    backlogs?.set(edge, { ...known, events: Math.max(0, known.events + change) })
+}
+
+/** Returns the cached backlog of an edge, or `undefined` if it has not been measured. */
+export function backlogOf(database: object, edge: string): Backlog | undefined {
+  return backlogsByDatabase.get(baseOf(database))?.get(edge)
+}
+
+/**
+ * Returns the edges with an active subscription to `event` that this release does not declare, as
+ * last measured.
+ */
+export function undeclaredEdgesOf(database: object | undefined, event: string): readonly string[] {
+  const routes = (database && undeclaredByDatabase.get(baseOf(database))) ?? []
+  return routes.filter((route) => route.event === event).map(({ edge }) => edge)
+}
+
+function baseOf(database: object & { readonly base?: object }): object {
+  return database.base ?? database
+}
+
+const undeclaredByDatabase = new WeakMap<object, readonly Route[]>()
+
+// The cache is keyed by the database object, which the emitters and the relay of a process share.
+const backlogsByDatabase = new WeakMap<object, Map<string, Backlog>>()
+
+function eventsOf(contract: Contract): readonly Event[] {
+  return Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event')
+}
+
+const BLOCKING_ROWS = selectBlockingRows({
+  edge: 'held.edge',
+  partition: 'one.partition',
+  isSkipped: `edge || ' ' || (headers ->> 'event') = any($5::text[])`,
+})
+
+// The scan starts at the low watermark, below which only rows with a `due_at` remain. Conditions on
+// indexed columns alone allow an index-only count. Counting stops at the limit, which applies to
+// all partitions together.
+const MEASURE = `
+  select held.edge, events, age as "oldestMs",
+    array(select event from hf.subscription where edge = held.edge) as subscribed
+  from (select edge, array_agg(partition) as parts, array_agg(mark) as marks
+      from (
+        select * from unnest($1::text[], $2::smallint[], $3::bigint[])
+        union all
+        select distinct edge, partition::smallint, 0::bigint
+        from hf.subscription, generate_series(0, ${PARTITIONS - 1}) as partition
+        where split_part(edge, '>', 1) = $6 and edge <> all($1::text[])) as one(edge, partition, mark)
+      group by edge) as held
+    cross join lateral (select count(*)::int as events from (
+      select 1 from unnest(held.parts, held.marks) as one(partition, mark) cross join lateral (
+        select 1 from hf.outbox o
+        where o.edge = held.edge and o.partition = one.partition and o.seq >= one.mark
+        union all
+        select 1 from hf.outbox o
+        where o.edge = held.edge and o.partition = one.partition and o.due_at is not null and o.seq < one.mark
+      ) as each limit $4) as counted) as counted
+    cross join lateral (
+      select coalesce(max(extract(epoch from clock_timestamp() - created_at) * 1000), 0)::float8 as age
+      from unnest(held.parts, held.marks) as one(partition, mark) cross join lateral (
+        (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
+          and o.due_at is null and o.seq >= one.mark
+          and ${keyNotIn(`select key from (${BLOCKING_ROWS}) as failed`)}
+          order by o.seq limit 1)
+        union all
+        (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
+          and o.last_error is not null and o.due_at < 'infinity' limit $4)
+        union all
+        (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
+          and o.due_at = '-infinity' limit $4)) as either) as oldest`

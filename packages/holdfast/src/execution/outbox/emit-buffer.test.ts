@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { z } from 'zod'
+import { contract, event } from '../../model/index.ts'
+import { createEmitter } from './emit-buffer.ts'
+
+test('emit rejects an unknown option and lists the valid ones', () => {
+  const { emit } = createEmitter(contract('shop', { sold: event({ payload: z.object({}) }) }))
+
+  // The cast simulates a caller written in plain JavaScript.
+  assert.throws(() => emit['sold']?.({}, { after: '1s' } as never), {
+    code: 'HF_EVENT_INVALID',
+    message: /unknown option 'after'. Valid options: delay, at/,
+  })
+})

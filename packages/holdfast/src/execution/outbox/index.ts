@@ -1,0 +1,45 @@
+/**
+ * The transactional outbox: writes events with the transaction that emits them, and reads them for
+ * the relay.
+ */
+export { adjustBacklog, BacklogGauge, backlogOf } from './backlog.ts'
+export { purgeCancelable } from './cancellation.ts'
+export {
+  type Emitter,
+  type OutboxChange,
+  type PendingEvent,
+  createEmitter,
+  prepareEvent,
+  UnstorableEventError,
+} from './emit-buffer.ts'
+export { LongTransactionMonitor } from './long-transaction-monitor.ts'
+export { LowWatermarks } from './low-watermark.ts'
+export { notifyOnCommit, OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'
+export { KEY_LENGTH_MAX, partitionOf, PARTITIONS } from './partition.ts'
+export {
+  findDuePartitions,
+  deleteAndFetch,
+  type FailureUpdate,
+  type OutboxHeaders,
+  keyNotIn,
+  type WatermarkLookup,
+  type Partition,
+  recordFailures,
+  type OutboxRow,
+  deleteDelivered,
+} from './reader.ts'
+export {
+  ABANDONED_MS,
+  activateSubscriptions,
+  type ActiveSubscription,
+  declaredRoutes,
+  HEARTBEAT_MS,
+  isProducer,
+  readSubscriptions,
+  retireSubscriptions,
+  type Route,
+  tryActivate,
+  undeclaredFix,
+  subtractRoutes,
+} from './subscriptions.ts'
+export { writeEvents, prepareOutboxWrite, buildSizeHeader, createEventId } from './writer.ts'

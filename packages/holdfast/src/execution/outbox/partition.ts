@@ -1,0 +1,56 @@
+/**
+ * Maps an ordering key to an outbox partition and an advisory lock slot. One relay at a time holds
+ * a partition, and one transaction at a time holds a slot.
+ *
+ * Both use Holdfast's own hash function, because PostgreSQL does not guarantee that its hash is
+ * stable. If a key changed partitions while it had pending messages, two relays would send them.
+ *
+ * Invariants:
+ *   P1. A producer's key maps to the same partition and slot on every machine and in every version.
+ *
+ * Source: the 32-bit FNV-1a hash (Fowler, Noll and Vo), applied to UTF-8 bytes.
+ */
+import { fnv1aBytes } from '../../base/world/index.ts'
+
+/**
+ * The number of partitions per edge. It is fixed, because changing it would move keys that have
+ * pending messages.
+ */
+export const PARTITIONS = 4
+
+/**
+ * The number of lock slots per producer. It bounds the server's lock table, but unrelated keys
+ * occasionally share a slot.
+ */
+const SLOTS = 1_024
+
+/** Returns the 32-bit FNV-1a hash of a string, in [0, 2^32). */
+export function hash(text: string): number {
+  return fnv1aBytes(new TextEncoder().encode(text))
+}
+
+/**
+ * Returns the partition of a message. Messages without a key are unordered and are distributed by
+ * ID.
+ */
+export function partitionOf({ key, id }: { readonly key: string; readonly id: string }): number {
+  return hash(key === '' ? id : key) % PARTITIONS
+}
+
+/** The pair of 32-bit integers that identifies the PostgreSQL advisory lock for a key. */
+export interface LockSlot {
+  readonly space: number
+  readonly slot: number
+}
+
+/**
+ * Returns the lock slot of a key. It is the same on all edges, because a release may not know every
+ * edge.
+ */
+export function lockSlotOf(producer: string, key: string): LockSlot {
+  // Advisory locks take signed integers.
+  return { space: hash(producer) | 0, slot: hash(key) % SLOTS }
+}
+
+/** The maximum length of an ordering key, in characters. */
+export const KEY_LENGTH_MAX = 1_024

@@ -1,0 +1,400 @@
+/**
+ * Reads the outbox as a queue: fetches the rows that are due, deletes delivered rows and
+ * reschedules failed ones.
+ *
+ * A row stays in the queue until it is deleted, so it cannot be missed. A cursor over `seq` would
+ * skip any row whose transaction allocated its number early and committed late.
+ *
+ * `due_at` holds the state of a row. Null means that it is ready, in `seq` order. A timestamp means
+ * that it is scheduled for that time. 'infinity' marks a dead letter, which waits for an operator.
+ * '-infinity' marks a redriven row, which is due now and is found by `due_at` because its `seq` may
+ * be below the low watermark.
+ *
+ * `last_error` is set if and only if a row has failed, or was deferred because its event type is
+ * failing, and has not been redriven since. `created_at` is when the row was written or, once it
+ * has failed, when it was first due. A decision about a dead letter resets `created_at`, both on
+ * that row and on rows that it blocked for more than a day.
+ *
+ * Invariants:
+ *   Q1. Delivered rows leave the queue only by being deleted (`deleteDelivered`).
+ *   Q2. After a message fails or is redriven, no other message with its key is returned until it
+ *       has been delivered. This holds while it waits for a retry, when it is due but beyond the
+ *       batch limit, and when it is a dead letter, unless the subscriber declared that dead letters
+ *       are skipped.
+ *   Q3. Messages without a key never block other messages.
+ *   Q4. Only the database clock decides what is due.
+ *   Q5. The outcome of a delivery is written to the message's own row or to none. After a failover,
+ *       the new primary may reuse the `seq` of an in-flight message for a different one.
+ *   Q6. A shard returns no row of a bucket that it does not own.
+ *
+ * Blocked keys are looked up in a hashed set (`keyNotIn`). With an anti-join the planner would sort
+ * the whole backlog on every poll, and an array would be searched linearly for every row.
+ */
+import {
+  type Database,
+  isOwnedSql,
+  queryWithRelaySettings,
+  type Statement,
+} from '../../db/index.ts'
+import { claimForDelivery } from './cancellation.ts'
+
+/** One of an edge's queues. Messages with the same key stay in order within it. */
+export interface Partition {
+  readonly edge: string
+  readonly partition: number
+}
+
+/** Several partitions of one edge. */
+export interface PartitionGroup {
+  readonly edge: string
+  readonly partitions: readonly number[]
+}
+
+/** The metadata that is stored with a payload, in the `headers` column. */
+export interface OutboxHeaders {
+  /** Set if the event must be claimed before it is sent (`cancellation.ts`). */
+  readonly cancelable?: true
+  /** The event type, such as `orders.placed`. */
+  readonly event: string
+  readonly traceparent: string
+  /**
+   * The time of emission by the producer's wall clock, in ISO 8601. For a delayed event, it is the
+   * due time.
+   */
+  readonly time: string
+  /**
+   * An ISO 8601 time before which the event is known to have had no effect. An operator's decision
+   * sets it (`dead-letters.ts`).
+   */
+  readonly since?: string
+  /** How long the event had waited when an operator's decision last reset its age. */
+  readonly waitedMs?: number
+  /** The HLC timestamp of the emission, as text. Rows written by older versions have none. */
+  readonly hlc?: string
+  /** The encoded principal that the event was emitted for, if any. */
+  readonly principal?: string
+  /** The schema version of the payload. @defaultValue 1 */
+  readonly version?: number
+  /** The event's place in its stream (`features/event-sourcing/streams/position.ts`), if it was appended to one. */
+  readonly streamPosition?: string
+  /**
+   * The size of a large payload as JSON, in bytes. Small payloads are measured when they are read.
+   */
+  readonly bytes?: number
+}
+
+/** An outbox row that is due for delivery. */
+export interface OutboxRow {
+  readonly partition: number
+  readonly seq: string
+  readonly id: string
+  readonly key: string
+  readonly payload: unknown
+  readonly headers: OutboxHeaders
+  /** The size of the payload as JSON, in bytes. */
+  readonly bytes: number
+  /** The number of failed attempts so far. */
+  readonly attempts: number
+  /** True if the row has failed or was deferred without an attempt (`event-type-breaker.ts`). */
+  readonly hasFailed: boolean
+  /** The milliseconds from when the row was written or first due until it was read. */
+  readonly ageMs: number
+}
+
+/** A failure to record on a row. If `delayMs` is undefined, the row becomes a dead letter. */
+export interface FailureUpdate extends Pick<OutboxRow, 'partition' | 'seq' | 'id'> {
+  readonly error: string
+  /** The new number of counted failures. */
+  readonly attempts: number
+  readonly delayMs: number | undefined
+}
+
+/**
+ * Returns the `seq` at which the scan of a partition starts. No row with a null `due_at` can be
+ * below it (`low-watermark.ts`).
+ */
+export type WatermarkLookup = (queue: Partition) => string
+
+/** Scans every partition from its start. */
+export const noWatermark: WatermarkLookup = () => '0'
+
+/**
+ * Returns the partitions that may have messages to send. The query is cheap enough to run on every
+ * poll.
+ */
+export async function findDuePartitions(
+  database: Database,
+  candidates: readonly Partition[],
+  watermarkOf: WatermarkLookup = noWatermark,
+): Promise<readonly Partition[]> {
+  if (candidates.length === 0) return []
+  const params = [
+    candidates.map((each) => each.edge),
+    candidates.map((each) => each.partition),
+    candidates.map(watermarkOf),
+  ]
+  const [due] = await queryWithRelaySettings(database, [
+    { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
+  ])
+  // The query determines the row type.
+  return (due?.rows ?? []) as readonly Partition[]
+}
+
+/** The options of `deleteAndFetch`. */
+export interface FetchOptions {
+  /** The maximum number of messages per partition. */
+  readonly limit: number
+  /** The event types whose dead letters do not block their key. */
+  readonly skips: readonly string[]
+  /** The event types whose failed rows are not fetched. @defaultValue none */
+  readonly pausedTypes?: readonly string[]
+  /** The delivered rows of the previous batch, which are deleted. */
+  readonly delivered: readonly OutboxRow[]
+  /** Where the scan of each partition starts. @defaultValue `noWatermark` */
+  readonly watermarkOf?: WatermarkLookup
+}
+
+/** The result of one fetch. */
+export interface FetchResult {
+  readonly messages: readonly OutboxRow[]
+  /**
+   * True if no other rows were pending, so the caller need not fetch again after it delivers these.
+   */
+  readonly isComplete: boolean
+}
+
+/**
+ * Deletes delivered rows and fetches the next ones in `seq` order. Both happen in one round trip,
+ * because round trips dominate the cost of a message. A second query is needed if any row has
+ * failed or a scheduled row is due.
+ */
+export async function deleteAndFetch(
+  database: Database,
+  { edge, partitions }: PartitionGroup,
+  { limit, skips, pausedTypes = [], delivered, watermarkOf = noWatermark }: FetchOptions,
+): Promise<FetchResult> {
+  const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
+  const next = {
+    text: FETCH_READY,
+    params: [edge, partitions, watermarks, limit],
+    isPlannedOnce: true,
+  }
+  const results = await queryWithRelaySettings(database, [
+    ...(delivered.length === 0 ? [] : [buildDeleteStatement(edge, delivered)]),
+    next,
+  ])
+  // The query determines the row type.
+  const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
+  const { needsFullQuery = false, isReplicated = false } = rows[0] ?? {}
+  let messages: readonly OutboxRow[] = rows.filter(({ seq }) => seq !== null)
+  if (needsFullQuery) {
+    const params = [edge, partitions, limit, skips, watermarks, pausedTypes]
+    const statement = { text: FETCH_DUE, params, isPlannedOnce: true }
+    const [read] = await queryWithRelaySettings(database, [statement], {
+      timeoutMs: FETCH_TIMEOUT_MS,
+    })
+    // The query determines the row type.
+    messages = (read?.rows ?? []) as readonly OutboxRow[]
+  }
+  if ((isReplicated || database.verifyQuorum !== undefined) && messages.length > 0)
+    messages = await keepReplicated(database, { edge, partitions }, messages)
+  const isComplete =
+    !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
+  return { messages: await claimForDelivery(database, messages), isComplete }
+}
+
+/**
+ * Waits until the synchronous standbys have the messages. After a failover since the fetch, the new
+ * primary may lack some of them, and those must not be sent.
+ */
+async function keepReplicated(
+  database: Database,
+  { edge, partitions }: PartitionGroup,
+  messages: readonly OutboxRow[],
+): Promise<readonly OutboxRow[]> {
+  const params = [edge, partitions, messages.map(({ seq }) => seq)]
+  const { rows } = await database.query<{ id: string }>(AWAIT_STANDBY, params)
+  const ids = new Set(rows.map(({ id }) => id))
+  return messages.filter(({ id }) => ids.has(id))
+}
+
+/** The columns that `FETCH_READY` returns on every row, even if no message is pending. */
+interface OutboxState {
+  /** True if a delayed message is due or a message has failed, so that `FETCH_DUE` is needed. */
+  readonly needsFullQuery: boolean
+  /** True if the server is configured for synchronous replication. */
+  readonly isReplicated: boolean
+}
+
+function totalBytes(messages: readonly OutboxRow[]): number {
+  return messages.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+/** Deletes delivered rows. It is idempotent, so it needs no fencing token. */
+export async function deleteDelivered(
+  database: Database,
+  edge: string,
+  delivered: readonly OutboxRow[],
+): Promise<void> {
+  if (delivered.length === 0) return
+  await queryWithRelaySettings(database, [buildDeleteStatement(edge, delivered)])
+}
+
+function buildDeleteStatement(edge: string, delivered: readonly OutboxRow[]): Statement {
+  const partitions = [...new Set(delivered.map(({ partition }) => partition))]
+  const params = [edge, partitions, delivered.map(({ seq }) => seq), delivered.map(({ id }) => id)]
+  return { text: DELETE_DELIVERED, params, isPlannedOnce: true }
+}
+
+/** Schedules failed messages for a retry or marks them as dead letters. */
+export async function recordFailures(
+  database: Database,
+  edge: string,
+  failures: readonly FailureUpdate[],
+): Promise<void> {
+  if (failures.length === 0) return
+  await database.query(RECORD_FAILURES, [
+    edge,
+    failures.map((each) => each.partition),
+    failures.map((each) => each.seq),
+    failures.map((each) => each.error),
+    failures.map((each) => each.delayMs ?? null),
+    failures.map((each) => each.attempts),
+    failures.map((each) => each.id),
+  ])
+}
+
+// The subquery evaluates the time once. A direct call could return a different value for each row,
+// so PostgreSQL would have to read every row that is scheduled for later.
+const NOW = '(select clock_timestamp())'
+
+const IS_OWNED = isOwnedSql()
+
+// The two conditions are separate subqueries so that each uses its own index. Joined by `or`, they
+// would use neither.
+const SELECT_DUE_PARTITIONS = `
+  select edge, partition from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)
+  where exists (select 1 from hf.outbox o
+      where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark and ${IS_OWNED})
+    or exists (select 1 from hf.outbox o
+      where o.edge = held.edge and o.partition = held.partition and o.due_at <= ${NOW} and ${IS_OWNED})`
+
+// The size of a large payload comes from its header. Measuring it here would take longer than
+// sending it, and would be done for all candidate rows although only a few are returned.
+const COLUMNS = `seq, id, key, payload, coalesce((headers ->> 'bytes')::int, octet_length(payload::text)) as bytes, headers, attempts, last_error is not null as "hasFailed",
+  (extract(epoch from clock_timestamp() -
+    greatest(created_at, case when last_error is null then due_at end)) * 1000)::float8 as "ageMs"`
+
+/** The timeout of `FETCH_DUE`, which may have to skip many blocked keys. */
+const FETCH_TIMEOUT_MS = 30_000
+
+/**
+ * The payload bytes that one fetch returns per partition. The message that crosses the limit is
+ * included.
+ */
+const FETCH_BYTES_MAX = 2_097_152
+
+/**
+ * SQL expressions for a partition, and a SQL condition that matches dead letters that do not block
+ * their key.
+ */
+interface PartitionSql {
+  readonly edge: string
+  readonly partition: string
+  readonly isSkipped: string
+}
+
+/**
+ * Returns SQL that selects the rows of one partition that block their key because they failed or
+ * were redriven.
+ */
+export const selectBlockingRows = ({ edge, partition, isSkipped }: PartitionSql): string => `
+  select key, due_at, last_error, headers from hf.outbox
+  where edge = ${edge} and partition = ${partition} and last_error is not null and key <> ''
+    and not (due_at = 'infinity' and ${isSkipped})
+  union all
+  select key, due_at, last_error, headers from hf.outbox
+  where edge = ${edge} and partition = ${partition} and due_at = '-infinity' and key <> ''`
+
+/**
+ * Returns a SQL condition that is true if `key` is not among those that the query `keys` selects.
+ * PostgreSQL hashes a subquery's result only if it expects few rows, and otherwise scans the result
+ * for each row. It always expects few rows from an unnested array.
+ */
+export const keyNotIn = (keys: string): string => `key not in (select unnest(array(${keys})))`
+
+const IS_SKIPPED = `headers ->> 'event' = any($4::text[])`
+
+/** This also matches deferred rows, which are fetched again when their event type resumes. */
+const IS_PAUSED = `last_error is not null and headers ->> 'event' = any($6::text[])`
+
+/** Selects the rows of one partition that are due. */
+const DUE_IN_PARTITION = `
+  with failed as materialized (
+    select key, due_at > ${NOW} or ${IS_PAUSED} as waits
+    from (${selectBlockingRows({ edge: '$1', partition: 'held.partition', isSkipped: IS_SKIPPED })}) as holding)
+  select *, sum(bytes) over (order by seq) - bytes as ahead from (
+    (select ${COLUMNS} from hf.outbox
+      where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark and ${IS_OWNED}
+        and ${keyNotIn('select key from failed')}
+      order by seq limit $3)
+    union all
+    (select ${COLUMNS} from hf.outbox
+      where edge = $1 and partition = held.partition and due_at <= ${NOW} and not (${IS_PAUSED}) and ${IS_OWNED}
+        and ${keyNotIn('select key from failed where waits')}
+        and (last_error is not null or due_at = '-infinity' or ${keyNotIn('select key from failed')})
+      order by due_at, seq limit $3)) as either
+  order by either.seq limit $3`
+
+const FETCH_DUE = `
+  select partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
+  from unnest($2::smallint[], $5::bigint[]) as held(partition, mark)
+    cross join lateral (${DUE_IN_PARTITION}) as due
+  where ahead < ${FETCH_BYTES_MAX}
+  order by due.seq`
+
+// The fast path, which ignores `due_at` when no scheduled row is due and no row has failed. It
+// takes a tenth of the time of `FETCH_DUE`.
+const FETCH_READY = `
+  select dated as "needsFullQuery", current_setting('synchronous_standby_names') <> '' as "isReplicated",
+    partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
+  from (select exists (select 1 from hf.outbox
+      where edge = $1 and partition = any($2::smallint[]) and due_at <= ${NOW})
+    or exists (select 1 from hf.outbox
+      where edge = $1 and partition = any($2::smallint[]) and last_error is not null) as dated) as state
+    left join lateral (
+      select partition, due.*, sum(bytes) over (partition by partition order by due.seq) - bytes as ahead
+      from unnest($2::smallint[], $3::bigint[]) as held(partition, mark)
+        cross join lateral (select ${COLUMNS} from hf.outbox
+          where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark and ${IS_OWNED}
+          order by seq limit $4) as due
+      where not dated) as next on ahead < ${FETCH_BYTES_MAX}
+  order by next.seq`
+
+// A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`). If it were
+// delivered then, a failover could lose the transaction that emitted an already delivered event.
+// Locking any row makes this commit wait until everything written before it is replicated.
+const FETCHED = `hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])`
+const AWAIT_STANDBY = `
+  select id from ${FETCHED} and exists (select 1 from ${FETCHED} limit 1 for key share)`
+
+// The partition list lets the query use the index. `is true` makes PostgreSQL keep the IDs in a
+// hashed set. Without it they would be joined, and an array would be searched linearly for every
+// row.
+const DELETE_DELIVERED = `
+  delete from hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])
+    and (id in (select unnest($4::text[]))) is true`
+
+const RECORD_FAILURES = `
+  update hf.outbox set
+    attempts = failure.attempts,
+    last_error = failure.last_error,
+    created_at = greatest(created_at, case when outbox.last_error is null then due_at end),
+    due_at = case when failure.delay_ms is null then 'infinity'
+      else clock_timestamp() + failure.delay_ms * interval '1 millisecond' end
+  from unnest($2::smallint[], $3::bigint[], $4::text[], $5::float8[], $6::int[], $7::text[])
+    as failure(partition, seq, last_error, delay_ms, attempts, id)
+  where outbox.edge = $1 and outbox.partition = failure.partition and outbox.seq = failure.seq
+    and outbox.id = failure.id
+    -- Repeated outside the join so that the index is used.
+    and outbox.partition = any($2::smallint[]) and outbox.seq = any($3::bigint[])`

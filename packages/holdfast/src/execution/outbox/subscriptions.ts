@@ -1,0 +1,205 @@
+/**
+ * Active subscriptions: the record, in the producer's database, of which edges receive which
+ * events.
+ *
+ * A process only knows the subscriptions that its own release declares. During a rolling deploy or
+ * after a rollback, other releases emit into the same outbox, so the outbox insert also reads this
+ * record.
+ *
+ * `hf.subscription` is the table. A trigger copies it into the definition of the view
+ * `hf.active_subscription`, which is what the insert reads. PostgreSQL locks a view until the
+ * reading transaction ends and always uses its latest definition, whatever the isolation level.
+ * That gives S1 without a table scan or a serialization failure.
+ *
+ * Invariants:
+ *   S1. Every event that commits after a subscription's activation has a row for that subscription.
+ *       Activation waits for the transactions that have already emitted.
+ *   S2. A host activates the subscriptions that it declares before it handles anything.
+ *   S3. On a shared database only an operator retires a subscription, because a rollback looks
+ *       exactly like a removal. Until then the backlog limit of the event applies.
+ *
+ * Rejected alternatives are in ADR 0033.
+ */
+import { Deadline } from '../../base/time/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { System } from '../../model/index.ts'
+import type { Database, Statement } from '../../db/index.ts'
+import { sleep, type World } from '../../base/world/index.ts'
+import type { ServiceContext } from '../context/index.ts'
+
+/** An event type and an edge that carries it. */
+export interface Route {
+  /** The edge name, such as `orders>inventory`. */
+  readonly edge: string
+  /** The event type, such as `orders.placed`. */
+  readonly event: string
+}
+
+/** A row of `hf.subscription`. */
+export interface ActiveSubscription extends Route {
+  /** True if no instance that declares it has sent a heartbeat for `ABANDONED_MS`. */
+  readonly isAbandoned: boolean
+}
+
+/** The interval at which an instance confirms the subscriptions that it declares. */
+export const HEARTBEAT_MS = 10_000
+
+/** A subscription is abandoned after three missed heartbeats. */
+export const ABANDONED_MS: number = 3 * HEARTBEAT_MS
+
+/**
+ * The lock timeout of one attempt to change the subscriptions. It is short because transactions
+ * that emit events are blocked while the change waits for its lock.
+ */
+const LOCK_WAIT_MS = 250
+const RETRY_DELAY_MS = 750
+const CHANGE_TIMEOUT_MS = 60_000
+const ATTEMPT_TIMEOUT_MS = 10_000
+
+type Timing = Pick<World, 'clock' | 'timers'>
+
+/**
+ * Returns the subscriptions that a system declares, optionally only those to the events of one
+ * service.
+ */
+export function declaredRoutes(system: Pick<System, 'eventEdges'>, producer?: string): Route[] {
+  return system.eventEdges
+    .filter(({ source }) => producer === undefined || source === producer)
+    .flatMap(({ name, source, events }) =>
+      events.map((event) => ({ edge: name, event: `${source}.${event}` })),
+    )
+}
+
+/** Returns the elements of `routes` that are not in `others`. */
+export function subtractRoutes<T extends Route>(
+  routes: readonly T[],
+  others: readonly Route[],
+): T[] {
+  const names = new Set(others.map(({ edge, event }) => `${edge} ${event}`))
+  return routes.filter(({ edge, event }) => !names.has(`${edge} ${event}`))
+}
+
+/** Returns the suggested fix for an active subscription that this release does not declare. */
+export function undeclaredFix(edge: string): string {
+  return `Deploy a release that declares the subscription, or retire it with \`holdfast dead-letters purge '${edge}'\`.`
+}
+
+/**
+ * Returns true if the service declares any event, and may therefore have subscribers in some
+ * release.
+ */
+export function isProducer({ service }: Pick<ServiceContext, 'service'>): boolean {
+  return Object.values(service.contract['~contract'].operations).some(
+    ({ kind }) => kind === 'event',
+  )
+}
+
+/**
+ * Activates the subscriptions to the service's events that this release declares. It writes and
+ * locks nothing if they are already active. In an embedded database, which only one release can use
+ * at a time, it also retires the subscriptions that this release does not declare.
+ *
+ * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60
+ *   seconds.
+ */
+export async function activateSubscriptions(serviceContext: ServiceContext): Promise<void> {
+  if (!isProducer(serviceContext)) return
+  const { database, service, system, world } = serviceContext
+  const declared = declaredRoutes(system, service.name)
+  const { rows: active } = await database.query<Route>(SELECT_ACTIVE, [service.name])
+  const missing = subtractRoutes(declared, active)
+  if (missing.length > 0)
+    await changeWithRetries(database, world, buildStatement(ACTIVATE, missing))
+  if (database.exclusive)
+    await retireSubscriptions(database, world, subtractRoutes(active, declared))
+}
+
+/**
+ * Makes one attempt to activate subscriptions, for callers that must not wait.
+ *
+ * @throws HF_DB_LOCK_TIMEOUT
+ */
+export async function tryActivate(database: Database, routes: readonly Route[]): Promise<void> {
+  if (routes.length > 0) await tryChange(database, buildStatement(ACTIVATE, routes))
+}
+
+/**
+ * Retires subscriptions. Their waiting events stay in the outbox.
+ *
+ * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60
+ *   seconds.
+ */
+export async function retireSubscriptions(
+  database: Database,
+  timing: Timing,
+  routes: readonly Route[],
+): Promise<void> {
+  if (routes.length > 0) await changeWithRetries(database, timing, buildStatement(RETIRE, routes))
+}
+
+/**
+ * Lists the active subscriptions as they were before the call, and records a heartbeat for
+ * `declared`.
+ */
+export async function readSubscriptions(
+  database: Database,
+  declared: readonly Route[] = [],
+): Promise<readonly ActiveSubscription[]> {
+  const { text, params } = buildStatement(HEARTBEAT, declared)
+  return (await database.query<ActiveSubscription>(text, params)).rows
+}
+
+function buildStatement(text: string, routes: readonly Route[]): Statement {
+  return { text, params: [routes.map(({ edge }) => edge), routes.map(({ event }) => event)] }
+}
+
+async function tryChange(database: Database, { text, params }: Statement): Promise<void> {
+  const bounds = { timeoutMs: ATTEMPT_TIMEOUT_MS, lockTimeoutMs: LOCK_WAIT_MS }
+  await database.transaction(bounds, (tx) => tx.query(text, params))
+}
+
+async function changeWithRetries(
+  database: Database,
+  { clock, timers }: Timing,
+  statement: Statement,
+): Promise<void> {
+  const deadline = Deadline.in(clock, CHANGE_TIMEOUT_MS)
+  for (;;) {
+    try {
+      return await tryChange(database, statement)
+    } catch (cause) {
+      if (!isHoldfastError(cause, 'HF_DB_LOCK_TIMEOUT')) throw cause
+      if (deadline.hasPassed()) throw createLockTimeoutError(cause)
+    }
+    await sleep(timers, RETRY_DELAY_MS)
+  }
+}
+
+function createLockTimeoutError(cause: HoldfastError): HoldfastError {
+  return new HoldfastError('HF_DB_LOCK_TIMEOUT', {
+    detail: `the active subscriptions could not be changed for ${CHANGE_TIMEOUT_MS / 1_000} s, because a transaction that has emitted an event is still open`,
+    fix: 'Find the transaction that holds a lock on hf.active_subscription in pg_locks, end it, and try again.',
+    cause,
+  })
+}
+
+const INPUT_ROUTES = 'select * from unnest($1::text[], $2::text[])'
+
+// This reads the view rather than the table, so that the next start repairs the view if a restore
+// bypassed the trigger.
+const SELECT_ACTIVE = `select edge, event from hf.active_subscription where split_part(event, '.', 1) = $1`
+
+// The rows are sorted so that two instances that start together cannot deadlock.
+const ACTIVATE = `insert into hf.subscription (edge, event) ${INPUT_ROUTES} order by 1, 2 on conflict do nothing`
+
+const RETIRE = `delete from hf.subscription where (edge, event) in (${INPUT_ROUTES})`
+
+// Locked rows are skipped because another instance is already recording their heartbeat.
+const HEARTBEAT = `
+  with confirmed as (
+    update hf.subscription set declared_at = clock_timestamp() where (edge, event) in (
+      select edge, event from hf.subscription where (edge, event) in (${INPUT_ROUTES})
+      for no key update skip locked))
+  select edge, event,
+    declared_at < clock_timestamp() - interval '${ABANDONED_MS} milliseconds' as "isAbandoned"
+  from hf.subscription order by edge, event`

@@ -1,0 +1,98 @@
+/**
+ * Applies events to a follower's read model. Delivered events and the owner's history both pass
+ * through here, so they can overlap and arrive in any order.
+ *
+ * Invariants:
+ *   F1. An event is applied only if its version is one above its stream's position.
+ *   F2. The position's row is locked first, and changes in the handler's transaction.
+ */
+import { confineToTenant } from '../../../execution/auth/index.ts'
+import { type ServiceContext, useOf } from '../../../execution/context/index.ts'
+import type { Transaction } from '../../../db/index.ts'
+import { assert } from '../../../base/errors/index.ts'
+import { executeTransaction } from '../../../execution/index.ts'
+import type { Follower, HistoryEntry, HistoryPosition } from '../../../model/index.ts'
+import { decodeEvent } from '../streams/index.ts'
+import { createLogger, currentContext, runInContext } from '../../../telemetry/index.ts'
+
+/** A follower in a running service. */
+export interface FollowerScope {
+  readonly serviceContext: ServiceContext
+  readonly follower: Follower
+}
+
+/**
+ * Applies those of one stream's consecutive entries that are new, and returns the stream's
+ * position. If entries before them are missing, it applies nothing.
+ */
+export async function applyToStream(
+  scope: FollowerScope,
+  tx: Transaction,
+  entries: readonly [HistoryEntry, ...HistoryEntry[]],
+): Promise<number> {
+  const [{ tenant, streamId }] = entries
+  const key = [scope.follower.name, tenant, streamId]
+  const { rows } = await tx.frameworkQuery<{ readonly version: number }>(LOCK, key)
+  const before = rows[0]?.version ?? 0
+  let position = before
+  for (const entry of entries) {
+    if (entry.version !== position + 1) continue
+    await runHandler(scope, tx, entry)
+    position = entry.version
+  }
+  if (position > before) tx.beforeCommit({ text: ADVANCE, params: [...key, position] })
+  return position
+}
+
+/** Applies a page of the history, in one transaction for each tenant. */
+export async function applyPage(
+  scope: FollowerScope,
+  entries: readonly HistoryEntry[],
+  remainingMs: () => number,
+): Promise<void> {
+  for (const ofTenant of Map.groupBy(entries, ({ tenant }) => tenant).values()) {
+    await executeTransaction(scope.serviceContext, remainingMs(), async (tx) => {
+      for (const [first, ...rest] of Map.groupBy(ofTenant, (each) => each.streamId).values()) {
+        if (first !== undefined) await applyToStream(scope, tx, [first, ...rest])
+      }
+    })
+  }
+}
+
+/** Returns the position of an entry, without its event. */
+export function positionOf({ tenant, streamId, version }: HistoryPosition): HistoryPosition {
+  return { tenant, streamId, version }
+}
+
+/** Both sources of events give the handler the same operation name and the same principal. */
+async function runHandler(
+  { serviceContext, follower }: FollowerScope,
+  tx: Transaction,
+  { tenant, streamId, version, event: stored }: HistoryEntry,
+): Promise<void> {
+  if (stored === undefined) return
+  const { service } = serviceContext
+  const payload = JSON.stringify(stored.payload ?? null)
+  const event = await decodeEvent(follower, { ...stored, payload, streamId, version })
+  const outer = currentContext()
+  assert(outer !== undefined, 'a follower runs inside an operation context')
+  const operation = `${service.name}<${follower.history.target}.${stored.type}`
+  const principal = tenant === '' ? undefined : { id: `follower:${follower.name}`, tenant }
+  await runInContext({ ...outer, operation, principal }, () =>
+    // The handler was declared for these events and this database.
+    follower.handler({
+      tx: service.db.wrapExecutor(confineToTenant(service, tx, principal)),
+      event,
+      tenant: principal?.tenant,
+      use: useOf(serviceContext),
+      log: createLogger(serviceContext),
+    } as never),
+  )
+}
+
+const LOCK = `
+  insert into hf.follower_position as old (follower, tenant, stream_id) values ($1, $2, $3)
+  on conflict (follower, tenant, stream_id) do update set version = old.version returning version`
+
+const ADVANCE = `
+  update hf.follower_position set version = $4 where follower = $1 and tenant = $2 and stream_id = $3`

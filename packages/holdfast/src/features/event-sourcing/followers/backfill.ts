@@ -1,0 +1,155 @@
+/**
+ * Reads the owner's history once for each follower, and then stops.
+ *
+ * One instance at a time claims the work. The claim only saves effort: applying a page twice is
+ * harmless (F1 in `apply.ts`), so it needs no fencing.
+ *
+ * Invariants:
+ *   B1. The cursor passes an event only after the event has been applied.
+ *   B2. A complete backfill costs one statement when an instance starts, and none after that.
+ */
+import type { ServiceContext } from '../../../execution/context/index.ts'
+import type { BackgroundWorker } from '../../../execution/background/index.ts'
+import { pause } from '../../../base/async/index.ts'
+import { findDatabaseError } from '../../../db/index.ts'
+import { isHoldfastError } from '../../../base/errors/index.ts'
+import type { HistoryPosition } from '../../../model/index.ts'
+import type { CallFactory } from '../../../rpc/index.ts'
+import { errorTypeOf, newTrace, runInContext } from '../../../telemetry/index.ts'
+import { Deadline } from '../../../base/time/index.ts'
+import { uuid } from '../../../base/world/index.ts'
+import { applyPage, type FollowerScope, positionOf } from './apply.ts'
+import { fetchPage } from './live.ts'
+
+/** The time in which a page must be applied. */
+const PAGE_TIMEOUT_MS = 30_000
+
+/** Another instance takes over this long after the last page began. */
+const CLAIM_MS = 10_000
+
+/** How often an instance checks on a backfill that another one has claimed. */
+const STANDBY_MS = 5_000
+
+/** The wait after a failure, which doubles with each further one. */
+const BACKOFF_MS = { min: 250, max: 5_000 }
+
+interface Backfill extends FollowerScope {
+  readonly calls: CallFactory
+  readonly holder: string
+  readonly signal: AbortSignal
+}
+
+type Outcome = 'advanced' | 'complete' | 'claimed-elsewhere' | 'failed'
+
+/** Creates the worker, or returns `undefined` if the service has no followers. */
+export function createBackfillWorker(
+  serviceContext: ServiceContext,
+  calls: CallFactory,
+): BackgroundWorker | undefined {
+  const { service, world } = serviceContext
+  if (service.followers.length === 0) return undefined
+  const shutdown = new AbortController()
+  let running: Promise<unknown> | undefined
+  return {
+    start() {
+      const holder = uuid(world.random, world.clock.wallMs())
+      const shared = { serviceContext, calls, holder, signal: shutdown.signal }
+      running = Promise.all(service.followers.map((follower) => run({ ...shared, follower })))
+    },
+    async stop() {
+      shutdown.abort()
+      await running
+    },
+  }
+}
+
+async function run(backfill: Backfill): Promise<void> {
+  const { serviceContext, signal } = backfill
+  let failures = 0
+  while (!signal.aborted) {
+    const outcome = await attemptPage(backfill)
+    if (outcome === 'complete') return
+    failures = outcome === 'failed' ? failures + 1 : 0
+    if (outcome === 'advanced') continue
+    const backoffMs = Math.min(BACKOFF_MS.max, BACKOFF_MS.min * 2 ** (failures - 1))
+    await pause(serviceContext.world, outcome === 'failed' ? backoffMs : STANDBY_MS, signal)
+  }
+}
+
+/** A failure is reported as telemetry and never thrown. */
+async function attemptPage(backfill: Backfill): Promise<Outcome> {
+  const { serviceContext, follower, signal } = backfill
+  const { service, world, database, tracer, onTelemetry } = serviceContext
+  const operation = `${service.name}.follower:${follower.name}`
+  const ids = newTrace(world.random)
+  const span = tracer?.start(undefined, {
+    name: `backfill ${follower.name}`,
+    kind: 'internal',
+    attributes: { 'holdfast.operation': operation },
+    ids,
+    isDetached: true,
+  })
+  const trace = span ?? ids
+  // An owner under load serves its users first.
+  const context = { trace, deadline: undefined, operation, criticality: 'sheddable' } as const
+  return runInContext(context, async () => {
+    try {
+      const outcome = await copyPage(backfill)
+      span?.end()
+      return outcome
+    } catch (thrown) {
+      const error = findDatabaseError(thrown) ?? thrown
+      span?.end(errorTypeOf(error))
+      if (signal.aborted) return 'failed'
+      const code = isHoldfastError(error) ? error.code : undefined
+      const { traceId } = trace
+      onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId })
+      const failure = [follower.name, code ?? 'HF_HANDLER_FAILED']
+      await database.query(RECORD_FAILURE, failure).catch(() => undefined)
+      return 'failed'
+    }
+  })
+}
+
+async function copyPage(backfill: Backfill): Promise<Outcome> {
+  const { serviceContext, follower, calls, holder, signal } = backfill
+  const { database, world } = serviceContext
+  const key = [follower.name, follower.scan]
+  if ((await database.query(IS_COMPLETE, key)).rows.length > 0) return 'complete'
+  // No other process can have an embedded database open, so an earlier holder is gone.
+  const claim = [...key, holder, database.exclusive]
+  const [row] = (await database.query<{ readonly cursor: string | null }>(CLAIM, claim)).rows
+  if (row === undefined) return 'claimed-elsewhere'
+  const after: HistoryPosition | null = JSON.parse(row.cursor ?? 'null')
+  const { entries, isLast } = await fetchPage(backfill, calls.bind(signal), after ? { after } : {})
+  const deadline = Deadline.in(world.clock, PAGE_TIMEOUT_MS)
+  await applyPage(backfill, entries, () => deadline.remainingMs())
+  const last = entries.at(-1)
+  const cursor = last === undefined ? row.cursor : JSON.stringify(positionOf(last))
+  await database.query(SAVE, [...key, row.cursor, cursor, entries.length, isLast])
+  return 'advanced'
+}
+
+// A release with a higher scan has taken over the work.
+const IS_COMPLETE = `
+  select name from hf.follower where name = $1 and (scan > $2 or scan = $2 and completed_at is not null)`
+
+const CLAIM = `
+  insert into hf.follower as old (name, scan, holder, claimed_until)
+  values ($1, $2, $3, clock_timestamp() + interval '${CLAIM_MS} milliseconds')
+  on conflict (name) do update set
+    scan = excluded.scan, holder = excluded.holder, claimed_until = excluded.claimed_until,
+    cursor = case when old.scan = excluded.scan then old.cursor end,
+    events_read = case when old.scan = excluded.scan then old.events_read else 0 end,
+    completed_at = null
+  where old.scan < excluded.scan or old.scan = excluded.scan and old.completed_at is null
+    and (old.holder = excluded.holder or old.claimed_until < clock_timestamp() or $4::boolean)
+  returning cursor`
+
+const SAVE = `
+  update hf.follower set cursor = $4, events_read = events_read + $5, last_error = null,
+    completed_at = case when $6::boolean then clock_timestamp() end
+  where name = $1 and scan = $2 and cursor is not distinct from $3 and completed_at is null`
+
+const RECORD_FAILURE =
+  'update hf.follower set last_error = $2 where name = $1 and completed_at is null'

@@ -1,0 +1,126 @@
+/**
+ * Passes delivered events to a follower, and reads what is missing before one from the owner.
+ *
+ * A stream has a gap if the backfill has not reached it yet, if the follower leaves out some of its
+ * events, or if a message was dropped or skipped.
+ */
+import type { Transaction } from '../../../db/index.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import type { Call, HistoryPage, HistoryPosition, HistoryRequest } from '../../../model/index.ts'
+import type { CallFactory } from '../../../rpc/index.ts'
+import { parsePosition } from '../streams/index.ts'
+import { runWithPrincipal } from '../../../telemetry/index.ts'
+import type { Deadline } from '../../../base/time/index.ts'
+import { parseTimestamp } from '../../../base/world/index.ts'
+import { applyPage, applyToStream, type FollowerScope, positionOf } from './apply.ts'
+
+/** The parts of a message that a follower uses. */
+export interface DeliveredEvent {
+  readonly id: string
+  readonly event: string
+  readonly key: string
+  readonly payload: unknown
+  readonly time: string
+  readonly version?: number
+  readonly streamPosition?: string
+}
+
+/** Rolls back the transaction of an event that arrived before an earlier one of its stream. */
+class Gap extends Error {
+  readonly scope: FollowerScope
+  /** The last event that was applied. */
+  readonly applied: HistoryPosition
+  /** The version of the delivered event. */
+  readonly delivered: number
+
+  constructor(scope: FollowerScope, applied: HistoryPosition, delivered: number) {
+    super('a follower is missing earlier events of a stream')
+    this.scope = scope
+    this.applied = applied
+    this.delivered = delivered
+  }
+}
+
+/** Applies an event unless the follower has it. Call it in a transaction inside `withCatchUp`. */
+export async function applyDelivered(
+  scope: FollowerScope,
+  tx: Transaction,
+  { id, event, key: streamId, payload, time, version = 1, streamPosition = '' }: DeliveredEvent,
+): Promise<void> {
+  const position = parsePosition(streamPosition)
+  if (position === undefined) {
+    throw new HoldfastError('HF_EVENT_INVALID', {
+      detail: `${event} was not appended to a stream, so the follower '${scope.follower.name}' cannot order it`,
+    })
+  }
+  const type = event.slice(event.indexOf('.') + 1)
+  const stored = {
+    id,
+    type,
+    payload,
+    payloadVersion: version,
+    recordedAtMs: parseTimestamp(time)?.getTime() ?? 0,
+  }
+  const applied = await applyToStream(scope, tx, [{ ...position, streamId, event: stored }])
+  if (applied >= position.version) return
+  throw new Gap(scope, { ...position, streamId, version: applied }, position.version)
+}
+
+/** Runs the transaction of a delivery. If it finds a gap, fills the gap and runs it again. */
+export async function withCatchUp<T>(
+  delivery: {
+    readonly deadline: Deadline
+    readonly signal: AbortSignal
+    readonly dependencies: CallFactory
+  },
+  transact: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await transact()
+  } catch (error) {
+    if (!(error instanceof Gap)) throw error
+    const call = delivery.dependencies.bind(delivery.signal)
+    await runWithPrincipal(undefined, () => fill(error, call, delivery.deadline))
+    return transact()
+  }
+}
+
+/** Each page commits separately, so a long gap shrinks with every delivery attempt. */
+async function fill(
+  { scope, applied, delivered }: Gap,
+  call: Call,
+  deadline: Deadline,
+): Promise<void> {
+  const reserveMs = deadline.remainingMs() / 2
+  let after = applied
+  while (after.version < delivered - 1) {
+    if (deadline.remainingMs() < reserveMs) throw unavailable(scope, 'it is still catching up')
+    const { entries } = await fetchPage(scope, call, { after, isSingleStream: true }).catch(
+      (cause: unknown) => {
+        throw unavailable(scope, isHoldfastError(cause) ? cause.message : 'the call failed', cause)
+      },
+    )
+    const last = entries.at(-1)
+    if (last === undefined) throw unavailable(scope, "the owner's history does not have them")
+    await applyPage(scope, entries, () => deadline.remainingMs())
+    after = positionOf(last)
+  }
+}
+
+/** Calls the owner's history query. */
+export function fetchPage(
+  { follower }: FollowerScope,
+  call: Call,
+  request: Omit<HistoryRequest, 'types'>,
+): Promise<HistoryPage> {
+  return call(follower.history, { ...request, types: follower.events.map(({ name }) => name) })
+}
+
+/** The relay retries this error without counting it toward a dead letter. */
+function unavailable({ follower }: FollowerScope, reason: string, cause?: unknown): HoldfastError {
+  return new HoldfastError('HF_DEPENDENCY_UNAVAILABLE', {
+    detail: `the follower '${follower.name}' needs earlier events of a stream, but ${reason}`,
+    effect: 'none',
+    cause,
+  })
+}

@@ -1,0 +1,82 @@
+/**
+ * Runs the code of a projection on stored events, and describes its failures.
+ */
+import { confineToTenant } from '../../../execution/auth/index.ts'
+import { type ServiceContext, useOf } from '../../../execution/context/index.ts'
+import { findDatabaseError, type Transaction } from '../../../db/index.ts'
+import { assert, type Code, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { type Projection, projectionLabel } from '../../../model/index.ts'
+import { decodeEvent, type EventRow, type StoredEvent } from '../streams/index.ts'
+import { createLogger } from '../../../telemetry/index.ts'
+
+/** Calls `apply` once for each tenant in `rows`. A stream has one tenant, so it stays in order. */
+export async function applyEvents(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  projection: Projection,
+  rows: readonly EventRow[],
+): Promise<void> {
+  const { service } = serviceContext
+  const shared = { use: useOf(serviceContext), log: createLogger(serviceContext) }
+  for (const [tenant, own] of Map.groupBy(rows, (row) => row.tenant)) {
+    const events: StoredEvent[] = []
+    for (const row of own) {
+      const stream = projection.streams.find(({ name }) => name === row.stream)
+      assert(stream !== undefined, 'a projection reads only the streams that it declares')
+      const event = decodeEvent(stream, row)
+      events.push(event instanceof Promise ? await event : event)
+    }
+    const executor = confineToTenant(service, tx, { id: projectionLabel(projection), tenant })
+    const context = { ...shared, tx: service.db.wrapExecutor(executor), events }
+    // The projection was declared for these events and this database.
+    await projection.apply({ ...context, tenant: tenant === '' ? undefined : tenant } as never)
+  }
+}
+
+/** The errors that say nothing about the event or the projection's code. */
+const TRANSIENT: ReadonlySet<Code> = new Set<Code>([
+  'HF_DB_COMMIT_UNKNOWN',
+  'HF_DB_CONFLICT',
+  'HF_DB_FULL',
+  'HF_DB_LOCK_TIMEOUT',
+  'HF_DB_NO_QUORUM',
+  'HF_DB_READ_ONLY',
+  'HF_DB_UNREACHABLE',
+  'HF_DB_WRONG_SHARD',
+])
+
+/** Returns true if the database caused the error, so that the same batch can succeed later. */
+export function isTransient(error: unknown): boolean {
+  const code = findDatabaseError(error)?.code
+  return code !== undefined && TRANSIENT.has(code)
+}
+
+/** Returns true if the events took too long, which the database or the projection can cause. */
+export function isTimeout(error: unknown): boolean {
+  return findDatabaseError(error)?.code === 'HF_DB_TIMEOUT'
+}
+
+/**
+ * Creates the error for events that a projection could not apply. Its `detail` is stored, so it
+ * omits the stream's ID and the message of the application's error, which could be personal data.
+ */
+export function projectionFailedError(
+  projection: Projection,
+  [first, ...others]: readonly EventRow[],
+  cause: unknown,
+): HoldfastError {
+  assert(first !== undefined, 'a projection fails on at least one event')
+  const event = `the event ${first.id} ('${first.type}', version ${first.version} of a stream '${first.stream}')`
+  const rest = others.length === 0 ? '' : ` or one of the next ${others.length}`
+  return new HoldfastError('HF_PROJECTION_FAILED', {
+    detail: `${projectionLabel(projection)} could not apply ${event}${rest}: ${describeCause(cause)}`,
+    cause,
+  })
+}
+
+function describeCause(cause: unknown): string {
+  const known = isHoldfastError(cause, 'HF_STREAM_UNREADABLE') ? cause : findDatabaseError(cause)
+  if (known !== undefined) return `${known.code}: ${known.detail}`
+  const kind = cause instanceof Error && /^\w{1,64}$/.test(cause.name) ? cause.name : typeof cause
+  return `apply threw ${kind}`
+}

@@ -1,0 +1,103 @@
+/**
+ * The operator's actions on one version of a projection: retry, rebuild and forget.
+ */
+import type { Database, Transaction } from '../../../db/index.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
+import { assertNotMoving } from './buckets.ts'
+import { lockForClearing } from './clearing-lock.ts'
+import { quoteTable } from './registration.ts'
+
+/** The lock wait outlasts a batch. */
+const STOP_TIMEOUTS = { timeoutMs: 30_000, lockTimeoutMs: 15_000 }
+const CLEAR_TIMEOUTS = { timeoutMs: 3_600_000, lockTimeoutMs: 60_000 }
+
+/** Ends the backoff of a failing version. Returns false if it is not failing. */
+export async function retryProjection(
+  database: Database,
+  { name, version }: ProjectionId,
+): Promise<boolean> {
+  const { rowCount } = await database.query(
+    'update hf.projection set retry_at = null where name = $1 and version = $2 and attempts > 0',
+    [name, version],
+  )
+  return rowCount > 0
+}
+
+/**
+ * Deletes the rows of a version, so that running instances build it again from the first event.
+ * Handlers do not read it in the meantime. If this is interrupted, call it again.
+ *
+ * @throws HF_USAGE if the version has no checkpoint, the role cannot delete its rows, or the shard
+ *   takes part in a move; HF_DB_*
+ */
+export async function rebuildProjection(database: Database, id: ProjectionId): Promise<void> {
+  await clear(database, id, RESET)
+}
+
+/** Deletes the rows and the checkpoint of a version. @throws like `rebuildProjection` */
+export async function forgetProjection(database: Database, id: ProjectionId): Promise<void> {
+  await clear(database, id, 'delete from hf.projection where name = $1 and version = $2')
+}
+
+const RESET = `
+  update hf.projection set state = 'building', applied_epoch = default, applied_snapshot = default,
+    target_epoch = null, target_snapshot = null, next_seq = null
+  where name = $1 and version = $2`
+
+/** The first transaction stops all writers, so that appends need not wait for the deletion. */
+async function clear(database: Database, id: ProjectionId, finish: string): Promise<void> {
+  const params = [id.name, id.version]
+  await database.transaction(STOP_TIMEOUTS, async (tx) => {
+    await assertNotMoving(tx, id)
+    // This checks the privileges, so that a role without them changes nothing.
+    await deleteRows(tx, id, 'false')
+    // Waiting for a batch comes first, because appends queue behind the advisory lock.
+    await tx.query(`${SELECT_ROW} for no key update`, params)
+    await tx.queryAll([lockForClearing(id), { text: STOP, params }])
+  })
+  await database.transaction(CLEAR_TIMEOUTS, async (tx) => {
+    const locked = await tx.query(`${SELECT_ROW} and state = 'clearing' for no key update`, params)
+    // A concurrent call has already finished.
+    if (locked.rowCount === 0) return
+    await deleteRows(tx, id, 'true')
+    await tx.query(DELETE_POSITIONS, [projectionLabel(id)])
+    await tx.query(finish, params)
+  })
+}
+
+const SELECT_ROW = 'select tables from hf.projection where name = $1 and version = $2'
+
+const STOP = `
+  update hf.projection set state = 'clearing', generation = default,
+    attempts = 0, retry_at = null, last_error = null
+  where name = $1 and version = $2`
+
+const DELETE_POSITIONS = 'delete from hf.projection_position where projection = $1'
+
+/** TRUNCATE would be faster, but a transaction with an older snapshot would see empty tables. */
+async function deleteRows(tx: Transaction, id: ProjectionId, condition: string): Promise<void> {
+  const label = projectionLabel(id)
+  const [row] = (await tx.query<{ tables: string[] }>(SELECT_ROW, [id.name, id.version])).rows
+  if (row === undefined)
+    throw new HoldfastError('HF_USAGE', { detail: `no instance has started with ${label}` })
+  const { rows } = await tx.query<{ name: string }>(
+    'select name from unnest($1::text[]) as name where to_regclass(name) is not null',
+    [row.tables.map(quoteTable)],
+  )
+  if (rows.length === 0) return
+  // With this setting, a policy raises an error instead of hiding rows.
+  await tx.query(`select set_config('row_security', 'off', true)`)
+  // One statement deletes from all tables, so foreign keys between them hold.
+  const deletes = rows.map(({ name }, n) => `t${n} as (delete from ${name} where ${condition})`)
+  try {
+    await tx.application.query(`with ${deletes.join(', ')} select`)
+  } catch (cause) {
+    if (!isHoldfastError(cause) || !cause.detail.endsWith('(42501)')) throw cause
+    throw new HoldfastError('HF_USAGE', {
+      detail: `this database role cannot delete all rows of ${label}: ${cause.detail}`,
+      fix: 'Run the command with the role that owns the tables. With FORCE ROW LEVEL SECURITY, the role needs BYPASSRLS.',
+      cause,
+    })
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * Applies one version of a projection in the background, one batch per transaction.
+ *
+ * Invariant P6: no event is skipped. After a failure the batch is halved until a single event
+ * fails. The projection then stops at that event, records the error, and retries with a backoff.
+ */
+import type { ServiceContext } from '../../../execution/context/index.ts'
+import { findDatabaseError, type Transaction, type TransactionOptions } from '../../../db/index.ts'
+import { isHoldfastError } from '../../../base/errors/index.ts'
+import { type Projection, projectionLabel, projectionOperation } from '../../../model/index.ts'
+import type { EventRow } from '../streams/index.ts'
+import {
+  createLogger,
+  newTrace,
+  type OperationContext,
+  runInContext,
+} from '../../../telemetry/index.ts'
+import { Deadline } from '../../../base/time/index.ts'
+import { applyEvents, isTimeout, isTransient, projectionFailedError } from './apply.ts'
+import { forEachBucket } from './buckets.ts'
+import {
+  advanceCheckpoint,
+  type Checkpoint,
+  lockCheckpoint,
+  readPage,
+  recordFailure,
+} from './checkpoint.ts'
+import { claimEvents } from './positions.ts'
+
+/** This also bounds how long a frozen process can keep the checkpoint locked. */
+const BATCH_TIMEOUT_MS = 10_000
+
+/** Below PostgreSQL's `deadlock_timeout`, so that the projector yields to an inline append. */
+const LOCK_TIMEOUT_MS = 500
+
+const RETRY_MS = { min: 1_000, max: 60_000 }
+
+/** `'more'` means that the next batch should follow at once. */
+export type BatchResult = 'more' | 'done'
+
+/** The events that a transaction has started to apply. */
+interface Batch {
+  readonly checkpoint: Checkpoint
+  readonly rows: readonly EventRow[]
+  readonly context: OperationContext
+}
+
+/** Runs the batches of one version, and remembers their size. */
+export class Projector {
+  readonly projection: Projection
+  readonly #serviceContext: ServiceContext
+  #limit: number
+  /** The end of a backoff that applies only to this instance. */
+  #ownBackoff: Deadline | undefined
+
+  constructor(serviceContext: ServiceContext, projection: Projection) {
+    this.#serviceContext = serviceContext
+    this.projection = projection
+    this.#limit = projection.batchSize
+  }
+
+  /** Runs one batch, unless another projector is running one. @throws HF_DB_* */
+  async runBatch(): Promise<BatchResult> {
+    if (this.#ownBackoff?.hasPassed() === false) return 'done'
+    const { database, service } = this.#serviceContext
+    const { mode, batchSize } = this.projection
+    // Only an inline projection has concurrent writers, whose updates a batch must not lose. A
+    // serializable batch would conflict with every append, because each reads what the other writes.
+    const isStrict = mode === 'inline' && service.db.isolation === 'serializable'
+    const options: TransactionOptions = {
+      timeoutMs: BATCH_TIMEOUT_MS,
+      lockTimeoutMs: LOCK_TIMEOUT_MS,
+      isolation: isStrict ? 'repeatable read' : 'read committed',
+    }
+    const started: { batch?: Batch } = {}
+    try {
+      const result = await database.transaction(options, async (tx): Promise<BatchResult> => {
+        delete started.batch
+        const checkpoint = await lockCheckpoint(tx, this.projection)
+        if (checkpoint === undefined) return 'done'
+        const page = await readPage(tx, checkpoint, checkpoint.attempts > 0 ? 1 : this.#limit)
+        const { rows } = page
+        if (rows.length > 0)
+          await this.#apply(tx, rows, (context) => (started.batch = { checkpoint, rows, context }))
+        tx.beforeCommit(advanceCheckpoint(checkpoint, page))
+        return checkpoint.isInPass || page.continuesAfter !== undefined ? 'more' : 'done'
+      })
+      this.#limit = Math.min(batchSize, this.#limit + Math.ceil(this.#limit / 2))
+      return result
+    } catch (error) {
+      if (started.batch === undefined || isTransient(error)) throw error
+      return this.#handleFailure(started.batch, error)
+    }
+  }
+
+  async #apply(
+    tx: Transaction,
+    rows: readonly EventRow[],
+    onStart: (context: OperationContext) => void,
+  ): Promise<void> {
+    const { service, world, tracer } = this.#serviceContext
+    const { projection } = this
+    const operation = projectionOperation(service.name, projection)
+    const ids = newTrace(world.random)
+    const span = tracer?.start(undefined, {
+      name: `projection ${projectionLabel(this.projection)}`,
+      kind: 'internal',
+      attributes: { 'holdfast.operation': operation, 'messaging.batch.message_count': rows.length },
+      ids,
+      isDetached: true,
+    })
+    const deadline = Deadline.in(world.clock, BATCH_TIMEOUT_MS)
+    const context = { trace: span ?? ids, deadline, operation }
+    onStart(context)
+    try {
+      await runInContext(context, () =>
+        forEachBucket(this.#serviceContext, tx, { projection, rows }, async (own) => {
+          const due = projection.mode === 'inline' ? await claimEvents(tx, projection, own) : own
+          await applyEvents(this.#serviceContext, tx, projection, due)
+        }),
+      )
+    } catch (error) {
+      span?.end(findDatabaseError(error)?.code ?? 'HF_PROJECTION_FAILED')
+      throw error
+    } finally {
+      span?.end()
+    }
+  }
+
+  async #handleFailure({ checkpoint, rows, context }: Batch, cause: unknown): Promise<BatchResult> {
+    const { service, database, world, onTelemetry } = this.#serviceContext
+    const failure = projectionFailedError(this.projection, rows, cause)
+    const limit = this.#limit
+    this.#limit = Math.max(1, Math.floor(Math.min(limit, rows.length) / 2))
+    if (rows.length > 1 && limit > 1) {
+      if (limit === this.projection.batchSize) {
+        const message = `retrying with smaller batches: ${failure.detail}`
+        runInContext(context, () => createLogger(this.#serviceContext).warn(message))
+      }
+      return 'more'
+    }
+    const error = isTimeout(cause) ? (findDatabaseError(cause) ?? failure) : failure
+    const { operation, trace } = context
+    const { traceId } = trace
+    const event = { service: service.name, operation, code: error.code, error, traceId }
+    runInContext(context, () => onTelemetry({ type: 'error', ...event }))
+    const delayMs = Math.min(RETRY_MS.max, RETRY_MS.min * 2 ** checkpoint.attempts)
+    // A newer release may be running that can read the event, and it must not wait for this one.
+    const isOwnFailure = isHoldfastError(cause, 'HF_STREAM_UNREADABLE')
+    if (isOwnFailure) this.#ownBackoff = Deadline.in(world.clock, delayMs)
+    await recordFailure(database, checkpoint, {
+      error: `${failure.detail}; see the service log, under trace ${traceId}`,
+      delayMs: isOwnFailure ? 0 : delayMs,
+    })
+    return 'done'
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * Tells a handler which version of a projection to read.
+ *
+ * Each transaction chooses among the versions that its own release declares. No shared pointer has
+ * to be switched, so two releases can run at once, and a rollback needs no step of its own.
+ *
+ * Invariants:
+ *   P8. A transaction never commits after reading a version that was being built or cleared.
+ *   P9. An inline version is read only if it includes every committed event.
+ */
+import type { Transaction } from '../../../db/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
+import { invalidDeclaration, type ProjectionReader, type Service } from '../../../model/index.ts'
+import { preventClearing } from './clearing-lock.ts'
+
+/** A version that has been built. */
+export interface LiveVersion {
+  readonly version: number
+  readonly isInline: boolean
+  /** The age of the oldest event that it has not applied, or null if there is none. */
+  readonly lagMs: number | null
+}
+
+/** A version is this far behind if it is failing, or if no running release has declared it. */
+const STALE_MS = 5_000
+
+/** Returns the version that handlers should read, if any. */
+export function chooseVersion<V extends LiveVersion>(live: readonly V[]): V | undefined {
+  const usable = live
+    .filter(({ isInline, lagMs }) => !isInline || lagMs === null)
+    .toSorted((one, other) => other.version - one.version)
+  return usable.find(({ lagMs }) => (lagMs ?? 0) <= STALE_MS) ?? usable[0]
+}
+
+type Access = 'read-only' | 'read-write'
+
+/** Creates the `projections` of a handler's context. */
+export function createProjectionReader(
+  service: Service,
+  tx: Transaction,
+  access: Access,
+): ProjectionReader {
+  let chosen: Map<string, Promise<number>> | undefined
+  return {
+    version(name) {
+      chosen ??= new Map()
+      const version = chosen.get(name) ?? readVersion(service, tx, name, access)
+      chosen.set(name, version)
+      // A handler that does not await the result must not crash the process.
+      version.catch(() => undefined)
+      return version
+    },
+  }
+}
+
+async function readVersion(
+  service: Service,
+  tx: Transaction,
+  name: string,
+  access: Access,
+): Promise<number> {
+  const versions = service.projections.flatMap((each) => (each.name === name ? each.version : []))
+  if (versions.length === 0)
+    throw invalidDeclaration(`service '${service.name}'`, `there is no projection '${name}'`)
+  // A business error discards the check below, and is stored. A command therefore needs the lock.
+  const locks =
+    access === 'read-write' ? versions.map((version) => preventClearing({ name, version })) : []
+  const results = await tx.frameworkQueryAll([
+    ...locks,
+    { text: SELECT_LIVE, params: [name, versions] },
+  ])
+  // The statement determines the row type.
+  const rows = (results.at(-1)?.rows ?? []) as readonly (LiveVersion & { generation: string })[]
+  const chosen = chooseVersion(rows)
+  if (chosen === undefined) {
+    throw new HoldfastError('HF_PROJECTION_NOT_READY', {
+      detail: `the projection '${name}' ${rows.length === 0 ? 'is being built' : 'has not applied every event yet'}`,
+      retryAfterMs: rows.length === 0 ? 1_000 : 250,
+    })
+  }
+  // This raises a conflict if a rebuild has begun since, and the transaction runs again (P8).
+  tx.beforeCommit({ text: 'select hf.assert_projection($1)', params: [chosen.generation] })
+  return chosen.version
+}
+
+// The lag of a single asynchronous version would not change the choice, so it is not measured.
+const SELECT_LIVE = `
+  select version, generation::text, is_inline as "isInline",
+    case when is_inline or cardinality($2::int[]) > 1 then (
+      select date_part('epoch', now() - min(recorded_at)) * 1000
+      from hf.projection_backlog(p, 1, is_inline)) end as "lagMs"
+  from hf.projection p where name = $1 and version = any($2::int[]) and state = 'live'`

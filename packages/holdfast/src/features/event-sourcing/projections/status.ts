@@ -1,0 +1,86 @@
+/**
+ * Reports the progress of a service's projections, for the CLI, the metrics and the console.
+ */
+import type { Database } from '../../../db/index.ts'
+import {
+  type Projection,
+  type ProjectionId,
+  projectionLabel,
+  type Service,
+} from '../../../model/index.ts'
+import { chooseVersion } from './reader.ts'
+
+/** The state of one version of a projection. */
+export interface ProjectionStatus {
+  readonly name: string
+  readonly version: number
+  readonly mode: 'async' | 'inline'
+  /**
+   * `new`: no instance has started with it. `clearing`: a rebuild is deleting its rows. `building`:
+   * it is applying the history. `failing`: it has stopped at an event. `undeclared`: this release
+   * does not declare it, but its tables may still have rows.
+   */
+  readonly status: 'new' | 'clearing' | 'building' | 'live' | 'failing' | 'undeclared'
+  /** True if this release's handlers read this version. */
+  readonly isServing: boolean
+  /** An estimate of the part of the history that has been applied, from 0 to 1. */
+  readonly progress: number
+  /** The committed events that it has not applied. From 10,000 on, this is a lower bound. */
+  readonly pending: number
+  /** The age of the oldest pending event, or 0 if there is none. */
+  readonly lagMs: number
+  /** The number of failed attempts to apply the next event. */
+  readonly attempts: number
+  readonly lastError: string | null
+}
+
+type Row = Omit<ProjectionStatus, 'mode' | 'status' | 'isServing' | 'lagMs'> & {
+  readonly state: 'clearing' | 'building' | 'live'
+  readonly isInline: boolean
+  readonly lagMs: number | null
+}
+
+const SELECT_STATUS = `
+  select name, version, state, is_inline as "isInline", attempts, last_error as "lastError",
+    backlog.pending, date_part('epoch', now() - backlog.oldest) * 1000 as "lagMs",
+    case when state = 'live' then 1 when state = 'clearing' then 0 when applied_epoch >= 0 then 0.99
+      else coalesce(0.99 * (next_seq - first_seq) / (last_seq - first_seq + 1), 0) end::float8 as progress
+  from hf.projection p, lateral (select count(*)::int as pending, min(recorded_at) as oldest
+    from hf.projection_backlog(p, 10000, is_inline)) as backlog
+  order by name, version limit 1000`
+
+/** Returns the declared and the stored versions, by name and version. @throws HF_DB_* */
+export async function listProjections(
+  service: Service,
+  database: Database,
+  timeoutMs = 30_000,
+): Promise<readonly ProjectionStatus[]> {
+  const { rows } = await database.transaction({ timeoutMs, readOnly: true }, (tx) =>
+    tx.query<Row>(SELECT_STATUS),
+  )
+  const declared = new Set(service.projections.map(projectionLabel))
+  const live = rows.filter((row) => row.state === 'live' && declared.has(projectionLabel(row)))
+  const stored = rows.map((row): ProjectionStatus => {
+    const { state, isInline, lagMs, ...shared } = row
+    const own = row.attempts > 0 ? 'failing' : state
+    return Object.assign(shared, {
+      mode: isInline ? 'inline' : 'async',
+      status: declared.has(projectionLabel(row)) ? own : 'undeclared',
+      isServing: chooseVersion(live.filter(({ name }) => name === row.name)) === row,
+      lagMs: Math.max(0, Math.round(lagMs ?? 0)),
+    } as const)
+  })
+  const labels = new Set(rows.map(projectionLabel))
+  const added = service.projections.filter((each) => !labels.has(projectionLabel(each)))
+  return [...stored, ...added.map(describeNew)].toSorted(byNameAndVersion)
+}
+
+/** Compares versions for sorting. */
+export function byNameAndVersion(one: ProjectionId, other: ProjectionId): number {
+  return one.name === other.name ? one.version - other.version : one.name < other.name ? -1 : 1
+}
+
+function describeNew({ name, version, mode }: Projection): ProjectionStatus {
+  const counts = { progress: 0, pending: 0, lagMs: 0, attempts: 0 }
+  return { name, version, mode, status: 'new', isServing: false, lastError: null, ...counts }
+}

@@ -1,0 +1,27 @@
+/**
+ * Tells a stream writer about the savepoints of its handler.
+ *
+ * A writer buffers appends and remembers its locks. Without this, a rollback to a savepoint would
+ * miss an append that is still buffered, undo an earlier one that was sent after the savepoint, and
+ * release a lock unnoticed.
+ */
+import type { SqlExecutor } from '../../../model/index.ts'
+import type { Writer } from './writer.ts'
+
+const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\b/i
+
+/** A false match only sends the appends earlier. */
+const MENTIONS_SAVEPOINT = /\bsavepoint\b/i
+
+/** Returns the executor for a handler that has this writer. */
+export function reportSavepoints(executor: SqlExecutor, writer: Writer): SqlExecutor {
+  return {
+    ...executor,
+    query: (text, params, rowMode) => {
+      if (ROLLBACK_TO.test(text)) writer.beforeRollback()
+      // If the appends fail, so does the statement that follows them.
+      else if (MENTIONS_SAVEPOINT.test(text)) writer.flush().catch(() => undefined)
+      return executor.query(text, params, rowMode)
+    },
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Runs an election for each leader of a service, and the leader's rounds during each term.
+ */
+import type { ServiceContext } from '../../execution/context/index.ts'
+import type { BackgroundWorker } from '../../execution/background/index.ts'
+import { Election, type Term } from '../../db/leases/index.ts'
+import { pause } from '../../base/async/index.ts'
+import { isHoldfastError } from '../../base/errors/index.ts'
+import type { Leader } from '../../model/index.ts'
+import { withReconciliationHandler } from '../reconciliation/index.ts'
+import type { CallFactory } from '../../rpc/index.ts'
+import { type RoundDependencies, runRound } from './round.ts'
+
+/** After this many failed rounds in a row, the term ends: the problem may be this instance's. */
+const FAILURES_MAX = 5
+
+/** The wait after a failed round, which doubles with each further failure. */
+const BACKOFF_MS = 500
+
+/** Creates the worker, or returns `undefined` if the service has no leaders. */
+export function createLeaderWorker(
+  serviceContext: ServiceContext,
+  calls: CallFactory,
+): BackgroundWorker | undefined {
+  const { leaders } = serviceContext.service
+  if (leaders.length === 0) return undefined
+  const workers = leaders.map((leader) =>
+    createWorker(serviceContext, calls, withReconciliationHandler(leader, serviceContext)),
+  )
+  return {
+    start() {
+      for (const worker of workers) worker.start()
+    },
+    async stop() {
+      await Promise.all(workers.map((worker) => worker.stop()))
+    },
+  }
+}
+
+function createWorker(
+  serviceContext: ServiceContext,
+  calls: CallFactory,
+  leader: Leader,
+): BackgroundWorker {
+  const { service, system, world, database, etcd, onTelemetry } = serviceContext
+  // Renewals must not wait for a connection behind the service's requests.
+  const dedicated = database.openDedicated?.()
+  const election = new Election({
+    name: leader.name,
+    world,
+    database: dedicated ?? database,
+    ttlMs: leader.ttlMs,
+    etcd,
+    scope: [system.name, service.name],
+    work: (term) => runRounds({ serviceContext, calls, leader }, term),
+    onChange: (name, change) => onTelemetry({ type: 'lease', service: service.name, name, change }),
+    onError: (error) =>
+      onTelemetry({
+        type: 'error',
+        service: service.name,
+        operation: `${service.name}.election:${leader.name}`,
+        code: isHoldfastError(error) ? error.code : undefined,
+        error,
+        traceId: undefined,
+      }),
+  })
+  return {
+    start: () => election.start(),
+    async stop() {
+      await election.stop()
+      await dedicated?.close()
+    },
+  }
+}
+
+async function runRounds(dependencies: RoundDependencies, term: Term): Promise<void> {
+  const { world } = dependencies.serviceContext
+  let failures = 0
+  while (term.isHeld()) {
+    const outcome = await runRound(dependencies, term)
+    failures = outcome === 'committed' ? 0 : failures + 1
+    if (outcome === 'fenced' || failures >= FAILURES_MAX) return
+    const waitMs = failures === 0 ? dependencies.leader.everyMs : BACKOFF_MS * 2 ** (failures - 1)
+    if (!(await pause(world, waitMs, term.signal))) return
+  }
+}

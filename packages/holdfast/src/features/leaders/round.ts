@@ -1,0 +1,135 @@
+/**
+ * One round of a leader: read the progress, run the prepare phase, and commit a fenced transaction.
+ *
+ * Invariants:
+ *   D1. The fence is the first statement of the transaction. The handler's rows, its events and the
+ *       cursor commit together or not at all.
+ *   D2. Each round number commits once. The fence alone does not ensure this, because a commit whose
+ *       outcome is unknown can complete after the same leader has read the cursor again.
+ *   D3. Every attempt at a round number generates the same idempotency keys, in any instance.
+ */
+import type { ServiceContext } from '../../execution/context/index.ts'
+import {
+  fenceStatement,
+  isCausedByAbort,
+  leaseLostError,
+  type Term,
+} from '../../db/leases/index.ts'
+import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
+import { type Leader, leaderOperation } from '../../model/index.ts'
+import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
+import { errorTypeOf, newTrace, runInContext } from '../../telemetry/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { withDeadline } from '../../base/world/index.ts'
+import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
+import { restrictCalls } from './restrict-calls.ts'
+
+/** What every round of a leader needs. */
+export interface RoundDependencies {
+  readonly serviceContext: ServiceContext
+  readonly calls: CallFactory
+  readonly leader: Leader
+}
+
+/** Runs one round. A failure is reported as telemetry and never thrown. */
+export async function runRound(
+  dependencies: RoundDependencies,
+  term: Term,
+): Promise<'committed' | 'failed' | 'fenced'> {
+  const { serviceContext, leader } = dependencies
+  const { service, world, database, onTelemetry, tracer } = serviceContext
+  const operation = leaderOperation(service.name, leader.name)
+  const ids = newTrace(world.random)
+  const span = tracer?.start(undefined, {
+    name: `leader ${leader.name}`,
+    kind: 'internal',
+    attributes: { 'holdfast.operation': operation },
+    ids,
+    isDetached: true,
+  })
+  const trace = span ?? ids
+  const context = { trace, deadline: undefined, operation, lease: term.lease }
+  const report = (error: unknown): void => {
+    const code = isHoldfastError(error) ? error.code : undefined
+    const { traceId } = trace
+    runInContext(context, () =>
+      onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId }),
+    )
+  }
+  try {
+    await runInContext(context, async () => {
+      const progress = await readProgress(database, leader)
+      const prepared = await prepare(dependencies, term, { progress, onTimeout: report })
+      if (!term.isHeld()) term.signal.throwIfAborted()
+      await commit(dependencies, term, { progress, prepared })
+    })
+    span?.end()
+    return 'committed'
+  } catch (thrown) {
+    const error = findDatabaseError(thrown) ?? thrown
+    span?.end(errorTypeOf(error))
+    if (!isCausedByAbort(error, term.signal)) report(error)
+    return isHoldfastError(error, 'HF_LEASE_LOST') ? 'fenced' : 'failed'
+  }
+}
+
+async function prepare(
+  { serviceContext, calls, leader }: RoundDependencies,
+  term: Term,
+  {
+    progress,
+    onTimeout,
+  }: { readonly progress: Progress; readonly onTimeout: (error: Error) => void },
+): Promise<unknown> {
+  if (leader.handler.prepare === undefined) return undefined
+  const { service, world } = serviceContext
+  const subject = { cursor: await parseCursor(leader, progress), lease: term.lease }
+  if (!term.isHeld() || term.signal.aborted) throw term.signal.reason
+  const resign = (): Error => {
+    const error = leaseLostError(leader.name, `a prepare phase exceeded ${leader.timeoutMs} ms`)
+    onTimeout(error)
+    term.resign(error)
+    return error
+  }
+  const timed = withDeadline(world.timers, leader.timeoutMs, resign, term.signal)
+  const claim = { scope: leaderOperation(service.name, leader.name), id: progress.round }
+  const call = restrictCalls(calls.bind(timed, undefined, claim), leader, term)
+  const deadline = Deadline.in(world.clock, leader.timeoutMs)
+  const context = createPrepareContext(subject, call, timed, { serviceContext, deadline })
+  try {
+    // The handler was declared for this cursor schema.
+    return await leader.handler.prepare(context as never)
+  } finally {
+    timed.release()
+  }
+}
+
+async function commit(
+  { serviceContext, leader }: RoundDependencies,
+  { lease }: Term,
+  { progress, prepared }: { readonly progress: Progress; readonly prepared: unknown },
+): Promise<void> {
+  const begin = async (tx: Transaction): Promise<void> => {
+    const results = await tx.queryAll([fenceStatement(lease), claimRound(lease, progress)])
+    if (results.at(-1)?.rowCount === 1) return
+    throw new HoldfastError('HF_DB_CONFLICT', {
+      detail: `leader '${leader.name}': an earlier attempt committed this round in the meantime`,
+    })
+  }
+  // The cursor is parsed again, because the prepare phase may have modified its copy.
+  const cursor = await parseCursor(leader, progress)
+  await executeTransaction(serviceContext, leader.ttlMs, async (tx, context) => {
+    await begin(tx)
+    const round = {
+      ...context,
+      lease,
+      cursor: copyForAttempt(cursor),
+      prepared: copyForAttempt(prepared),
+    }
+    // The handler was declared for this cursor schema, contract and database.
+    const next = await leader.handler.run(round as never)
+    if (next !== undefined) tx.beforeCommit(await saveCursor(leader, next))
+  })
+}

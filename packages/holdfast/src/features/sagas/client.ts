@@ -1,0 +1,197 @@
+/**
+ * Starts, reads and cancels sagas in a transaction that the caller has opened.
+ *
+ * Invariants:
+ *   C1. A saga exists if and only if the transaction that started it commits.
+ *   C2. An event for a saga that has not started creates the saga's row as `unmatched`. The event
+ *       and the start therefore lock the same row, and neither can miss the other.
+ *   C3. The `id` of a row includes the tenant (`qualifyId`), so no tenant reaches another's saga.
+ */
+import { createHash } from 'node:crypto'
+import { parsePrincipal, qualifyId } from '../../execution/auth/index.ts'
+import { type Executor, IN_CURRENT_BUCKET, inFrameworkSchema } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import {
+  type AnyPrincipal,
+  assertKnownOptions,
+  type CancelSagaResult,
+  type Principal,
+  type Saga,
+  type SagaSnapshot,
+  type SagaStatus,
+  type StartedSaga,
+} from '../../model/index.ts'
+import { canonicalJson, unstorable } from '../../model/serialization/index.ts'
+import { currentContext, currentPrincipal, formatTraceparent } from '../../telemetry/index.ts'
+import type { Progress } from './progress.ts'
+import { definitionOf } from './releases.ts'
+import { type StoredContext, WAKE_SQL } from './store.ts'
+import {
+  checkIdentifier,
+  decodeState,
+  encodeState,
+  invalidValue,
+  toStoredJson,
+  toStoredText,
+} from './values.ts'
+
+/**
+ * Starts a saga in the transaction of `executor`, for code that does not run in a Holdfast handler.
+ * The service's host must use the same database. It picks the saga up within a second of the commit,
+ * or within 4 seconds if it is idle.
+ *
+ * @param options - `principal` is the user for whom the steps run. It is parsed with the contract's
+ *   schema, and its tenant owns the saga. By default there is none.
+ * @throws HF_SAGA_INVALID if the state, the ID or the principal is invalid.
+ * @throws HF_SAGA_CONFLICT if the ID was already started with a different state or by another user.
+ */
+export async function startSaga<Input>(
+  executor: Executor,
+  saga: Saga<Input>,
+  state: NoInfer<Input>,
+  options: { readonly principal?: AnyPrincipal | undefined } = {},
+): Promise<StartedSaga> {
+  assertKnownOptions('startSaga', options, ['principal'])
+  if (saga.shardBy === undefined) return insertSaga(executor, saga, state, options)
+  throw invalidValue(
+    `'${saga.name}' belongs to a sharded service, so only its handlers can start it`,
+  )
+}
+
+/** Implements `startSaga`. `check` can reject the parsed state. */
+export async function insertSaga<Input>(
+  executor: Executor,
+  saga: Saga<Input>,
+  state: NoInfer<Input>,
+  options: {
+    readonly principal?: AnyPrincipal | undefined
+    readonly check?: (state: unknown) => void
+  },
+): Promise<StartedSaga> {
+  const principal =
+    options.principal === undefined
+      ? currentPrincipal()
+      : await checkPrincipal(saga, options.principal)
+  const { json, value } = await encodeState(saga, state)
+  options.check?.(value)
+  // Both functions were declared for this saga's state.
+  const id = checkIdentifier(saga.id(value as never), `the ID of '${saga.name}'`)
+  const { key: keyOf } = saga.concurrency
+  const key = keyOf && checkIdentifier(keyOf(value as never), `the key of '${saga.name}'`)
+  // Defaults can differ between two starts, so the fingerprint covers only what the caller passed.
+  const passed = await toStoredJson(saga.state, state, 'the state')
+  const fingerprint = createHash('sha256').update(canonicalJson(passed)).digest()
+  const progress: Progress = { state: json, version: saga.version, steps: [] }
+  const { hash } = definitionOf(saga)
+  const values = [
+    key ?? '',
+    hash,
+    fingerprint,
+    JSON.stringify(captureContext(principal)),
+    JSON.stringify(progress),
+  ]
+  const storedId = qualifyId(principal?.tenant, id)
+  const framework = inFrameworkSchema(executor, saga.service)
+  const { rowCount } = await framework.query(START_SQL, [saga.name, storedId, ...values])
+  if (rowCount === 1) return { id, isNew: true }
+  const same = await framework.query(
+    `select 1 from hf.saga where name = $1 and id = $2 and fingerprint = $3
+       and context->'principal'->>'id' is not distinct from $4`,
+    [saga.name, storedId, fingerprint, principal?.id ?? null],
+  )
+  if (same.rowCount === 1) return { id, isNew: false }
+  throw new HoldfastError('HF_SAGA_CONFLICT', {
+    detail: `'${saga.name}' was already started for the ID '${toStoredText(id)}' with a different state or by another user`,
+  })
+}
+
+async function checkPrincipal(
+  { name, service, principal: schema }: Saga,
+  value: object,
+): Promise<Principal> {
+  const parsed =
+    schema === undefined
+      ? { problem: `the contract '${service}' declares no \`principal\`` }
+      : await parsePrincipal(schema, Object(value))
+  if ('principal' in parsed) return parsed.principal
+  throw invalidValue(`the principal for '${name}' is invalid: ${parsed.problem}`)
+}
+
+function captureContext(principal: Principal | undefined): StoredContext {
+  const trace = currentContext()?.trace
+  return { traceparent: trace && formatTraceparent(trace), principal }
+}
+
+const START_SQL = `
+  insert into hf.saga as saga (name, id, key, definition, fingerprint, context, progress, status, is_ready, wake_at)
+  values ($1, $2, $3, $4, $5, $6::jsonb, $7::jsonb, 'running', true, clock_timestamp())
+  on conflict (name, id) do update set
+    key = excluded.key, definition = excluded.definition, fingerprint = excluded.fingerprint,
+    context = excluded.context, progress = excluded.progress, status = 'running', is_ready = true,
+    wake_at = excluded.wake_at, started_at = excluded.started_at, expires_at = null,
+    bucket = excluded.bucket
+  where saga.status = 'unmatched'`
+
+/**
+ * Reads a saga with `executor`, for code that does not run in a Holdfast handler. Returns
+ * `undefined` if the saga has not started or is no longer retained.
+ *
+ * @param options - `tenant` is the tenant that owns the saga. By default there is none.
+ * @throws HF_SAGA_INVALID if the stored state does not match the schema.
+ */
+export async function getSaga<State>(
+  executor: Executor,
+  saga: Saga<never, State>,
+  id: string,
+  options: { readonly tenant?: string | undefined } = {},
+): Promise<SagaSnapshot<State> | undefined> {
+  assertKnownOptions('getSaga', options, ['tenant'])
+  const storedId = qualifyId(options.tenant ?? currentPrincipal()?.tenant, id)
+  if (unstorable(storedId) !== undefined) return undefined
+  // The JSON is read as text, because an application's driver can have its own type parsers.
+  const { rows } = await inFrameworkSchema(executor, saga.service).query<{
+    status: SagaStatus
+    progress: string
+    stuck: string | null
+  }>(
+    `select status, (progress - 'steps')::text as progress, stuck_reason as stuck from hf.saga
+     where name = $1 and id = $2 and status <> 'unmatched' and ${IN_CURRENT_BUCKET}`,
+    [saga.name, storedId],
+  )
+  const [row] = rows
+  if (row === undefined) return undefined
+  const progress: Omit<Progress, 'steps'> = JSON.parse(row.progress)
+  // The value was parsed by this saga's schema.
+  const state = (await decodeState(saga, progress)).value as State
+  return {
+    id,
+    status: row.status,
+    state,
+    failure: progress.failure,
+    stuckReason: row.stuck ?? undefined,
+  }
+}
+
+/** Requests the compensation of a saga. `reason` becomes the message of its failure. */
+export async function cancelSaga(
+  executor: Executor,
+  { name, id }: { readonly name: string; readonly id: string },
+  reason: string,
+): Promise<CancelSagaResult> {
+  if (unstorable(id) !== undefined) return 'not-found'
+  const { rows } = await executor.query<{ status: SagaStatus; pivot: Progress['pivot'] | null }>(
+    `select status, progress->>'pivot' as pivot from hf.saga
+     where name = $1 and id = $2 and status <> 'unmatched' and ${IN_CURRENT_BUCKET} for no key update`,
+    [name, id],
+  )
+  const [row] = rows
+  if (row === undefined) return 'not-found'
+  if (row.status === 'completed' || row.pivot === 'passed') return 'too-late'
+  if (row.status !== 'running') return 'canceled'
+  await executor.query(
+    `update hf.saga as saga set cancel_reason = coalesce(cancel_reason, $3), ${WAKE_SQL}
+     where name = $1 and id = $2`,
+    [name, id, toStoredText(reason)],
+  )
+  return row.pivot === 'started' ? 'pending' : 'canceled'
+}

@@ -1,0 +1,30 @@
+/**
+ * Durable sagas.
+ *
+ * Start with `run.ts`, which runs one saga. `planner.ts` decides what it does next, `store.ts` has
+ * the SQL that claims and saves it, and `worker.ts` finds the sagas that are due.
+ */
+export { cancelSaga, getSaga, startSaga } from './client.ts'
+export { renewForegroundClaim, runInForeground } from './foreground.ts'
+export type { CallOutcome } from './outcomes.ts'
+export { definitionOf, findIncompatibilities } from './releases.ts'
+export { describeFailingStep, isCompensating, ON_COMPENSATED } from './progress.ts'
+export { WAKE_SQL } from './store.ts'
+export { SagaRuntime } from './runtime.ts'
+export { createSagaWorker } from './worker.ts'
+export {
+  cancelSagaAsOperator,
+  listRecentSagas,
+  listSagaControls,
+  listSagas,
+  retrySaga,
+  type SagaAuditEntry,
+  type SagaControl,
+  type SagaDetails,
+  type SagaFilter,
+  type SagaSummary,
+  setSagaPaused,
+  showSaga,
+} from './admin.ts'
+export type { AssumedOutcome, FailingStep, Progress, StepRecord } from './progress.ts'
+export { decodeState } from './values.ts'

@@ -1,0 +1,394 @@
+/**
+ * Decides what a saga does next, from its declaration and its stored progress. It does no I/O.
+ *
+ * Invariants:
+ *   P1. A step is identified by its name and loop indexes, never by its position.
+ *   P2. A call and its input are recorded before the call is sent, so no effect is ever forgotten.
+ *   P3. Every step that may have had an effect is compensated, one at a time, in reverse order.
+ *   P4. Nothing is compensated while the pivot may have taken effect.
+ *   P5. A plan that does not finish the saga has an action, a wake time or a step that waits for an
+ *       operator.
+ *   P6. A declared compensation also follows a business error, because the callee's prepare phase
+ *       may have had effects. If `onRefused` continues the saga, it precedes the next step.
+ */
+import { types } from 'node:util'
+import { assert } from '../../base/errors/index.ts'
+import {
+  type CallStep,
+  childrenOf,
+  type EdgeOperation,
+  flattenSteps,
+  LOCAL_TIMEOUT_MS_DEFAULT,
+  type LocalStep,
+  type LoopStep,
+  type Saga,
+  type SagaStep,
+  type SleepStep,
+  unchecked,
+  type WaitStep,
+} from '../../model/index.ts'
+import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Draft, isPastRetention } from './draft.ts'
+import { isActive, ON_COMPENSATED, type StepRecord } from './progress.ts'
+import { invalidValue, parseStored, toStoredJson } from './values.ts'
+
+/** One attempt of a step or of its compensation. */
+export interface Action<Step = CallStep | LocalStep> {
+  readonly step: Step
+  readonly path: string
+  readonly item: unknown
+  readonly isCompensation: boolean
+}
+
+/** What a saga does after a checkpoint. */
+export interface Plan {
+  readonly isFinished: boolean
+  /** One local transaction, or calls to send concurrently. */
+  readonly actions: readonly Action[]
+  /** When to plan again if there are no actions. `Infinity` if the saga waits for an operator. */
+  readonly wakeAtMs: number
+}
+
+/** What the planner needs to know besides the progress. */
+export interface Circumstances {
+  readonly startedAtMs: number
+  readonly cancelReason: string | undefined
+  /** False if the worker is about to release the saga, so that no action is recorded as sent. */
+  readonly canAct: boolean
+  /** The steps that the release which last ran this saga did not have. */
+  readonly addedSteps: ReadonlySet<string>
+}
+
+/** The position inside the enclosing loops. */
+interface Scope {
+  readonly suffix: string
+  readonly item: unknown
+}
+
+const ANY_JSON = unchecked()
+const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
+const SLEEP_MS_MAX = 366 * 86_400_000
+
+/** Advances the draft as far as possible without I/O, and returns what to do next. */
+export async function plan(draft: Draft, circumstances: Circumstances): Promise<Plan> {
+  return new Planner(draft, circumstances).plan()
+}
+
+/** Returns the step that a record belongs to, including the implicit step of `onCompensated`. */
+export function stepOf(saga: Saga, { name }: StepRecord): SagaStep | undefined {
+  if (name !== ON_COMPENSATED) return flattenSteps(saga.steps).find((step) => step.name === name)
+  return {
+    kind: 'local',
+    name,
+    phase: 'before-pivot',
+    if: undefined,
+    retry: saga.retry,
+    run: saga.onCompensated ?? ((): void => {}),
+    compensation: undefined,
+    timeoutMs: LOCAL_TIMEOUT_MS_DEFAULT,
+  }
+}
+
+/** True if the callee declares the step's compensation, which is then safe after any outcome. */
+export function hasDeclaredCompensation({ compensation }: CallStep): boolean {
+  return compensation !== undefined && compensation.input === undefined
+}
+
+class Planner {
+  readonly #draft: Draft
+  readonly #circumstances: Circumstances
+  #ready: Action[] = []
+  #wakeAtMs = Infinity
+
+  constructor(draft: Draft, circumstances: Circumstances) {
+    this.#draft = draft
+    this.#circumstances = circumstances
+  }
+
+  async plan(): Promise<Plan> {
+    const { progress, saga } = this.#draft
+    this.#checkCancellation()
+    let isFinished = await this.#sequence(saga.steps, { suffix: '', item: undefined })
+    if (progress.failure !== undefined) {
+      this.#ready = []
+      this.#wakeAtMs = Infinity
+      isFinished = this.#compensate()
+    }
+    if (this.#ready.length === 0) return { isFinished, actions: [], wakeAtMs: this.#wakeAtMs }
+    const actions = this.#circumstances.canAct ? this.#dispatch() : []
+    return { isFinished: false, actions, wakeAtMs: this.#draft.now.earliestMs }
+  }
+
+  #checkCancellation(): void {
+    const { progress, saga, now } = this.#draft
+    const { cancelReason, startedAtMs } = this.#circumstances
+    if (progress.pivot !== undefined) return
+    if (cancelReason !== undefined)
+      this.#draft.beginCompensation({ reason: 'canceled', message: cancelReason })
+    else if (startedAtMs + saga.timeoutMs <= now.earliestMs)
+      this.#draft.beginCompensation({ reason: 'timeout', message: 'The saga timed out' })
+    else this.#wakeAtMs = startedAtMs + saga.timeoutMs
+  }
+
+  /** Local steps run alone, because each one saves the saga's progress in its own transaction. */
+  #dispatch(): readonly Action[] {
+    const local = this.#ready.find(({ step }) => step.kind === 'local')
+    const actions = local === undefined ? this.#ready : [local]
+    for (const { step, path, isCompensation } of actions) {
+      const record = this.#draft.reach(step.name, path)
+      record.isInFlight = true
+      if (record.mayHaveEffect !== true) this.#draft.moveToEnd(record)
+      if (step.kind !== 'call') continue
+      if (isCompensation) {
+        if (record.mayBeCompensated !== true)
+          record.compensationSentAtMs = this.#draft.now.earliestMs
+        continue
+      }
+      if (record.mayHaveEffect !== true) record.firstSentAtMs = this.#draft.now.earliestMs
+      if (step.phase === 'pivot') this.#draft.progress.pivot ??= 'started'
+    }
+    return actions
+  }
+
+  /** Returns true if the time has come. Otherwise the saga wakes up then. */
+  #isDue(atMs: number): boolean {
+    if (atMs <= this.#draft.now.earliestMs) return true
+    this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs)
+    return false
+  }
+
+  #mayAttempt({ failures, conflicts }: StepRecord): boolean {
+    if (conflicts !== undefined && !this.#isDue(conflicts.retryAtMs)) return false
+    return failures === undefined || this.#isDue(failures.retryAtMs ?? Infinity)
+  }
+
+  /** Advances steps in order, and returns true if all have finished. */
+  async #sequence(steps: readonly SagaStep[], scope: Scope): Promise<boolean> {
+    const draft = this.#draft
+    for (const [index, step] of steps.entries()) {
+      if (draft.progress.failure !== undefined) return false
+      const path = step.name + scope.suffix
+      const isAlreadyPassed =
+        this.#circumstances.addedSteps.has(step.name) &&
+        draft.find(path) === undefined &&
+        steps.slice(index + 1).some((later) => draft.find(later.name + scope.suffix))
+      // A release can move a step ahead of a pivot whose outcome is unknown. P4 makes it wait.
+      const isBehindPivot = draft.progress.pivot === 'started' && step.phase === 'before-pivot'
+      if (isBehindPivot && !isAlreadyPassed) continue
+      const record = draft.reach(step.name, path)
+      if (isAlreadyPassed) draft.end(record, 'skipped', 'Added after the saga had passed it')
+      if (record.status === 'running') await this.#step(step, record, scope)
+      if (record.status === 'running') return false
+    }
+    return draft.progress.failure === undefined
+  }
+
+  async #step(step: SagaStep, record: StepRecord, scope: Scope): Promise<void> {
+    const draft = this.#draft
+    if (!this.#mayAttempt(record)) return
+    try {
+      if (record.isEntered !== true && step.if && !this.#test(step.if, scope)) {
+        draft.end(record, 'skipped')
+        return
+      }
+      record.isEntered = true
+      await this.#advance(step, record, scope)
+      // Only calls and local steps have attempts whose outcome is still to come.
+      const hasRecovered = (record.failures?.retryAtMs ?? Infinity) <= draft.now.earliestMs
+      if (hasRecovered && step.kind !== 'call' && step.kind !== 'local') delete record.failures
+    } catch (error) {
+      draft.recordBug(record, step.retry, error)
+      this.#mayAttempt(record)
+    }
+  }
+
+  #test(condition: NonNullable<SagaStep['if']>, { item }: Scope): boolean {
+    const result = this.#draft.evaluate(condition, item)
+    if (typeof result === 'boolean') return result
+    throw invalidValue(`a condition must return a boolean, but returned ${typeof result}`)
+  }
+
+  async #advance(step: SagaStep, record: StepRecord, scope: Scope): Promise<void> {
+    switch (step.kind) {
+      case 'call':
+        return this.#call(step, record, scope)
+      case 'local':
+        this.#ready.push({ step, path: record.path, item: scope.item, isCompensation: false })
+        return undefined
+      case 'sleep':
+        record.dueAtMs ??= this.#sleepEndMs(step, scope)
+        return this.#isDue(record.dueAtMs) ? this.#draft.end(record, 'done') : undefined
+      case 'wait':
+        return this.#wait(step, record, scope)
+      case 'each':
+      case 'repeat':
+        return this.#loop(step, record, scope)
+      case 'group':
+      case 'parallel':
+        return this.#branches(step.branches, record, scope)
+    }
+  }
+
+  async #call(step: CallStep, record: StepRecord, { item }: Scope): Promise<void> {
+    if (record.isRefusalHandled === true) {
+      this.#repeatCall({ step, path: record.path, item, isCompensation: true }, record)
+      return
+    }
+    // Until the callee may have stored the key, corrected code can still change the input.
+    if (record.mayHaveEffect !== true && record.wasRefused !== true) {
+      const input = this.#draft.evaluate(step.input, item)
+      record.input = {
+        json: await toStoredJson(step.operation.operation.input, input, 'the input'),
+      }
+    }
+    this.#repeatCall({ step, path: record.path, item, isCompensation: false }, record)
+  }
+
+  #repeatCall(action: Action<CallStep>, record: StepRecord): void {
+    if (!isPastRetention(record, action.step.operation, this.#draft.now.latestMs))
+      this.#ready.push(action)
+    else this.#draft.halt(record, KEY_EXPIRED, false)
+  }
+
+  #sleepEndMs({ until }: SleepStep, { item }: Scope): number {
+    const nowMs = this.#draft.now.latestMs
+    if (typeof until === 'number') return nowMs + until
+    const end = this.#draft.evaluate(until, item)
+    // `durationMs` rejects any other value.
+    if (!types.isDate(end)) return nowMs + durationMs(end as Duration)
+    if (end.getTime() <= nowMs + SLEEP_MS_MAX) return Math.max(end.getTime(), 0)
+    throw invalidValue('a sleep must end at a valid date, at most 366 days ahead')
+  }
+
+  /** An event that is stored when the timeout is examined wins, even if the worker is late. */
+  async #wait(step: WaitStep, record: StepRecord, { item }: Scope): Promise<void> {
+    const draft = this.#draft
+    record.dueAtMs ??= draft.now.latestMs + step.timeoutMs
+    for (const stored of draft.signals) {
+      const signal = step.signals.find(({ event: e }) => `${e.contract}.${e.name}` === stored.event)
+      if (signal === undefined) continue
+      const { event: declared, save } = signal
+      const what = `the event ${stored.event}`
+      const event = await parseStored(
+        declared.payload,
+        declared,
+        stored.payload,
+        stored.version,
+        what,
+      )
+      // Several waits can expect the same event, and each selects its own with `id`.
+      if (signal.id(event as never) !== draft.id) continue
+      await draft.applyUpdate(record, save && draft.evaluate(save, item, { event }))
+      draft.signals = draft.signals.filter((each) => each !== stored)
+      return draft.end(record, 'done', `Received ${stored.event} ${stored.eventId}`)
+    }
+    if (!this.#isDue(record.dueAtMs)) return undefined
+    if (step.onTimeout === undefined)
+      return draft.fail(record, { reason: 'timeout', message: `Step '${record.path}' timed out` })
+    await draft.applyUpdate(record, draft.evaluate(step.onTimeout, item))
+    return draft.end(record, 'done', 'Timed out')
+  }
+
+  async #branches(
+    branches: readonly (readonly SagaStep[])[],
+    record: StepRecord,
+    scope: Scope,
+  ): Promise<void> {
+    let isDone = true
+    for (const branch of branches) isDone = (await this.#sequence(branch, scope)) && isDone
+    if (isDone) this.#draft.end(record, 'done')
+  }
+
+  async #loop(step: LoopStep, record: StepRecord, scope: Scope): Promise<void> {
+    const draft = this.#draft
+    const exceed = (problem: string): void =>
+      draft.fail(record, { reason: 'failed', message: `Loop '${record.path}' ${problem}` })
+    if (step.kind === 'each' && record.items === undefined) {
+      const items = await toStoredJson(
+        ANY_JSON,
+        draft.evaluate(step.control, scope.item),
+        '`items`',
+      )
+      if (!Array.isArray(items)) throw invalidValue('`items` must return an array')
+      if (items.length > step.max)
+        return exceed(`has ${items.length} items, but max is ${step.max}`)
+      record.items = items
+    }
+    for (let index = record.iterations ?? 0; index < (record.items?.length ?? step.max); index++) {
+      const item = record.items === undefined ? scope.item : record.items[index]
+      if (!(await this.#sequence(step.steps, { suffix: `${scope.suffix}[${index}]`, item }))) return
+      const isLast = step.kind === 'repeat' && this.#test(step.control, scope)
+      record.iterations = index + 1
+      if (isLast) return draft.end(record, 'done')
+    }
+    return step.kind === 'each'
+      ? draft.end(record, 'done')
+      : exceed(`reached its max of ${step.max}`)
+  }
+
+  /** Plans the next compensation, and returns true if none is left. */
+  #compensate(): boolean {
+    const draft = this.#draft
+    assert(draft.progress.pivot === undefined, 'P4: the pivot has not taken effect')
+    let next: StepRecord | undefined
+    for (const record of draft.progress.steps) {
+      if (record.name === ON_COMPENSATED) continue
+      if (record.status === 'running') draft.end(record, 'failed', 'Interrupted')
+      if (this.#needsCompensation(record)) next = record
+    }
+    if (next === undefined && draft.saga.onCompensated === undefined) return true
+    const record = next ?? draft.reach(ON_COMPENSATED, ON_COMPENSATED)
+    if (next !== undefined && next.status !== 'compensating') {
+      next.status = 'compensating'
+      delete next.failures
+    }
+    if (!isActive(record)) return true
+    if (this.#mayAttempt(record)) this.#planCompensation(record)
+    return false
+  }
+
+  #needsCompensation(record: StepRecord): boolean {
+    if (record.status === 'compensated') return false
+    const step = stepOf(this.#draft.saga, record)
+    if (record.mayHaveEffect !== true)
+      return record.wasRefused === true && step?.kind === 'call' && hasDeclaredCompensation(step)
+    return step !== undefined && 'compensation' in step && step.compensation !== undefined
+  }
+
+  #planCompensation(record: StepRecord): void {
+    const step = stepOf(this.#draft.saga, record)
+    assert(step?.kind === 'call' || step?.kind === 'local', 'only these steps have effects')
+    const action = { path: record.path, item: this.#itemOf(record) }
+    if (step.kind === 'local') {
+      this.#ready.push({ ...action, step, isCompensation: record.name !== ON_COMPENSATED })
+    } else if (step.compensation?.input === undefined) {
+      // The callee finds the original call by its key, so it must still retain that key.
+      this.#repeatCall({ ...action, step, isCompensation: true }, record)
+    } else if (record.compensationInput === undefined) {
+      // This compensation cannot cancel a late call, so the call's outcome must be known first.
+      this.#repeatCall({ ...action, step, isCompensation: false }, record)
+    } else if (this.#mayRepeatCompensation(record, step.compensation.operation)) {
+      this.#ready.push({ ...action, step, isCompensation: true })
+    } else {
+      this.#draft.halt(record, KEY_EXPIRED, false)
+    }
+  }
+
+  /** False if the callee may have forgotten an attempt, and could for example refund twice. */
+  #mayRepeatCompensation(record: StepRecord, { operation }: EdgeOperation): boolean {
+    const { mayBeCompensated, compensationSentAtMs = Infinity } = record
+    if (mayBeCompensated !== true || operation.kind !== 'command') return true
+    return this.#draft.now.latestMs - compensationSentAtMs < operation.retentionMs
+  }
+
+  /** Finds the item of the innermost `each` loop around a step, from the indexes in its path. */
+  #itemOf({ name, path }: StepRecord): unknown {
+    const indexes = path.match(/\[\d+\]/g) ?? []
+    const loops = flattenSteps(this.#draft.saga.steps).filter(
+      (step) => 'max' in step && flattenSteps(childrenOf(step)).some((each) => each.name === name),
+    )
+    const depth = loops.findLastIndex((loop) => loop.kind === 'each')
+    const loop = this.#draft.find(`${loops[depth]?.name}${indexes.slice(0, depth).join('')}`)
+    return loop?.items?.[Number(indexes[depth]?.slice(1, -1))]
+  }
+}

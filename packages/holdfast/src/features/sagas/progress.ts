@@ -1,0 +1,160 @@
+/**
+ * The stored progress of a saga: its state and a record of each step that it has reached. All times
+ * are milliseconds since the Unix epoch, by the database's clock.
+ *
+ * Running sagas outlive releases of Holdfast, so fields can be added but never reinterpreted.
+ */
+import type { SagaFailure } from '../../model/index.ts'
+
+/** The progress of one step, or of one iteration of a step in a loop. */
+export interface StepRecord {
+  /** The step's name, followed by the index of each enclosing loop, such as `reserve[2]`. */
+  readonly path: string
+  readonly name: string
+  status: 'running' | 'done' | 'skipped' | 'failed' | 'compensating' | 'compensated'
+  readonly startedAtMs: number
+  endedAtMs?: number
+  compensatedAtMs?: number
+  /** True once the step's condition has held and its timer or items have been set. */
+  isEntered?: true
+  /** The failed attempts since the step, or its compensation, began. */
+  failures?: Failures
+  /** The consecutive attempts of a local step that lost a conflict. They are not failures. */
+  conflicts?: { readonly count: number; readonly retryAtMs: number }
+  /** True from before an attempt is sent until its outcome is recorded. */
+  isInFlight?: true
+  /** True if a call succeeded or had an unknown outcome, or if a local step committed. */
+  mayHaveEffect?: true
+  /** True if the callee has stored a business error for the call's key and input. */
+  wasRefused?: true
+  /** True if the callee reported that the call succeeded, so its compensation must undo it. */
+  hasSucceeded?: true
+  /** True once `onRefused` has run. The step then ends with its declared compensation. */
+  isRefusalHandled?: true
+  /** When the idempotency key of the call was first used. */
+  firstSentAtMs?: number
+  /** The input of the call, wrapped because it may be `undefined`. */
+  input?: { readonly json?: unknown }
+  /** The input of a `{ call, input }` compensation, which is built when the call succeeds. */
+  compensationInput?: { readonly json?: unknown }
+  /** True if an attempt of the compensation had an unknown outcome. */
+  mayBeCompensated?: true
+  /** When the idempotency key of the compensation was first used. */
+  compensationSentAtMs?: number
+  /** Increases when an operator retries a business error, which needs a new idempotency key. */
+  generation?: number
+  /** When a sleep ends or a wait times out. */
+  dueAtMs?: number
+  /** The items of an `each` loop. */
+  items?: readonly unknown[]
+  /** The number of finished iterations of a loop. */
+  iterations?: number
+  /** How the step ended, if not simply with success. */
+  note?: string
+  /** The outcome that an operator has recorded for the step itself. */
+  assumedOutcome?: AssumedOutcome
+  /** True if an operator has recorded that the compensation succeeded. */
+  isCompensationAssumed?: true
+}
+
+/** The outcome that an operator has established for a failing step, outside of Holdfast. */
+export type AssumedOutcome = 'succeeded' | 'failed'
+
+/** The consecutive failed attempts of a step. */
+export interface Failures {
+  readonly count: number
+  readonly sinceMs: number
+  readonly error: string
+  /** The time of the next attempt. If it is absent, the step waits for an operator. */
+  readonly retryAtMs?: number
+  /** True if repeating the same attempt is unlikely to help. */
+  readonly isPermanent?: true
+  /** True if the callee has stored a business error for the idempotency key. */
+  readonly isRefused?: true
+}
+
+/** The value of `hf.saga.progress`. */
+export interface Progress {
+  /** The state as JSON. */
+  state: unknown
+  /** The version of the state's schema. */
+  version: number
+  /** Steps that may have had an effect are in the order of their effects. */
+  steps: StepRecord[]
+  /** `'started'` while the pivot may have taken effect. */
+  pivot?: 'started' | 'passed'
+  /** Set once the saga has decided to compensate. */
+  failure?: SagaFailure
+}
+
+/** An event that was delivered for a saga and has not been consumed by a step. */
+export interface StoredSignal {
+  /** Such as `risk.cleared`. */
+  readonly event: string
+  readonly eventId: string
+  readonly version: number
+  readonly payload: unknown
+  /** The names of the waits that selected the event when it was delivered. */
+  readonly waits?: readonly string[]
+}
+
+/** The path and name under which `onCompensated` is recorded. No step can have this name. */
+export const ON_COMPENSATED = '(onCompensated)'
+
+/** Returns true if the step has not finished in its current direction. */
+export function isActive({ status }: StepRecord): boolean {
+  return status === 'running' || status === 'compensating'
+}
+
+/** Returns true if the step's compensation is in progress, which `onRefused` also causes. */
+export function isCompensating({ status, isRefusalHandled }: StepRecord): boolean {
+  return status === 'compensating' || (status === 'running' && isRefusalHandled === true)
+}
+
+/** A step, or its compensation, whose last attempt has failed. */
+export interface FailingStep {
+  readonly path: string
+  readonly isCompensation: boolean
+  /** The number of consecutive failed attempts. An operator's `retry` resets it. */
+  readonly attempts: number
+  readonly lastError: string
+}
+
+/** Returns the steps in progress that have failed at least once. */
+export function findFailingSteps(records: readonly StepRecord[]): FailingStep[] {
+  return records.flatMap((record) => {
+    const { path, failures } = record
+    if (failures === undefined || !isActive(record)) return []
+    const { count: attempts, error: lastError } = failures
+    return { path, isCompensation: isCompensating(record), attempts, lastError }
+  })
+}
+
+/** Describes a failing step, such as `Step 'charge' has failed 3 times`. */
+export function describeFailingStep(step: Omit<FailingStep, 'lastError'>): string {
+  const { path, isCompensation, attempts } = step
+  const subject = `${isCompensation ? 'The compensation of step' : 'Step'} '${path}'`
+  return `${subject} has failed ${attempts === 1 ? 'once' : `${attempts} times`}`
+}
+
+/** The number of failed attempts, about 3 minutes' worth, after which a saga is listed as stuck. */
+const STUCK_AFTER_ATTEMPTS = 8
+
+/** The same for attempts that lost a conflict, which are repeated sooner. */
+const STUCK_AFTER_CONFLICTS = 50
+
+/** Explains why a saga is stuck, or returns `undefined` if it is not. */
+export function findStuckReason({ steps }: Progress): string | undefined {
+  for (const record of steps) {
+    const { failures, conflicts, path } = record
+    if (conflicts !== undefined && conflicts.count >= STUCK_AFTER_CONFLICTS && isActive(record))
+      return `Step '${path}' keeps conflicting with other transactions and is being retried`
+    if (failures === undefined || !isActive(record)) continue
+    const { count, error, retryAtMs, isPermanent } = failures
+    if (retryAtMs !== undefined && count < STUCK_AFTER_ATTEMPTS && isPermanent !== true) continue
+    const step = { path, isCompensation: isCompensating(record), attempts: count }
+    const next = retryAtMs === undefined ? 'needs an operator' : 'is being retried'
+    return `${describeFailingStep(step)} and ${next}: ${error}`
+  }
+  return undefined
+}

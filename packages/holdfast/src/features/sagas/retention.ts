@@ -1,0 +1,56 @@
+/**
+ * Deletes the sagas and the audit entries whose retention has ended.
+ *
+ * When a saga with audit entries is deleted, the same statement adds a `deleted` entry. Its time
+ * starts the retention of the entries before it, and separates them from those of a later saga with
+ * the same ID.
+ *
+ * Invariants:
+ *   E1. The audit entries of a saga are kept until 90 days after the saga was deleted.
+ *   E2. An entry for all sagas with a name is kept until 90 days after the next such entry, so the
+ *       entry that explains the current setting is never deleted.
+ */
+import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/index.ts'
+import { BATCH_ROWS } from './store.ts'
+
+const AUDIT_CUTOFF = `now() - interval '90 days'`
+
+// No index starts with `at`, so this scans the index of the audit table. Only operators add entries.
+const PURGE_SQL = `
+  with deleted as (
+    delete from hf.saga using (
+      select name, id from hf.saga where expires_at <= now() and ${isOwnedSql()}
+      order by expires_at limit ${BATCH_ROWS} for update skip locked) as expired
+    where saga.name = expired.name and saga.id = expired.id and ${isHeldSql()}
+    returning saga.name, saga.id, saga.bucket),
+  recorded as (
+    insert into hf.saga_audit (name, id, action, actor, detail, bucket)
+    select name, id, 'deleted', 'holdfast', 'The retention of the saga ended', bucket from deleted
+    where (select action from hf.saga_audit as entry
+           where entry.name = deleted.name and entry.id = deleted.id
+           order by at desc limit 1) <> 'deleted'),
+  old_deletions as (
+    select name, id, at from hf.saga_audit where action = 'deleted' and at < ${AUDIT_CUTOFF} and ${isHeldSql()}
+    limit ${BATCH_ROWS} for update skip locked),
+  old_entries as (
+    delete from hf.saga_audit as entry using old_deletions as deletion
+    where entry.name = deletion.name and entry.id = deletion.id and entry.at <= deletion.at),
+  old_settings as (
+    delete from hf.saga_audit where ctid = any(array(
+      select ctid from hf.saga_audit as entry
+      where id is null and at < ${AUDIT_CUTOFF} and exists (
+        select from hf.saga_audit as later
+        where later.name = entry.name and later.id is null
+          and later.at > entry.at and later.at < ${AUDIT_CUTOFF})
+      limit ${BATCH_ROWS} for update skip locked)) returning 1)
+  select greatest((select count(*) from deleted), (select count(*) from old_deletions),
+    (select count(*) from old_settings))::int as count`
+
+/**
+ * Deletes a batch of sagas and a batch of each kind of audit entry. Returns the size of the largest
+ * batch, which is `BATCH_ROWS` if more may have expired.
+ */
+export async function purgeExpired(database: Database): Promise<number> {
+  const { rows } = await queryByIndex<{ count: number }>(database, { text: PURGE_SQL, params: [] })
+  return rows[0]?.count ?? 0
+}

@@ -1,0 +1,230 @@
+/**
+ * Gives the handlers of a running service access to its sagas, and connects them to its worker.
+ */
+import { qualifyId } from '../../execution/auth/index.ts'
+import type {
+  BucketScope,
+  SagaAccess,
+  SagaEvent,
+  ServiceContext,
+} from '../../execution/context/index.ts'
+import type { Database, Executor, Transaction } from '../../db/index.ts'
+import { assert } from '../../base/errors/index.ts'
+import {
+  assertKnownOptions,
+  flattenSteps,
+  type Saga,
+  type SagaReference,
+  type sagaSignals,
+  type SagaSnapshot,
+  type SagaStatus,
+  type SagaWaiter,
+  type SagaWriter,
+} from '../../model/index.ts'
+import { currentContext, currentPrincipal, type SagaChange } from '../../telemetry/index.ts'
+import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
+import { Wakeup } from '../../base/async/index.ts'
+import { cancelSaga, getSaga, insertSaga } from './client.ts'
+import { type SignalResult, signalSaga } from './signals.ts'
+import { checkIdentifier, invalidValue } from './values.ts'
+
+/** A saga that finishes in another process is noticed by polling, at intervals up to this. */
+const WAIT_POLL_MS_MAX = 500
+const WAIT_POLL_MS_FIRST = 50
+
+/** The part of a request's remaining time that a wait may use. The handler needs the rest. */
+const WAIT_DEADLINE_RATIO = 0.8
+
+/** Returns the runtime that the host has put into a service context. */
+export function sagaRuntimeOf({ sagas }: ServiceContext): SagaRuntime {
+  assert(sagas instanceof SagaRuntime, 'the host creates the saga runtime')
+  return sagas
+}
+
+/** Implements `SagaAccess` for one running service. */
+export class SagaRuntime implements SagaAccess {
+  /** Called after a commit that made a saga with this name ready. The worker sets it. */
+  onReady: (name: string) => void = () => {}
+  readonly #context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>
+  /** The waits in progress, by saga name and ID. Each belongs to a request in flight. */
+  readonly #waits = new Map<string, Set<Wakeup>>()
+
+  constructor(context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>) {
+    this.#context = context
+  }
+
+  forBucket(scope: BucketScope): SagaAccess {
+    return {
+      inTransaction: (tx) => this.inTransaction(tx, scope),
+      outsideTransaction: (abort) => this.outsideTransaction(abort, scope.database),
+      signal: (tx, event) => this.signal(tx, event),
+    }
+  }
+
+  inTransaction(tx: Transaction, scope?: BucketScope): SagaWriter {
+    const executor = frameworkExecutor(tx)
+    return {
+      get: async (reference, id) => getSaga(executor, this.#declared(reference), id),
+      start: async (reference, state) => {
+        const saga = this.#declared(reference)
+        const started = await insertSaga(executor, saga, state, {
+          check: (parsed) => assertInBucket(saga, parsed, scope),
+        })
+        if (started.isNew) tx.afterCommit(this.#announce(saga, toStoredId(started.id), 'started'))
+        return started
+      },
+      cancel: async (reference, id) => {
+        const { name } = this.#declared(reference)
+        const reason = `Canceled by ${currentContext()?.operation ?? 'a handler'}`
+        tx.afterCommit(() => this.onReady(name))
+        return cancelSaga(executor, { name, id: toStoredId(id) }, reason)
+      },
+    }
+  }
+
+  outsideTransaction(
+    abort: { readonly aborted: boolean },
+    database: Database = this.#context.database,
+  ): SagaWaiter {
+    return {
+      get: async (reference, id) => getSaga(database, this.#declared(reference), id),
+      wait: async (reference, id, options = {}) => {
+        assertKnownOptions('sagas.wait', options, ['timeout'])
+        return this.#wait(this.#declared(reference), id, options.timeout ?? '60s', {
+          abort,
+          database,
+        })
+      },
+    }
+  }
+
+  async signal(tx: Transaction, { declared, parsed, tenant, ...signal }: SagaEvent): Promise<void> {
+    const event = `${declared.contract}.${declared.name}`
+    for (const saga of this.#context.service.sagas) {
+      const addressees = flattenSteps(saga.steps).flatMap((step) =>
+        (step.kind === 'wait' ? step.signals : [])
+          .filter((each) => `${each.event.contract}.${each.event.name}` === event)
+          .flatMap((each) => findAddressee(each, parsed, tenant) ?? [])
+          .map((id) => ({ id, wait: step.name })),
+      )
+      for (const [id, selecting] of Map.groupBy(addressees, (each) => each.id)) {
+        const stored = { ...signal, event, waits: selecting.map(({ wait }) => wait) }
+        const result = await signalSaga(frameworkExecutor(tx), saga, id, stored)
+        tx.afterCommit(this.#announce(saga, id, ...describeSignal(stored, result)))
+      }
+    }
+  }
+
+  /** Ends the waits for a saga that this process has finished. */
+  notify({ name, id }: { readonly name: string; readonly id: string }, status: SagaStatus): void {
+    if (!isFinished(status)) return
+    for (const wakeup of this.#waits.get(`${name}/${id}`) ?? []) wakeup.signal()
+  }
+
+  async #wait<State>(
+    saga: Saga<never, State>,
+    id: string,
+    timeout: Duration,
+    {
+      abort,
+      database,
+    }: { readonly abort: { readonly aborted: boolean }; readonly database: Database },
+  ): Promise<SagaSnapshot<State> | undefined> {
+    const { world } = this.#context
+    const allowedMs = (currentContext()?.deadline?.remainingMs() ?? Infinity) * WAIT_DEADLINE_RATIO
+    const deadline = Deadline.in(world.clock, Math.min(durationMs(timeout), allowedMs))
+    const key = `${saga.name}/${toStoredId(id)}`
+    const wakeup = new Wakeup()
+    const waits = this.#waits.get(key) ?? new Set()
+    this.#waits.set(key, waits.add(wakeup))
+    try {
+      for (let delayMs = WAIT_POLL_MS_FIRST; ; delayMs = Math.min(2 * delayMs, WAIT_POLL_MS_MAX)) {
+        const found = await getSaga(database, saga, id)
+        if (found === undefined || isFinished(found.status)) return found
+        if (deadline.hasPassed() || abort.aborted) return found
+        await wakeup.wait(world.timers, Math.min(delayMs, deadline.remainingMs()))
+      }
+    } finally {
+      waits.delete(wakeup)
+      if (waits.size === 0) this.#waits.delete(key)
+    }
+  }
+
+  #declared<Input, State>(reference: SagaReference<Input, State>): Saga<Input, State> {
+    const { service } = this.#context
+    // The reference is the declared saga itself, so it has the same type parameters.
+    if (service.sagas.some((each) => Object.is(each, reference)))
+      return reference as Saga<Input, State>
+    throw invalidValue(`'${reference.name}' is not in the \`sagas\` of service '${service.name}'`)
+  }
+
+  /** Returns the callback that reports a change and wakes the worker after the commit. */
+  #announce({ name }: Saga, id: string, change: SagaChange, detail?: string): () => void {
+    const { service, onTelemetry } = this.#context
+    const traceId = currentContext()?.trace.traceId
+    return () => {
+      const saga = { service: service.name, saga: name, id }
+      onTelemetry({ type: 'saga', ...saga, change, step: undefined, detail, traceId })
+      this.onReady(name)
+    }
+  }
+}
+
+/** A saga commits with the handler that starts it, so both must have one bucket. */
+function assertInBucket(
+  { name, shardBy }: Saga,
+  state: unknown,
+  scope: BucketScope | undefined,
+): void {
+  if (shardBy === undefined || scope === undefined) return
+  const context = { state, principal: currentPrincipal() }
+  if (scope.shards.place(shardBy, context, `saga '${name}'`).bucket === scope.bucket) return
+  throw invalidValue(`'${name}' must have the same shard key as the handler that starts it`)
+}
+
+const UNMATCHED: Readonly<Partial<Record<SagaStatus | 'unmatched', string>>> = {
+  unmatched: 'has not started',
+  compensating: 'is being compensated',
+  completed: 'has completed',
+  compensated: 'has been compensated',
+}
+
+function describeSignal(
+  { event, eventId }: { readonly event: string; readonly eventId: string },
+  { status, isKept }: SignalResult,
+): [SagaChange, string] {
+  if (!isKept)
+    return ['signal-dropped', `${event} ${eventId} is not kept, because no step can consume it`]
+  const problem = UNMATCHED[status]
+  if (problem === undefined) return ['signaled', event]
+  return ['signal-unmatched', `${event} arrived, but the saga ${problem}. The event is kept`]
+}
+
+function toStoredId(id: string): string {
+  return qualifyId(currentPrincipal()?.tenant, id)
+}
+
+/** Returns the stored ID of the saga that an event is for. Its payload cannot override its tenant. */
+function findAddressee(
+  signal: ReturnType<typeof sagaSignals>[number],
+  payload: unknown,
+  ownTenant: string | undefined,
+): string | undefined {
+  const event = `${signal.event.contract}.${signal.event.name}`
+  // Both functions were declared for this event's payload.
+  const id = signal.id(payload as never)
+  if (id === undefined) return undefined
+  const tenant = ownTenant ?? signal.tenant?.(payload as never)
+  return qualifyId(
+    tenant === undefined ? undefined : checkIdentifier(tenant, `the tenant for ${event}`),
+    checkIdentifier(id, `the saga ID for ${event}`),
+  )
+}
+
+function isFinished(status: SagaStatus): boolean {
+  return status === 'completed' || status === 'compensated'
+}
+
+function frameworkExecutor(tx: Transaction): Executor {
+  return { '~schema': tx['~schema'], query: (text, params) => tx.frameworkQuery(text, params) }
+}

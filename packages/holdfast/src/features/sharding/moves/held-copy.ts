@@ -1,0 +1,98 @@
+/**
+ * The method `'held'`: copies and verifies the rows while the buckets are sealed.
+ *
+ * A row travels as its text form, which PostgreSQL reads back exactly. The target inserts everything
+ * in one transaction, so it has all the rows or none. The mover holds one batch at a time.
+ */
+import type { Transaction } from '../../../db/index.ts'
+import type { Deadline } from '../../../base/time/index.ts'
+import { inBuckets, readTables, type Table } from './catalog.ts'
+import { deleteRows } from './delete-rows.ts'
+import type { Copier, MoveRun } from './move-run.ts'
+import { until } from './pause.ts'
+import { pinSettings, skipTriggers, whileOpen } from './statement-options.ts'
+import { type Snapshot, verify } from './verification.ts'
+
+const BATCH_ROWS_FIRST = 16
+const BATCH_ROWS_MAX = 1_000
+const BATCH_CHARACTERS = 4_000_000
+
+const nothing = async (): Promise<void> => {}
+
+/** Creates the copier. It has nothing to do before the seal. */
+export function createHeldCopier(run: MoveRun): Copier {
+  return {
+    copy: nothing,
+    catchUp: nothing,
+    verify: nothing,
+    onSeal: nothing,
+    tearDown: nothing,
+    reset: () => deleteRows(run, run.target, 'confirmed'),
+    transfer: (deadline, confirm) => transfer(run, deadline, confirm),
+  }
+}
+
+async function transfer(
+  run: MoveRun,
+  deadline: Deadline,
+  confirm: (tx: Transaction) => Promise<void>,
+): Promise<void> {
+  const describe = async (tx: Transaction): Promise<Snapshot> => {
+    await pinSettings(tx)
+    return { tx, tables: await readTables(tx, run.tables) }
+  }
+  const reading = { ...until(deadline), readOnly: true }
+  await whileOpen(run.source.database, reading, async (sourceTx) => {
+    const source = await describe(sourceTx)
+    const write = async (tx: Transaction): Promise<void> => {
+      const target = await describe(tx)
+      await skipTriggers(tx)
+      for (const [index, table] of target.tables.entries()) {
+        const original = source.tables.find(({ declared }) => declared === table.declared) ?? table
+        for await (const batch of readBatches(sourceTx, original, run.move.buckets))
+          await tx.application.query(insertSql(table), [JSON.stringify(batch)])
+        run.report({ tablesCopied: index + 1 })
+      }
+      run.report({ rowsVerified: await verify(source, target, run.move.buckets) })
+      await confirm(tx)
+    }
+    await run.target.changeBetweenMigrations(write, until(deadline))
+  })
+}
+
+async function* readBatches(
+  { application: tx }: Transaction,
+  table: Table,
+  buckets: readonly number[],
+): AsyncGenerator<readonly string[]> {
+  await tx.query(
+    `declare holdfast_move no scroll cursor for
+     select row(moved.*)::text as row from ${table.name} as moved where ${inBuckets(table, buckets)}`,
+  )
+  try {
+    for (let size = BATCH_ROWS_FIRST; size > 0;) {
+      const { rows } = await tx.query<{ row: string }>(`fetch ${size} from holdfast_move`)
+      const batch = rows.map(({ row }) => row)
+      if (batch.length > 0) yield batch
+      size = batch.length < size ? 0 : nextBatchSize(batch)
+    }
+  } finally {
+    await tx.query('close holdfast_move').catch(() => undefined)
+  }
+}
+
+/** Halves or doubles the size, so that few different statements are prepared. */
+function nextBatchSize(batch: readonly string[]): number {
+  const longest = Math.max(...batch.map((row) => row.length))
+  const fitting = 2 ** Math.max(0, Math.floor(Math.log2(BATCH_CHARACTERS / longest)))
+  return Math.min(fitting, 2 * batch.length, BATCH_ROWS_MAX)
+}
+
+/** The target computes generated columns, and the verification compares them. */
+function insertSql({ name, columns }: Table): string {
+  const stored = columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name)
+  // `offset 0` keeps PostgreSQL from parsing the row once for each column.
+  return `insert into ${name} (${stored.join(', ')}) overriding system value
+    select ${stored.map((column) => `(parsed).${column}`).join(', ')} from (
+      select value::${name} as parsed from json_array_elements_text($1::text::json) offset 0) as batch`
+}

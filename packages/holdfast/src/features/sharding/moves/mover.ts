@@ -1,0 +1,122 @@
+/**
+ * Creates the mover, through which operators start, resume and revert moves.
+ */
+import { SERVICE_BUCKET } from '../../../db/index.ts'
+import { cancelSaga, startSaga } from '../../sagas/index.ts'
+import { randomHex } from '../../../base/world/index.ts'
+import { assertSameBuckets } from './declaration-check.ts'
+import { refusal } from './errors.ts'
+import { MoveRunner } from './move-runner.ts'
+import { moveSaga } from './move-saga.ts'
+import { getMove, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
+import type { Move, MoveCheck, Mover, MoveRequest, MoverOptions, RunMoveOptions } from './move.ts'
+import { Participant } from './participant.ts'
+import { copiedTablesOf } from './pending-events.ts'
+import { checkMove, type Deployment, findShard } from './preflight.ts'
+import { SHORT } from './statement-options.ts'
+
+/** It is below the default deadline of a request, so that waiting requests do not fail. */
+const MAX_PAUSE_MS_DEFAULT = 4_000
+
+const MAX_CATCH_UP_MS_DEFAULT = 600_000
+
+/** Creates a mover. @throws HF_MOVE_REFUSED if the service is not sharded. */
+export function createMover(options: MoverOptions): Mover {
+  return new ShardMover(options)
+}
+
+class ShardMover implements Mover {
+  readonly #options: MoverOptions
+  readonly #deployment: Deployment
+
+  constructor(options: MoverOptions) {
+    const { service, shards } = options
+    const { sharding } = service.db
+    const directory = shards[0]?.database
+    if (sharding === undefined || directory === undefined)
+      throw refusal(`service '${service.name}' is not sharded`)
+    this.#options = options
+    this.#deployment = { service, sharding, shards, directory }
+  }
+
+  async check(request: MoveRequest): Promise<MoveCheck> {
+    const check = await checkMove(this.#deployment, request)
+    this.#options.onChecked?.(check)
+    return check
+  }
+
+  async start(request: MoveRequest): Promise<Move> {
+    const { problems, buckets, from, to, method } = await this.check(request)
+    if (problems.length > 0) throw refusal(problems.join('; '))
+    const { maxPauseMs = MAX_PAUSE_MS_DEFAULT, maxCatchUpMs = MAX_CATCH_UP_MS_DEFAULT } = request
+    const { actor = '', reason = '' } = request
+    const id = randomHex(this.#options.world.random, 6)
+    const move = { id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason }
+    return this.#deployment.directory.transaction(SHORT, async (tx) => {
+      const conflicts = await insertMove(tx, move)
+      if (conflicts.length > 0) throw refusal(conflicts.join('; '))
+      await tx.query(`select set_config('holdfast.bucket', '${SERVICE_BUCKET}', true)`)
+      await startSaga(tx, moveSaga(), { id })
+      return getMove(tx, id)
+    })
+  }
+
+  async run(id: string, options: RunMoveOptions = {}): Promise<Move> {
+    const { directory, sharding } = this.#deployment
+    const { service, world } = this.#options
+    const move = await getMove(directory, id)
+    if (move.finishedAt !== undefined) return move
+    await assertSameBuckets(directory, sharding)
+    const from = findShard(this.#deployment, move.from)
+    const to = findShard(this.#deployment, move.to)
+    const token = await takeToken(directory, id)
+    if (token === undefined) return this.get(id)
+    const run = {
+      service,
+      sharding,
+      world,
+      move,
+      directory,
+      source: new Participant(from, move, token),
+      target: new Participant(to, move, token),
+      tables: copiedTablesOf(service, sharding),
+      replicationUrl: from.replicationUrl,
+    }
+    await new MoveRunner(run, token, options).run()
+    return this.get(id)
+  }
+
+  async revert(id: string, by: Pick<MoveRequest, 'actor' | 'reason'> = {}): Promise<Move> {
+    const { directory } = this.#deployment
+    const { buckets, from, to, maxPauseMs, maxCatchUpMs, ...found } = await getMove(directory, id)
+    const reason = `Reverted by ${by.actor || 'an operator'}${by.reason ? `: ${by.reason}` : ''}`
+    const isInTime =
+      found.finishedAt === undefined &&
+      (await directory.transaction(SHORT, async (tx) => {
+        const result = await cancelSaga(tx, { name: moveSaga().name, id }, reason)
+        if (result === 'canceled') await markReverting(tx, id, reason)
+        return result === 'canceled'
+      }))
+    // A cut-over that has begun decides the direction, so it has to end first.
+    const move = await (isInTime ? this.get(id) : this.run(id))
+    if (move.status === 'reverting' || move.status === 'reverted') return move
+    if (move.status === 'running')
+      throw refusal(`move ${id} must finish before it can be reverted (${move.error ?? move.step})`)
+    // Only `'held'` can have been a choice. Replication may be unavailable in the other direction.
+    const method = move.method === 'held' ? move.method : undefined
+    const request = { buckets, to: from, method, maxPauseMs, maxCatchUpMs }
+    const { from: owner } = await this.check(request)
+    if (owner === from)
+      throw refusal(`move ${id} is already reverted: its buckets are on '${from}'`)
+    if (owner !== to) throw refusal(`the buckets of move ${id} have since moved to '${owner}'`)
+    return this.start({ ...request, actor: by.actor, reason: by.reason ?? `Reverts move ${id}` })
+  }
+
+  async get(id: string): Promise<Move> {
+    return getMove(this.#deployment.directory, id)
+  }
+
+  async list(): Promise<readonly Move[]> {
+    return listMoves(this.#deployment.directory)
+  }
+}

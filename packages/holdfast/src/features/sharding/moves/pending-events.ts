@@ -1,0 +1,61 @@
+/**
+ * Carries the undelivered events of buckets through a cut-over.
+ *
+ * The outbox cannot be copied like other tables, because `seq` belongs to one database. The seal
+ * therefore takes the buckets' rows out of it and into a holding table, which is copied. The shard
+ * that opens the buckets puts them back. That is the target, or the source if the cut-over fails.
+ *
+ * Invariants:
+ *   E1. The rows receive new `seq` values in their original order, before any handler can emit in
+ *       their bucket. Everything else is unchanged, so delayed events and dead letters remain so.
+ *   E2. A delivery that is in flight at the seal is repeated by the new owner. Both relays send an
+ *       event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
+ *   E3. To the source's relay, the seal looks like a cancellation (Z2 in `execution/outbox/cancellation.ts`).
+ *       So an event that is still cancelable on the target was never sent.
+ */
+import type { Statement } from '../../../db/index.ts'
+import type { Service, Sharding } from '../../../model/index.ts'
+import { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from '../routing/index.ts'
+
+const HOLDING_TABLES: Readonly<Record<string, string>> = {
+  'hf.outbox': 'hf.move_outbox',
+  'hf.cancelable_event': 'hf.move_cancelable_event',
+}
+
+const OUTBOX_COLUMNS =
+  'edge, partition, id, key, payload, headers, due_at, attempts, last_error, created_at, bucket'
+
+/** The second condition selects the partial index. */
+const IN_BUCKETS = 'bucket = any($1::smallint[]) and bucket >= 0'
+
+/** Returns the tables that a move copies. */
+export function copiedTablesOf({ streams }: Service, sharding: Sharding): readonly BucketTable[] {
+  const unused = streams.length > 0 ? [] : STREAM_BUCKET_TABLES.map((table) => `hf.${table}`)
+  const used = bucketTablesOf(sharding).filter(({ name }) => !unused.includes(name))
+  return used.map((table) => ({
+    ...table,
+    name: HOLDING_TABLES[table.name] ?? table.name,
+  }))
+}
+
+/** Builds the statements that take the events of sealed buckets out of the outbox. */
+export function holdEvents(buckets: readonly number[]): readonly Statement[] {
+  return Object.entries(HOLDING_TABLES).map(([table, holding]) => ({
+    text: `with taken as (delete from ${table} where ${IN_BUCKETS} returning *)
+      insert into ${holding} select * from taken`,
+    params: [buckets],
+  }))
+}
+
+/** Builds the statements that put them back (E1). */
+export function releaseEvents(buckets: readonly number[]): readonly Statement[] {
+  return [
+    `with held as (delete from hf.move_cancelable_event where ${IN_BUCKETS} returning *)
+     insert into hf.cancelable_event select * from held`,
+    `with held as (delete from hf.move_outbox where ${IN_BUCKETS} returning *)
+     insert into hf.outbox (${OUTBOX_COLUMNS}) select ${OUTBOX_COLUMNS} from held order by seq`,
+  ].map((text) => ({ text, params: [buckets] }))
+}
+
+/** Counts the undelivered events of the buckets in `$1`. */
+export const COUNT_EVENTS_SQL: string = `select count(*)::int from hf.outbox where ${IN_BUCKETS}`

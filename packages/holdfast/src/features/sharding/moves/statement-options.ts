@@ -1,0 +1,62 @@
+/**
+ * Helpers for the mover's statements.
+ */
+import type { Database, Transaction, TransactionOptions } from '../../../db/index.ts'
+
+/** The time limit of a statement whose duration does not depend on the amount of data. */
+export const SHORT: TransactionOptions = { timeoutMs: 15_000 }
+
+/** The time limit of a statement that reads a whole table. */
+export const SCAN_TIMEOUT_MS: number = 6 * 3_600_000
+
+/** Quotes a string for a statement that cannot have parameters. */
+export function literal(text: string): string {
+  return `E'${text.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`
+}
+
+/**
+ * Makes the text form of every value exact and the same on all servers. With `row_security` off, a
+ * policy raises an error instead of hiding rows.
+ */
+export async function pinSettings(tx: Transaction): Promise<void> {
+  await tx.query(`select set_config(name, value, true) from (values
+    ('datestyle', 'ISO, MDY'), ('intervalstyle', 'postgres'), ('timezone', 'UTC'),
+    ('extra_float_digits', '3'), ('bytea_output', 'hex'), ('lc_monetary', 'C'),
+    ('xmloption', 'content'), ('array_nulls', 'on'), ('row_security', 'off')) as pinned(name, value)`)
+}
+
+/** True if the role may turn off triggers and foreign key checks for a transaction. */
+export const CAN_SKIP_TRIGGERS_SQL = `has_parameter_privilege('session_replication_role', 'set')`
+
+/** Turns off triggers and foreign key checks if the role may. Otherwise the preflight relied on neither. */
+export async function skipTriggers(tx: Transaction): Promise<void> {
+  await tx.query(
+    `select set_config('session_replication_role', 'replica', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
+  )
+}
+
+/**
+ * Runs `work` with a transaction in which it only reads or locks, and unlike
+ * `Database.transaction` lets it use other databases meanwhile. `work` runs once.
+ */
+export async function whileOpen<T>(
+  database: Database,
+  options: TransactionOptions,
+  work: (tx: Transaction) => Promise<T>,
+): Promise<T> {
+  const opened = Promise.withResolvers<Transaction>()
+  const finished = Promise.withResolvers<void>()
+  const ended = database
+    .transaction(options, async (tx) => {
+      opened.resolve(tx)
+      await finished.promise
+    })
+    // A later failure also fails the statements of `work`, which reports it.
+    .catch(opened.reject)
+  try {
+    return await work(await opened.promise)
+  } finally {
+    finished.resolve()
+    await ended
+  }
+}

@@ -1,0 +1,37 @@
+/**
+ * Stores which buckets operators have isolated. Without this record, a rebalance at a quiet time
+ * would fill the shard of an isolated bucket again.
+ */
+import type { Database } from '../../../db/index.ts'
+
+/** Who makes a change, and why. */
+export interface Author {
+  readonly actor: string
+  readonly reason?: string | undefined
+}
+
+const SELECT = `
+  select distinct on (bucket) bucket, shard from hf.shard_isolation order by bucket, at desc`
+
+const INSERT = `insert into hf.shard_isolation (bucket, shard, actor, reason) values ($1, $2, $3, $4)`
+
+/** Returns the buckets that are alone on the shard that was reserved for them. */
+export async function readIsolated(
+  database: Database,
+  owners: readonly string[],
+): Promise<number[]> {
+  const { rows } = await database.query<{ bucket: number; shard: string | null }>(SELECT)
+  const isAloneOn = (shard: string | null, bucket: number): boolean =>
+    owners.every((owner, each) => (owner === shard) === (each === bucket))
+  return rows.filter(({ bucket, shard }) => isAloneOn(shard, bucket)).map(({ bucket }) => bucket)
+}
+
+/** Reserves a shard for a bucket. If `shard` is `null`, it ends the bucket's reservation. */
+export async function writeIsolation(
+  database: Database,
+  bucket: number,
+  shard: string | null,
+  { actor, reason = '' }: Author,
+): Promise<void> {
+  await database.query(INSERT, [bucket, shard, actor, reason])
+}

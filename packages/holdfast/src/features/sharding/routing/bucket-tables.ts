@@ -1,0 +1,61 @@
+/**
+ * Lists the tables whose rows belong to a bucket and move with it.
+ */
+import type { Sharding } from '../../../model/index.ts'
+import { bucketSql } from './bucket.ts'
+
+/** The tables whose rows belong to streams, without their schema. */
+export const STREAM_BUCKET_TABLES: readonly string[] = [
+  'stream',
+  'stream_event',
+  'stream_snapshot',
+  'projection_position',
+]
+
+/** Holdfast's own tables that have a `bucket` column, without their schema. */
+const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
+  'inbox',
+  'outbox',
+  'cancelable_event',
+  'saga',
+  'saga_audit',
+  ...STREAM_BUCKET_TABLES,
+]
+
+/** A table whose rows belong to buckets. */
+export interface BucketTable {
+  /** The name for SQL. Holdfast's own tables begin with `hf.`, and the service's are quoted. */
+  readonly name: string
+  readonly isFramework: boolean
+  /** The unquoted column that determines the bucket. */
+  readonly column: string
+  /** A SQL expression for the bucket of a row. */
+  readonly bucket: string
+}
+
+/** Returns the service's sharded tables, and then Holdfast's. */
+export function bucketTablesOf(sharding: Sharding): readonly BucketTable[] {
+  return [
+    ...Object.entries(sharding.tables).map(([table, column]) => ({
+      name: quoteTable(table),
+      isFramework: false,
+      column,
+      bucket: bucketSql(sharding, quoteIdentifier(column)),
+    })),
+    ...FRAMEWORK_BUCKET_TABLES.map((table) => ({
+      name: `hf.${table}`,
+      isFramework: true,
+      column: 'bucket',
+      bucket: 'bucket',
+    })),
+  ]
+}
+
+/** Quotes a declared table, which is `name` or `schema.name`. */
+export function quoteTable(table: string): string {
+  return table.split('.').map(quoteIdentifier).join('.')
+}
+
+function quoteIdentifier(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`
+}

@@ -1,0 +1,79 @@
+/**
+ * Assigns the streams from before a service was sharded to their buckets.
+ */
+import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
+import type { Service, Sharding } from '../../../model/index.ts'
+import { STREAM_BUCKET_TABLES } from './bucket-tables.ts'
+import { bucketOf } from './bucket.ts'
+
+interface StreamRow {
+  readonly stream: string
+  readonly tenant: string
+  readonly id: string
+}
+
+const PAGE_STREAMS = 200
+
+/** A page can have long streams, and the search for it can read every stream. */
+const TIMEOUT = { timeoutMs: 3_600_000 }
+
+/** Gives a bucket to every row of the streams that have none. It can be repeated. */
+export async function assignStreams(service: Service, database: Database): Promise<void> {
+  const { sharding } = service.db
+  if (sharding === undefined || service.streams.length === 0) return
+  for (const table of STREAM_BUCKET_TABLES) {
+    const [select, update] = [selectSql(table), updateSql(table)]
+    const leading = table === 'projection_position' ? await listProjections(database) : [null]
+    for (const projection of leading) {
+      for (let after: readonly string[] = ['', '', '']; ;) {
+        const { rows } = await database.query<StreamRow>(select, [projection, ...after], TIMEOUT)
+        const last = rows.at(-1)
+        if (last === undefined) break
+        const keys = (['stream', 'tenant', 'id'] as const).map((key) => rows.map((row) => row[key]))
+        const buckets = rows.map((row) => bucketOfStream(service, sharding, row))
+        await database.query(update, [projection, ...keys, buckets], TIMEOUT)
+        after = [last.stream, last.tenant, last.id]
+      }
+    }
+  }
+}
+
+/** The primary key of positions begins with the projection, so they are paged by projection. */
+async function listProjections(database: Database): Promise<readonly string[]> {
+  const { rows } = await database.query<{ label: string }>(
+    `select concat(name, '@', version) as label from hf.projection where is_inline order by 1`,
+  )
+  return rows.map(({ label }) => label)
+}
+
+function isUnassigned(table: string): string {
+  const isOfProjection = table === 'projection_position' ? 'projection = $1' : '$1::text is null'
+  return `own.bucket = ${UNASSIGNED_BUCKET} and ${isOfProjection}`
+}
+
+function selectSql(table: string): string {
+  return `select distinct stream, tenant, stream_id as id from hf.${table} as own
+    where ${isUnassigned(table)} and (stream, tenant, stream_id) > ($2, $3, $4)
+    order by stream, tenant, stream_id limit ${PAGE_STREAMS}`
+}
+
+function updateSql(table: string): string {
+  return `update hf.${table} as own set bucket = given.bucket
+    from unnest($2::text[], $3::text[], $4::text[], $5::int[]) as given(stream, tenant, id, bucket)
+    where (own.stream, own.tenant, own.stream_id) = (given.stream, given.tenant, given.id)
+      and ${isUnassigned(table)}`
+}
+
+function bucketOfStream({ name, streams }: Service, sharding: Sharding, row: StreamRow): number {
+  const stream = streams.find((each) => each.name === row.stream)
+  try {
+    return bucketOf(sharding, stream?.shardBy({ id: row.id, tenant: row.tenant || undefined }))
+  } catch (cause) {
+    throw new HoldfastError('HF_SHARD_MISMATCH', {
+      detail: `service '${name}' has a stream '${row.stream}' from before it was sharded, whose shard key is unknown`,
+      fix: "List the stream in the service's `streams`, with a shardBy that returns a key for every stored ID.",
+      cause,
+    })
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * Makes the rows that Holdfast wrote before a service was sharded safe for a move.
+ *
+ * Sagas and events get their bucket from the declared shard keys. An inbox row holds only a hash of
+ * its input, so its bucket is unknown. It is copied to every shard that receives a bucket, and
+ * expires there as usual.
+ *
+ * Invariants:
+ *   U1. No move starts while an unfinished saga, or an event that is ordered or cancelable, has no
+ *       bucket.
+ *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
+ *       including what compensations have changed in them.
+ */
+import { receivePrincipal } from '../../../execution/auth/index.ts'
+import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
+import { assert, HoldfastError } from '../../../base/errors/index.ts'
+import type {
+  Principal,
+  Schema,
+  Service,
+  ShardKeyContext,
+  ShardKeyFunction,
+} from '../../../model/index.ts'
+import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
+import { decodeState } from '../../sagas/index.ts'
+import { validate } from '../../../model/serialization/index.ts'
+import { bucketOf } from './bucket.ts'
+import { assignStreams } from './unassigned-streams.ts'
+
+/** The shard that a move takes buckets from. */
+interface Source {
+  readonly service: Service
+  readonly database: Database
+}
+
+const PAGE_ROWS = 200
+const TIMEOUT = { timeoutMs: 60_000 }
+const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
+
+/**
+ * Assigns old sagas, events and streams to buckets, and copies the old inbox rows to `target`. Call it before
+ * a move copies anything. It can be repeated.
+ *
+ * @throws HF_SHARD_MISMATCH if a row cannot be assigned (U1), HF_DB_*
+ */
+export async function prepareUnassignedRows(source: Source, target: Database): Promise<void> {
+  // A saga can emit further events without a bucket until it has one.
+  await assignSagas(source)
+  await assignEvents(source)
+  await assignStreams(source.service, source.database)
+  await copyInbox(source.database, target, `state <> 'dead'`)
+}
+
+/** Copies the old inbox rows that compensations have changed. Call it after the seal (U2). */
+export async function syncUnassignedInbox(source: Database, target: Database): Promise<void> {
+  await copyInbox(source, target, `state <> 'done' and state <> 'dead'`)
+}
+
+interface SagaRow {
+  readonly name: string
+  readonly id: string
+  readonly status: string
+  readonly progress: Parameters<typeof decodeState>[1]
+  readonly principal: Principal | null
+  readonly signal: { readonly event: string; readonly payload: unknown } | null
+}
+
+// A saga that this release does not declare has finished, or the release would not have started.
+const SELECT_SAGAS = `
+  select name, id, status, progress - 'steps' as progress, context->'principal' as principal,
+    signals->0 as signal
+  from hf.saga where ${IS_UNASSIGNED} and name = any($1::text[]) and (name, id) > ($2, $3)
+  order by name, id limit ${PAGE_ROWS}`
+
+// The new token ends a run that has no fence. The saga continues from its last checkpoint.
+const ASSIGN_SAGAS = `
+  with given as (select * from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)),
+  entries as (update hf.saga_audit as entry set bucket = given.bucket from given
+    where entry.name = given.name and entry.id = given.id)
+  update hf.saga set bucket = given.bucket, owner = null, is_ready = is_ready or owner is not null,
+    token = token + (owner is not null)::int
+  from given where saga.name = given.name and saga.id = given.id and saga.${IS_UNASSIGNED}`
+
+async function assignSagas({ service, database }: Source): Promise<void> {
+  const names = service.sagas.map(({ name }) => name)
+  for (let after: readonly string[] = ['', '']; ;) {
+    const { rows } = await database.query<SagaRow>(SELECT_SAGAS, [names, ...after], TIMEOUT)
+    const last = rows.at(-1)
+    if (last === undefined) return
+    const buckets = await Promise.all(rows.map((row) => bucketOfSaga(service, row)))
+    const params = [rows.map(({ name }) => name), rows.map(({ id }) => id), buckets]
+    await database.query(ASSIGN_SAGAS, params, TIMEOUT)
+    after = [last.name, last.id]
+  }
+}
+
+async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
+  const saga = service.sagas.find(({ name }) => name === row.name)
+  assert(saga !== undefined, 'only declared sagas are selected')
+  const principal = row.principal ?? undefined
+  try {
+    if (row.status !== 'unmatched') {
+      const { value: state } = await decodeState(saga, row.progress)
+      return evaluate(service, saga.shardBy, { state, principal })
+    }
+    const subscription = service.subscriptions.find(
+      ({ event }) => `${event.contract}.${event.name}` === row.signal?.event,
+    )
+    const event = await parse(subscription?.event.payload, row.signal?.payload)
+    return evaluate(service, subscription?.shardBy, { event, principal })
+  } catch (cause) {
+    throw unassignedError(service, `a saga '${row.name}'`, {
+      fix: 'Make its shardBy return a key for the stored state, or wait until the saga is no longer retained.',
+      cause,
+    })
+  }
+}
+
+interface EventRow {
+  readonly id: string
+  readonly payload: unknown
+  readonly headers: OutboxHeaders
+}
+
+// Other rows have no order to keep, or are events of other services that wait for a retry here.
+const SELECT_EVENTS = `
+  select id, payload, headers from hf.outbox
+  where ${IS_UNASSIGNED} and starts_with(edge, $1 || '>') and (key <> '' or headers ? 'cancelable')
+  limit ${PAGE_ROWS}`
+
+const ASSIGN_EVENTS = `
+  with given as (select * from unnest($1::text[], $2::int[]) as given(id, bucket)),
+  cancelable as (update hf.cancelable_event as event set bucket = given.bucket from given
+    where event.id = given.id)
+  update hf.outbox set bucket = given.bucket from given
+  where outbox.id = given.id and outbox.${IS_UNASSIGNED}`
+
+async function assignEvents({ service, database }: Source): Promise<void> {
+  for (;;) {
+    const { rows } = await database.query<EventRow>(SELECT_EVENTS, [service.name], TIMEOUT)
+    if (rows.length === 0) return
+    const buckets = await Promise.all(rows.map((row) => bucketOfEvent(service, row)))
+    await database.query(ASSIGN_EVENTS, [rows.map(({ id }) => id), buckets], TIMEOUT)
+  }
+}
+
+async function bucketOfEvent(service: Service, { payload, headers }: EventRow): Promise<number> {
+  const name = headers.event.slice(service.name.length + 1)
+  const { operations, principal: schema } = service.contract['~contract']
+  const declared = operations[name]
+  try {
+    const event = await parse(declared?.kind === 'event' ? declared.payload : undefined, payload)
+    const received =
+      schema && headers.principal && (await receivePrincipal(schema, headers.principal))
+    const principal = received && 'principal' in received ? received.principal : undefined
+    return evaluate(service, service.shardBy?.[name], { event, principal })
+  } catch (cause) {
+    throw unassignedError(service, `an undelivered event ${headers.event}`, {
+      fix: `Add \`${name}: ({ event }) => ...\` to the service's shardBy, or wait until these events are delivered.`,
+      cause,
+    })
+  }
+}
+
+/** A payload of an older version is passed as it is stored. */
+async function parse(schema: Schema | undefined, payload: unknown): Promise<unknown> {
+  const result = schema && (await validate(schema, payload))
+  return result === undefined || result.issues !== undefined ? payload : result.value
+}
+
+function evaluate(
+  { db }: Service,
+  shardBy: ShardKeyFunction | 'all-shards' | undefined,
+  context: ShardKeyContext,
+): number {
+  assert(db.sharding !== undefined, 'only a sharded service moves buckets')
+  // The function was declared for this context.
+  return bucketOf(
+    db.sharding,
+    typeof shardBy === 'function' ? shardBy(context as never) : undefined,
+  )
+}
+
+function unassignedError(
+  { name }: Service,
+  subject: string,
+  options: { readonly fix: string; readonly cause: unknown },
+): HoldfastError {
+  const detail = `service '${name}' has ${subject} from before it was sharded, whose shard key is unknown`
+  return new HoldfastError('HF_SHARD_MISMATCH', { detail, ...options })
+}
+
+// Only a compensation changes such a row. One that has finished is never overwritten.
+const UPSERT_INBOX = `
+  insert into hf.inbox as inbox (scope, id, state, fingerprint, status, response, created_at)
+  select scope, id, state, decode(fingerprint, 'hex'), status, response, created_at
+  from json_to_recordset($1::text::json) as given(scope text, id text, state text, fingerprint text,
+    status int, response text, created_at timestamptz)
+  on conflict (scope, id) do update set (state, fingerprint, status, response, created_at) =
+    (excluded.state, excluded.fingerprint, excluded.status, excluded.response, excluded.created_at)
+  where inbox.${IS_UNASSIGNED} and excluded.state <> 'done'
+    and (inbox.state = 'done' or inbox.response is not null or inbox.status is null)`
+
+async function copyInbox(source: Database, target: Database, condition: string): Promise<void> {
+  const select = `
+    select scope, id, state, encode(fingerprint, 'hex') as fingerprint, status, response,
+      to_json(created_at) #>> '{}' as created_at
+    from hf.inbox where ${IS_UNASSIGNED} and ${condition} and (scope, id) > ($1, $2)
+    order by scope, id limit ${PAGE_ROWS}`
+  for (let after: readonly string[] = ['', '']; ;) {
+    const { rows } = await source.query<{ scope: string; id: string }>(select, after, TIMEOUT)
+    const last = rows.at(-1)
+    if (last !== undefined) await target.query(UPSERT_INBOX, [JSON.stringify(rows)], TIMEOUT)
+    if (last === undefined || rows.length < PAGE_ROWS) return
+    after = [last.scope, last.id]
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * The methods of the admin API for the shards of a service. A move that one of them starts runs in
+ * this instance, which is the only process that can reach embedded databases.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import {
+  type LoadQuery,
+  MEASURES,
+  type MoveOptions,
+  type PlanRequest,
+  type ShardOperations,
+} from '../../features/sharding/rebalancing/index.ts'
+import { LOAD_RETENTION_MS } from '../../features/sharding/load/index.ts'
+import type { Parameters } from './parameters.ts'
+import { change, type Method, type MethodCall, read } from './service-methods.ts'
+
+/** The result of each method. */
+export type ShardMethodResults = {
+  [Name in keyof ShardOperations as `shards.${Name}`]: Awaited<ReturnType<ShardOperations[Name]>>
+}
+
+const QUERY = ['windowMs', 'measure']
+const MOVE_OPTIONS = ['method', 'maxPauseMs', 'maxCatchUpMs']
+const GOAL = ['kind', 'drain', 'key', 'buckets', 'to']
+
+/** The methods by name. */
+export const SHARD_METHODS: {
+  [Name in keyof ShardMethodResults]: Method<ShardMethodResults[Name]>
+} = {
+  'shards.status': read(QUERY, async (call) => {
+    const status = await shardsOf(call).status(readQuery(call.parameters))
+    if (call.canReadPayloads) return status
+    return { ...status, hotKeys: status.hotKeys.map((each) => ({ ...each, key: '[redacted]' })) }
+  }),
+  'shards.plan': read([...GOAL, ...QUERY, ...MOVE_OPTIONS], async (call) => {
+    const { parameters } = call
+    const options = { ...readQuery(parameters), ...readMoveOptions(parameters) }
+    return shardsOf(call).plan({ ...readGoal(parameters), ...options })
+  }),
+  'shards.watch': read(['id'], async (call) =>
+    shardsOf(call).watch({ id: call.parameters.text('id') }),
+  ),
+  'shards.reserve': change(['key', 'shard'], async (call) => {
+    const { parameters, operator } = call
+    const request = { key: parameters.text('key'), shard: parameters.optionalText('shard') }
+    return shardsOf(call).reserve({ ...request, ...operator })
+  }),
+  'shards.start': change(['buckets', 'to', ...MOVE_OPTIONS], async (call) => {
+    const { parameters, operator } = call
+    const request = { buckets: parameters.text('buckets'), to: parameters.text('to') }
+    return shardsOf(call).start({ ...request, ...readMoveOptions(parameters), ...operator })
+  }),
+  'shards.resume': change(['id'], async (call) =>
+    shardsOf(call).resume({ id: call.parameters.text('id') }),
+  ),
+  'shards.revert': change(['id'], async (call) =>
+    shardsOf(call).revert({ id: call.parameters.text('id'), ...call.operator }),
+  ),
+}
+
+function shardsOf({ shards, context }: MethodCall): ShardOperations {
+  if (shards !== undefined) return shards
+  throw new HoldfastError('HF_USAGE', { detail: `'${context.service.name}' is not sharded` })
+}
+
+function readQuery(parameters: Parameters): LoadQuery {
+  const windowMs = parameters.number('windowMs', 1, LOAD_RETENTION_MS)
+  return { windowMs, measure: parameters.oneOf('measure', MEASURES) }
+}
+
+function readMoveOptions(parameters: Parameters): MoveOptions {
+  return {
+    method: parameters.oneOf('method', ['logical', 'held']),
+    maxPauseMs: parameters.number('maxPauseMs'),
+    maxCatchUpMs: parameters.number('maxCatchUpMs'),
+  }
+}
+
+function readGoal(parameters: Parameters): PlanRequest {
+  const kind = parameters.oneOf('kind', ['rebalance', 'isolate', 'move']) ?? 'rebalance'
+  if (kind === 'isolate')
+    return { kind, key: parameters.text('key'), to: parameters.optionalText('to') }
+  if (kind === 'move')
+    return { kind, buckets: parameters.text('buckets'), to: parameters.text('to') }
+  const drain = parameters.raw('drain') ?? []
+  if (Array.isArray(drain) && drain.every((each) => typeof each === 'string'))
+    return { kind, drain }
+  throw new HoldfastError('HF_USAGE', { detail: "the parameter 'drain' must be a list of shards" })
+}

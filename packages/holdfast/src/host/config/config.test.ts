@@ -1,0 +1,223 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { isHoldfastError } from '../../base/errors/index.ts'
+import { contract, external, service, sql, system } from '../../model/index.ts'
+import { readConfig, toEnvName } from './config.ts'
+
+const orders = service(contract('orders', {}), sql({ migrations: new URL('file:///nowhere/') }), {
+  handlers: {},
+})
+const shop = system('shop', {
+  services: [orders],
+  external: [external(contract('cardProvider', {}))],
+})
+
+test('an empty environment gives a valid configuration with embedded databases', () => {
+  const config = readConfig({ DATABASE_URL: '' }, shop)
+  assert.equal(config.port, 4_000)
+  assert.equal(config.directory, '.holdfast')
+  assert.equal(config.databaseUrl, undefined)
+})
+
+test('all invalid variables are reported in one error', () => {
+  const environment = {
+    PORT: '99999',
+    HOLDFAST_DB_POOL_SIZE: 'many',
+    HOLDFAST_URL_CARD_PROVIDER: 'example.org/x',
+  }
+  assert.throws(
+    () => readConfig(environment, shop),
+    (error) =>
+      isHoldfastError(error, 'HF_CONFIG_INVALID') &&
+      Object.keys(environment).every((name) => error.detail.includes(name)),
+  )
+})
+
+test('F1: an invalid DATABASE_URL is rejected without showing its password', () => {
+  assert.throws(
+    () => readConfig({ DATABASE_URL: 'mysql://me:hunter2@db/shop' }, shop),
+    (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),
+  )
+})
+
+const read = (text: string) =>
+  readConfig({ HOLDFAST_CREDENTIALS_CARD_PROVIDER: text }, shop).credentials
+
+test('the credentials of an external service are one header and never appear in errors', () => {
+  assert.deepEqual(read('Authorization: Bearer hunter2').get('cardProvider'), {
+    authorization: 'Bearer hunter2',
+  })
+  for (const invalid of ['hunter2', 'x-key: hunter2\r\nx: y', 'idempotency-key: hunter2'])
+    assert.throws(
+      () => read(invalid),
+      (error) =>
+        isHoldfastError(error, 'HF_CONFIG_INVALID') &&
+        error.detail.includes('HOLDFAST_CREDENTIALS_CARD_PROVIDER') &&
+        !error.message.includes('hunter2'),
+    )
+})
+
+test('a variable name contains the service name in upper snake case', () => {
+  assert.equal(toEnvName('cardProvider'), 'CARD_PROVIDER')
+  const config = readConfig({ HOLDFAST_URL_CARD_PROVIDER: 'https://cards.example' }, shop)
+  assert.deepEqual(config.endpoints.get('cardProvider'), {
+    kind: 'origins',
+    origins: ['https://cards.example'],
+  })
+})
+
+test('the advertised host is used in the origin, with brackets for IPv6', () => {
+  const hosts = ['fd00::5', '[fd00::5]', 'payments.internal', '10.0.0.7']
+
+  const origins = hosts.map((HOLDFAST_ADVERTISE) => {
+    const url = new URL('http://[::]:4001')
+    url.hostname = readConfig({ HOST: '::', HOLDFAST_ADVERTISE }, shop).advertise
+    return url.origin
+  })
+
+  assert.deepEqual(origins, [
+    'http://[fd00::5]:4001',
+    'http://[fd00::5]:4001',
+    'http://payments.internal:4001',
+    'http://10.0.0.7:4001',
+  ])
+})
+
+for (const name of ['payments:8080', 'http://payments', 'payments/a', 'a b', 'fd00::5::1'])
+  test(`'${name}' is rejected as the advertised host`, () => {
+    assert.throws(
+      () => readConfig({ HOLDFAST_ADVERTISE: name }, shop),
+      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && /ADVERTISE/.test(error.detail),
+    )
+  })
+
+test('HOLDFAST_NATS_URL selects NATS, and three servers default to three replicas', () => {
+  assert.equal(readConfig({}, shop).nats, undefined)
+  assert.deepEqual(readNats({ HOLDFAST_NATS_URL: 'nats://n0' }), {
+    servers: ['nats://n0'],
+    replicas: 1,
+  })
+  assert.deepEqual(readNats({ HOLDFAST_NATS_URL: 'nats://n0, nats://n1,tls://n2' }), {
+    servers: ['nats://n0', 'nats://n1', 'tls://n2'],
+    replicas: 3,
+  })
+})
+
+test('F1: an invalid HOLDFAST_NATS_URL is rejected without showing its password', () => {
+  const environment = {
+    HOLDFAST_NATS_URL: 'http://me:hunter2@n0',
+    HOLDFAST_NATS_REPLICAS: '2',
+  }
+
+  assert.throws(
+    () => readConfig(environment, shop),
+    (error) =>
+      isHoldfastError(error, 'HF_CONFIG_INVALID') &&
+      Object.keys(environment).every((name) => error.detail.includes(name)) &&
+      !error.message.includes('hunter2'),
+  )
+})
+
+test('HOLDFAST_REDIS_URL selects Redis and cannot be combined with NATS', () => {
+  const HOLDFAST_REDIS_URL = 'redis://me:hunter2@r0'
+
+  assert.equal(readConfig({ HOLDFAST_REDIS_URL }, shop).redisUrl, HOLDFAST_REDIS_URL)
+  for (const invalid of [
+    { HOLDFAST_REDIS_URL: 'http://me:hunter2@r0' },
+    { HOLDFAST_REDIS_URL, HOLDFAST_NATS_URL: 'nats://n0' },
+  ]) {
+    assert.throws(
+      () => readConfig(invalid, shop),
+      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),
+    )
+  }
+})
+
+function readNats(environment: Readonly<Record<string, string>>): unknown {
+  return readConfig(environment, shop).nats
+}
+
+test('the internal ports bind to the loopback address unless HOLDFAST_INTERNAL_HOST is set', () => {
+  const exposed = readConfig({ HOST: '0.0.0.0' }, shop)
+  const split = readConfig({ HOST: '0.0.0.0', HOLDFAST_INTERNAL_HOST: '10.0.0.7' }, shop)
+
+  assert.deepEqual([exposed.internalHost, exposed.advertise], ['127.0.0.1', '127.0.0.1'])
+  assert.deepEqual([split.internalHost, split.advertise], ['10.0.0.7', '10.0.0.7'])
+})
+
+for (const [name, environment] of Object.entries({
+  HOLDFAST_TRUSTED_PROXIES: { HOLDFAST_TRUSTED_PROXIES: '10.0.0.0/8, true' },
+  HOLDFAST_PUBLIC_TIMEOUT_MS: { HOLDFAST_PUBLIC_TIMEOUT_MS: '60001' },
+  HOLDFAST_INTERNAL_HOST: { HOLDFAST_REGISTRY_URL: 'postgres://db/r', HOLDFAST_ADVERTISE: 'a' },
+}))
+  test(`an invalid or missing ${name} is reported by name`, () => {
+    assert.throws(
+      () => readConfig(environment, shop),
+      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && error.detail.includes(name),
+    )
+  })
+
+const named = (...names: string[]) =>
+  system('shop', {
+    services: names.map((name) => service(contract(name, {}), orders.db, { handlers: {} })),
+  })
+
+const portsOf = (environment: Record<string, string>, ...names: string[]) =>
+  Object.fromEntries(readConfig(environment, named(...names)).servicePorts)
+
+test('internal ports do not depend on the order of services', () => {
+  assert.deepEqual(portsOf({}, 'orders', 'cartItems'), { cartItems: 4_001, orders: 4_002 })
+  assert.deepEqual(portsOf({}, 'cartItems', 'orders'), { cartItems: 4_001, orders: 4_002 })
+  assert.deepEqual(portsOf({ HOLDFAST_SERVICES: 'orders' }, 'cartItems', 'orders'), {
+    orders: 4_001,
+  })
+  assert.deepEqual(
+    portsOf({ PORT: '0', HOLDFAST_INTERNAL_PORT_CART_ITEMS: '7001' }, 'orders', 'cartItems'),
+    { cartItems: 7_001, orders: 0 },
+  )
+})
+
+test('an internal port that is taken twice or names no service is rejected', () => {
+  assert.throws(
+    () => portsOf({ HOLDFAST_INTERNAL_PORT_ORDERS: '4001' }, 'orders', 'ledger'),
+    /'ledger' and 'orders' both have the internal port 4001/,
+  )
+  assert.throws(
+    () => portsOf({ HOLDFAST_INTERNAL_PORT_ORDER: '7001' }, 'orders'),
+    /HOLDFAST_INTERNAL_PORT_ORDER names no service/,
+  )
+})
+
+const delayOf = (environment: Record<string, string>) =>
+  readConfig(environment, shop).shutdownDelayMs
+
+test('only production has a shutdown delay by default', () => {
+  assert.equal(delayOf({}), 0)
+  assert.equal(delayOf({ NODE_ENV: 'production' }), 5_000)
+  assert.equal(delayOf({ NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' }), 0)
+  assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '5s' }), /must be an integer/)
+})
+
+test('credentials in an external address are rejected instead of dropped', () => {
+  const environment = { HOLDFAST_URL_CARD_PROVIDER: 'https://id:hunter2@cards.example' }
+
+  assert.throws(
+    () => readConfig(environment, shop),
+    /^(?!.*hunter2).*without a query or credentials/s,
+  )
+})
+
+test('OAuth variables must be complete, and an external address may have a path', () => {
+  const partial = {
+    HOLDFAST_OAUTH_URL_CARD_PROVIDER: 'https://cards.example/token',
+    HOLDFAST_OAUTH_CLIENT_SECRET_CARD_PROVIDER: 'hunter2',
+    HOLDFAST_URL_CARD_PROVIDER: 'https://cards.example/v2/',
+  }
+  assert.throws(() => readConfig(partial, shop), /need HOLDFAST_OAUTH_CLIENT_ID_CARD_PROVIDER/)
+
+  const config = readConfig({ ...partial, HOLDFAST_OAUTH_CLIENT_ID_CARD_PROVIDER: 'id' }, shop)
+
+  assert.equal(typeof config.credentials.get('cardProvider'), 'function')
+  const origins = ['https://cards.example/v2']
+  assert.deepEqual(config.endpoints.get('cardProvider'), { kind: 'origins', origins })
+})

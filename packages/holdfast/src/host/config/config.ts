@@ -1,0 +1,426 @@
+/**
+ * Reads the configuration from environment variables, and reports all invalid ones in a single
+ * error.
+ *
+ * The variables are documented in `docs/reference/configuration.md`.
+ *
+ * Invariants:
+ *   F1. An error message never includes the value of a variable that may contain a password.
+ */
+import type { AccessMode, Credentials, PublicOptions } from '../../execution/context/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from '../../db/leases/index.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { parseAddressRange } from '../../policy/index.ts'
+import { type AdminConfig, readAdminConfig } from './admin-config.ts'
+import { readCredentials } from './credentials-config.ts'
+import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
+import { readReplicaConfig, type ReplicaConfig } from './replica-config.ts'
+import { readShardConfig, type ShardConfig } from './shard-config.ts'
+import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
+
+/** A validated configuration. */
+export interface Config extends ReplicaConfig {
+  /** The bind address of the public port. */
+  readonly host: string
+  /** The bind address of the services' internal ports. */
+  readonly internalHost: string
+  /** How the internal ports are protected. */
+  readonly security: SecurityConfig
+  /** A port on `internalHost` that serves only health checks, if any. */
+  readonly healthPort: number | undefined
+  readonly public: Required<PublicOptions>
+  /** The public port. With 0, the operating system chooses all ports. */
+  readonly port: number
+  /** The internal port of each service in this process, by service name. */
+  readonly servicePorts: ReadonlyMap<string, number>
+  /** How long requests are still served after readiness starts to fail, in ms. */
+  readonly shutdownDelayMs: number
+  readonly directory: string
+  readonly poolSize: number
+  /** The database server for all services, or `undefined` to use embedded databases. */
+  readonly databaseUrl: string | undefined
+  /** The database URLs of individual services, by service name. */
+  readonly databaseUrls: ReadonlyMap<string, string>
+  /** The files that hold the services' database passwords, by service name. */
+  readonly databasePasswordFiles: ReadonlyMap<string, string>
+  /** The shards of the sharded services, by service name. */
+  readonly shards: ReadonlyMap<string, readonly ShardConfig[]>
+  /** The endpoints that were set with `HOLDFAST_URL_<NAME>`, by service name. */
+  readonly endpoints: ReadonlyMap<string, EndpointConfig>
+  /** The credentials of each external service, by service name. */
+  readonly credentials: Credentials
+  /** The services that run in this process. */
+  readonly services: readonly string[]
+  /** The URL of the registry's database, or `undefined` if there is no registry. */
+  readonly registryUrl: string | undefined
+  /** The host name at which other processes reach this one, in the form used in a URL. */
+  readonly advertise: string
+  /** The NATS servers and the number of replicas of each event, if NATS is the broker. */
+  readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
+  /** The Redis URL, if Redis is the broker. */
+  readonly redisUrl: string | undefined
+  /** The NATS servers of individual services, with their credentials, by service name. */
+  readonly natsServersByService: ReadonlyMap<string, readonly string[]>
+  /** The Redis URLs of individual services, with their credentials, by service name. */
+  readonly redisUrlsByService: ReadonlyMap<string, string>
+  readonly access: AccessMode
+  /** The admin port, if one is configured. */
+  readonly admin: AdminConfig | undefined
+  /** The etcd cluster, if it grants the leases of leaders. */
+  readonly etcd: EtcdOptions | undefined
+}
+
+type Environment = Readonly<Record<string, string | undefined>>
+
+/**
+ * Reads and validates the configuration of a system.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) with a list of every invalid variable.
+ */
+export function readConfig(environment: Environment, system: System): Config {
+  const problems: string[] = []
+  const names = [...system.services, ...system.external].map((each) => each.name)
+  const services = readServices(environment, system, problems)
+  const portLimits = { fallback: 4_000, min: 0, max: 65_535 - names.length }
+  const port = readInteger(environment, 'PORT', portLimits, problems)
+  const config: Config = {
+    host: environment['HOST'] || '127.0.0.1',
+    internalHost: readInternalHost(environment, problems),
+    ...readInternalPorts(environment, system, services, problems),
+    public: {
+      trustedProxies: readTrustedProxies(environment, problems),
+      timeoutMs: readInteger(
+        environment,
+        'HOLDFAST_PUBLIC_TIMEOUT_MS',
+        { fallback: DEADLINE_MS_DEFAULT, min: 1, max: DEADLINE_MS_MAX },
+        problems,
+      ),
+    },
+    port,
+    servicePorts: readServicePorts(environment, system, { services, port }, problems),
+    shutdownDelayMs: readShutdownDelay(environment, problems),
+    directory: environment['HOLDFAST_DIR'] || '.holdfast',
+    poolSize: readInteger(
+      environment,
+      'HOLDFAST_DB_POOL_SIZE',
+      { fallback: 10, min: 1, max: 100 },
+      problems,
+    ),
+    databaseUrl: readDatabaseUrl(environment, 'DATABASE_URL', problems),
+    databaseUrls: readByName(names, (name) =>
+      readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
+    ),
+    ...readReplicaConfig(environment, system.services, toEnvName, problems),
+    databasePasswordFiles: readByName(names, (name) => readPasswordFile(environment, name)),
+    shards: readShards(environment, system, problems),
+    endpoints: readByName(names, (name) => readEndpointConfig(environment, system, name, problems)),
+    credentials: readByName(
+      system.external.map((each) => each.name),
+      (name) => readCredentials(environment, toEnvName(name), problems),
+    ),
+    services,
+    registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
+    advertise: readAdvertisedHost(environment, problems),
+    nats: readNats(environment, problems),
+    redisUrl: readRedisUrl(environment, problems),
+    ...readServiceBrokerUrls(environment, system, problems),
+    access: readAccessMode(environment, problems),
+    admin: readAdminConfig(environment, problems),
+    etcd: readEtcd(environment, problems),
+  }
+  if (problems.length === 0) return config
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
+}
+
+/**
+ * Converts a service name to its form in an environment variable: `cartItems` becomes `CART_ITEMS`.
+ */
+export function toEnvName(name: string): string {
+  return name.replaceAll(/(?<=[a-z0-9])(?=[A-Z])/g, '_').toUpperCase()
+}
+
+function readByName<T>(
+  names: readonly string[],
+  read: (name: string) => T | undefined,
+): ReadonlyMap<string, T> {
+  return new Map(
+    names.flatMap((name) => {
+      const value = read(name)
+      return value === undefined ? [] : [[name, value] as const]
+    }),
+  )
+}
+
+/** Never derived from `HOST`: exposing the public port must not expose the internal ones. */
+function readInternalHost(environment: Environment, problems: string[]): string {
+  const host = environment['HOLDFAST_INTERNAL_HOST']
+  if (host) return host
+  if (environment['HOLDFAST_REGISTRY_URL'] && environment['HOLDFAST_ADVERTISE']) {
+    problems.push(
+      'HOLDFAST_ADVERTISE announces this process to others, but its internal ports listen on 127.0.0.1 by default: set HOLDFAST_INTERNAL_HOST to an address on your private network',
+    )
+  }
+  return '127.0.0.1'
+}
+
+function readInternalPorts(
+  environment: Environment,
+  system: System,
+  services: readonly string[],
+  problems: string[],
+): Pick<Config, 'security' | 'healthPort'> {
+  const identities = Object.fromEntries(
+    readByName(
+      [...system.services, ...system.clients].map(({ name }) => name),
+      (name) => environment[`HOLDFAST_IDENTITY_${toEnvName(name)}`] || undefined,
+    ),
+  )
+  const limits = { fallback: 0, min: 1, max: 65_535 }
+  return {
+    security: readSecurityConfig(environment, { services, identities }, problems),
+    healthPort: readInteger(environment, 'HOLDFAST_HEALTH_PORT', limits, problems) || undefined,
+  }
+}
+
+/** The default ports follow `PORT` in the order of the names, so reordering a system keeps them. */
+function readServicePorts(
+  environment: Environment,
+  system: System,
+  { services, port }: Pick<Config, 'services' | 'port'>,
+  problems: string[],
+): ReadonlyMap<string, number> {
+  const prefix = 'HOLDFAST_INTERNAL_PORT_'
+  const known = system.services.map(({ name }) => prefix + toEnvName(name))
+  for (const name of Object.keys(environment)) {
+    if (name.startsWith(prefix) && !known.includes(name))
+      problems.push(`${name} names no service. Valid variables: ${known.join(', ')}`)
+  }
+  const ports = new Map<string, number>()
+  for (const [index, name] of services.toSorted().entries()) {
+    const variable = prefix + toEnvName(name)
+    const limits = { fallback: port === 0 ? 0 : port + 1 + index, min: 1, max: 65_535 }
+    const own = readInteger(environment, variable, limits, problems)
+    const [other] = [...ports].find(([, each]) => each === own && own !== 0) ?? []
+    if (other !== undefined)
+      problems.push(`'${other}' and '${name}' both have the internal port ${own}: set ${variable}`)
+    ports.set(name, own)
+  }
+  return ports
+}
+
+/** Only production has a load balancer to wait for. */
+function readShutdownDelay(environment: Environment, problems: string[]): number {
+  const fallback = environment['NODE_ENV'] === 'production' ? 5_000 : 0
+  const limits = { fallback, min: 0, max: 300_000 }
+  return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
+}
+
+function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {
+  const text = environment['HOLDFAST_TRUSTED_PROXIES']
+  if (text === undefined || text === '') return []
+  const ranges = text.split(',').map((each) => each.trim())
+  for (const range of ranges.filter((each) => parseAddressRange(each) === undefined)) {
+    problems.push(
+      `HOLDFAST_TRUSTED_PROXIES must list IP addresses or CIDR ranges such as 10.0.0.0/8, not '${range.slice(0, 60)}'`,
+    )
+  }
+  return ranges
+}
+
+/** Adds brackets to an IPv6 address, because a URL requires them. */
+function readAdvertisedHost(environment: Environment, problems: string[]): string {
+  const name = environment['HOLDFAST_ADVERTISE'] ? 'HOLDFAST_ADVERTISE' : 'HOLDFAST_INTERNAL_HOST'
+  const text = environment[name] || '127.0.0.1'
+  const host = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text
+  const url = URL.parse(`http://${host}`)
+  if (url?.href !== `http://${url?.hostname}/`)
+    problems.push(`${name} must be a host name or an address without a port, not '${text}'`)
+  return host
+}
+
+function readInteger(
+  environment: Environment,
+  name: string,
+  { fallback, min, max }: { readonly fallback: number; readonly min: number; readonly max: number },
+  problems: string[],
+): number {
+  const text = environment[name]
+  if (text === undefined || text === '') return fallback
+  const value = /^\d{1,6}$/.test(text) ? Number(text) : Number.NaN
+  if (value >= min && value <= max) return value
+  problems.push(`${name} must be an integer from ${min} to ${max}, not '${text.slice(0, 20)}'`)
+  return fallback
+}
+
+function readDatabaseUrl(
+  environment: Environment,
+  name: string,
+  problems: string[],
+): string | undefined {
+  const text = environment[name]
+  if (text === undefined || text === '') return undefined
+  // `pg` accepts forms that are not valid URLs, so the adapter checks the rest.
+  if (/^(?:(?:postgres|pg|tcp)[\w+]*:\/\/|socket:|\/)/i.test(text)) return text
+  problems.push(
+    `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
+  )
+  return undefined
+}
+
+function readShards(
+  environment: Environment,
+  system: System,
+  problems: string[],
+): Config['shards'] {
+  const readUrl = (name: string): string | undefined => readDatabaseUrl(environment, name, problems)
+  return new Map(
+    system.services.flatMap((service) => {
+      const reader = { envName: toEnvName(service.name), readUrl, problems }
+      const shards = readShardConfig(environment, service, reader)
+      return shards === undefined ? [] : [[service.name, shards] as const]
+    }),
+  )
+}
+
+function readPasswordFile(environment: Environment, service: string): string | undefined {
+  const own = environment[`DATABASE_PASSWORD_FILE_${toEnvName(service)}`]
+  return own || environment['DATABASE_PASSWORD_FILE'] || undefined
+}
+
+function readNats(environment: Environment, problems: string[]): Config['nats'] {
+  const text = environment['HOLDFAST_NATS_URL']
+  if (text === undefined || text === '') return undefined
+  const servers = text.split(',').map((each) => each.trim())
+  if (!servers.every(isNatsUrl)) {
+    problems.push(
+      'HOLDFAST_NATS_URL must look like nats://host:4222,nats://… (its value is not shown)',
+    )
+  }
+  const fallback = servers.length >= 3 ? 3 : 1
+  const limits = { fallback, min: 1, max: 5 }
+  const replicas = readInteger(environment, 'HOLDFAST_NATS_REPLICAS', limits, problems)
+  if (replicas % 2 === 0) {
+    problems.push(
+      `HOLDFAST_NATS_REPLICAS must be 1, 3 or 5, because ${replicas} replicas tolerate no more failures than ${replicas - 1}`,
+    )
+  }
+  return { servers, replicas }
+}
+
+function readRedisUrl(environment: Environment, problems: string[]): string | undefined {
+  const text = environment['HOLDFAST_REDIS_URL']
+  if (text === undefined || text === '') return undefined
+  if (!isRedisUrl(text))
+    problems.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
+  if (environment['HOLDFAST_NATS_URL'])
+    problems.push(
+      'HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
+    )
+  return text
+}
+
+function readServiceBrokerUrls(
+  environment: Environment,
+  { services }: System,
+  problems: string[],
+): Pick<Config, 'natsServersByService' | 'redisUrlsByService'> {
+  const names = services.map(({ name }) => name)
+  const read = (
+    shared: string,
+    name: string,
+    isValid: (text: string) => boolean,
+  ): string | undefined => {
+    const text = environment[name]
+    if (text === undefined || text === '') return undefined
+    if (!environment[shared]) problems.push(`${name} is set, but ${shared} is not`)
+    else if (!isValid(text))
+      problems.push(`${name} must have the same form as ${shared} (its value is not shown)`)
+    return text
+  }
+  return {
+    natsServersByService: readByName(names, (name) => {
+      const text = read('HOLDFAST_NATS_URL', `HOLDFAST_NATS_URL_${toEnvName(name)}`, (urls) =>
+        splitList(urls).every(isNatsUrl),
+      )
+      return text === undefined ? undefined : splitList(text)
+    }),
+    redisUrlsByService: readByName(names, (name) =>
+      read('HOLDFAST_REDIS_URL', `HOLDFAST_REDIS_URL_${toEnvName(name)}`, isRedisUrl),
+    ),
+  }
+}
+
+function splitList(text: string): readonly string[] {
+  return text.split(',').map((each) => each.trim())
+}
+
+function readAccessMode(environment: Environment, problems: string[]): AccessMode {
+  const text = environment['HOLDFAST_ACCESS'] || 'enforce'
+  if (text === 'enforce' || text === 'audit') return text
+  problems.push(`HOLDFAST_ACCESS must be 'enforce' or 'audit', not '${text.slice(0, 20)}'`)
+  return 'enforce'
+}
+
+function isRedisUrl(text: string): boolean {
+  return URL.canParse(text) && /^rediss?:$/.test(new URL(text).protocol)
+}
+
+function readEtcd(environment: Environment, problems: string[]): EtcdOptions | undefined {
+  const text = environment['HOLDFAST_ETCD_URL']
+  const prefix = environment['HOLDFAST_ETCD_PREFIX'] || undefined
+  if (text === undefined || text === '') {
+    if (prefix !== undefined)
+      problems.push('HOLDFAST_ETCD_PREFIX is set, but HOLDFAST_ETCD_URL is not')
+    return undefined
+  }
+  const etcd = { endpoints: splitList(text), prefix }
+  const problem = describeEtcdProblem(etcd)
+  if (problem !== undefined) problems.push(`HOLDFAST_ETCD_URL: ${problem}`)
+  return etcd
+}
+
+function isNatsUrl(text: string): boolean {
+  return URL.canParse(text) && /^(nats|tls):$/.test(new URL(text).protocol)
+}
+
+/**
+ * Matches one header. Headers that Holdfast sets are excluded, because they describe the request
+ * and not its sender.
+ */
+function readEndpointConfig(
+  environment: Environment,
+  system: System,
+  service: string,
+  problems: string[],
+): EndpointConfig | undefined {
+  const name = `HOLDFAST_URL_${toEnvName(service)}`
+  const isExternal = system.external.some((each) => each.name === service)
+  const text = environment[name]
+  if (text === undefined || text === '') return undefined
+  const found = parseEndpointConfig(text, { allowsPath: isExternal })
+  if (found === undefined)
+    problems.push(
+      `${name} must be ${isExternal ? 'a URL without a query or credentials (such as https://api.example/v2)' : 'an origin without a path (such as http://payments.internal:8080)'}, a comma-separated list of origins, dns+http://host:port, srv+http://name, or 'registry'`,
+    )
+  else if (found.kind === 'registry' && !environment['HOLDFAST_REGISTRY_URL'])
+    problems.push(`${name} is 'registry', but HOLDFAST_REGISTRY_URL is not set`)
+  return found
+}
+
+function readServices(
+  environment: Environment,
+  system: System,
+  problems: string[],
+): readonly string[] {
+  const all = system.services.map(({ name }) => name)
+  const text = environment['HOLDFAST_SERVICES']
+  if (text === undefined || text === '') return all
+  const requested = text.split(',').map((name) => name.trim())
+  const unknown = requested.filter((name) => !all.includes(name))
+  if (unknown.length > 0)
+    problems.push(
+      `HOLDFAST_SERVICES contains unknown services: ${unknown.map((name) => `'${name}'`).join(', ')}. Valid services: ${all.join(', ')}`,
+    )
+  return all.filter((name) => requested.includes(name))
+}

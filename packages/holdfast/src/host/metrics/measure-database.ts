@@ -1,0 +1,131 @@
+/**
+ * Reads the backlogs, sagas and leases of a service from its database, in one round trip.
+ *
+ * Invariants:
+ *   M1. The number of rows read is bounded, however many events and sagas there are. A count that
+ *       reaches `COUNT_MAX` is therefore a lower bound.
+ *   M2. Only declared edges, events and sagas are reported, and all of them are, even without rows.
+ */
+import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
+import type { Rows, Service, System } from '../../model/index.ts'
+import { PARTITIONS } from '../../execution/outbox/index.ts'
+import { listProjections } from '../../features/event-sourcing/projections/index.ts'
+import { readReconciliations } from '../../features/reconciliation/index.ts'
+import { measureStreams } from './measure-streams.ts'
+import { objectivesCountedBy } from './objective-events.ts'
+import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot, SagaCounts } from './snapshot.ts'
+
+/** The most rows that one index scan reads. */
+export const COUNT_MAX = 10_000
+
+interface OutboxRow extends Omit<OutboxSnapshot, 'overdue'> {
+  readonly overdue: number
+}
+
+/** Measures the database of a service. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
+export async function measureDatabase(
+  database: Database,
+  system: System,
+  service: Service,
+  timeoutMs: number,
+): Promise<DatabaseSnapshot> {
+  const objectives = objectivesCountedBy(system, service.name).filter((one) => one.kind === 'lag')
+  const routes = system.eventEdges
+    .filter(({ source, target }) => source === service.name || target === service.name)
+    .flatMap(({ name: edge, source, events }) =>
+      events.map((name) => {
+        const event = `${source}.${name}`
+        const objective = objectives.find((each) => each.edge === edge && each.event === event)
+        return { edge, event, objective }
+      }),
+    )
+  const outboxParams = [
+    routes.map(({ edge }) => edge),
+    routes.map(({ event }) => event),
+    routes.map(({ objective }) => objective?.withinMs ?? 0),
+  ]
+  const statements = [
+    { text: OUTBOX, params: outboxParams, isPlannedOnce: true },
+    { text: SAGAS, params: [service.sagas.map(({ name }) => name)], isPlannedOnce: true },
+    { text: LEASES, params: [], isPlannedOnce: true },
+  ]
+  const [results, reconciliations, projections, streams] = await Promise.all([
+    queryWithRelaySettings(database, statements, { timeoutMs }),
+    readReconciliations(service, database, timeoutMs),
+    service.projections.length === 0 ? [] : listProjections(service, database, timeoutMs),
+    measureStreams(database, service, timeoutMs),
+  ])
+  // The statements determine the row types.
+  const [outbox, sagas, leases] = results as [
+    Rows<OutboxRow>,
+    Rows<SagaCounts>,
+    Rows<LeaseSnapshot>,
+  ]
+  return {
+    outbox: outbox.rows.map(({ overdue: events, ...row }, index) => {
+      const objective = routes[index]?.objective?.name
+      return objective === undefined ? row : Object.assign(row, { overdue: { objective, events } })
+    }),
+    sagas: sagas.rows,
+    leases: leases.rows,
+    ...(reconciliations.length === 0 ? {} : { reconciliations }),
+    ...(projections.length === 0 ? {} : { projections }),
+    ...streams,
+  }
+}
+
+const SCAN = `select seq, headers ->> 'event' as event, due_at, created_at,
+    last_error is not null as has_failed
+  from hf.outbox o where o.edge = edges.edge and o.partition = parts.partition and ${isOwnedSql()}`
+
+// Delayed events can fill the first scan, so the newest, the due and the failed rows are read too.
+// An event's age is computed as the relay computes it (`execution/outbox/reader.ts`).
+const OUTBOX = `
+  with route as (
+    select * from unnest($1::text[], $2::text[], $3::float8[])
+      with ordinality as route(edge, event, within_ms, ordinal)),
+  waiting as materialized (
+    select edges.edge, event, coalesce(due_at = 'infinity', false) as is_dead,
+      (extract(epoch from statement_timestamp() -
+        greatest(created_at, case when not has_failed then due_at end)) * 1000)::float8 as age_ms
+    from (select distinct edge from route) as edges
+      cross join generate_series(0, ${PARTITIONS - 1}) as parts(partition)
+      cross join lateral (
+        (${SCAN} order by seq limit ${COUNT_MAX})
+        union (${SCAN} order by seq desc limit ${COUNT_MAX / 10})
+        union (${SCAN} and due_at <= statement_timestamp() order by due_at limit ${COUNT_MAX})
+        union (${SCAN} and last_error is not null limit ${COUNT_MAX})) as found
+    where has_failed or due_at is null or due_at <= statement_timestamp())
+  select route.edge, route.event,
+    (count(*) filter (where not is_dead))::int as pending,
+    greatest(max(age_ms) filter (where not is_dead), 0)::float8 as "lagMs",
+    (count(*) filter (where is_dead))::int as "deadLetters",
+    (count(*) filter (where age_ms > within_ms))::int as overdue
+  from route left join waiting on waiting.edge = route.edge and waiting.event = route.event
+  group by route.ordinal, route.edge, route.event
+  order by route.ordinal`
+
+// Each branch reads one partial index, and none of them contains finished sagas.
+const SAGAS = `
+  with found as materialized (
+    (select name, status from (select name, status, stuck_reason from hf.saga
+      where is_ready and ${isOwnedSql()} order by name, key, wake_at limit ${COUNT_MAX}) as ready where stuck_reason is null)
+    union all
+    (select name, status from (select name, status, stuck_reason from hf.saga
+      where not is_ready and wake_at is not null and ${isOwnedSql()} order by wake_at limit ${COUNT_MAX}) as timed
+      where stuck_reason is null)
+    union all
+    (select name, 'stuck' from hf.saga where stuck_reason is not null and ${isOwnedSql()} order by name limit ${COUNT_MAX}))
+  select declared.saga,
+    (count(*) filter (where status = 'running'))::int as running,
+    (count(*) filter (where status = 'compensating'))::int as compensating,
+    (count(*) filter (where status = 'stuck'))::int as stuck
+  from unnest($1::text[]) as declared(saga) left join found on found.name = declared.saga
+  group by declared.saga order by declared.saga`
+
+// The row 'beat' is written by the readiness check and is not a lease.
+const LEASES = `
+  select name, holder, token::text,
+    (extract(epoch from expires_at - statement_timestamp()) * 1000)::float8 as "expiresInMs"
+  from hf.lease where expires_at > statement_timestamp() and name <> 'beat'
+  order by name limit 1000`

@@ -1,0 +1,138 @@
+/**
+ * The state of one instance of a service at one moment, as plain JSON. The metrics and the console
+ * both read it.
+ */
+import type { PoolUsage } from '../../db/index.ts'
+import type { ProjectionStatus } from '../../features/event-sourcing/projections/index.ts'
+import type { ReconciliationStatus } from '../../features/reconciliation/index.ts'
+import type { ReplicaSnapshot } from '../../features/replicas/index.ts'
+import type { BreakerCounts } from '../../rpc/index.ts'
+import type { ShardRate } from '../../features/sharding/load/index.ts'
+
+/** What `ServiceHost.inspect` returns. */
+export interface ServiceSnapshot {
+  readonly service: string
+  readonly phase: 'starting' | 'ready' | 'draining' | 'stopped'
+  /** The requests that this instance is handling. */
+  readonly inFlight: number
+  /** One entry for each declared call that has a circuit breaker. */
+  readonly breakers: readonly BreakerCounts[]
+  /** Unset if the connection pool does not report its usage. */
+  readonly pool?: PoolUsage
+  /** Unset if the service has no read replicas, or is not ready. */
+  readonly replicas?: readonly ReplicaSnapshot[]
+  /** The leases that this instance holds, such as `leader:reconcile` or `relay:orders>ledger:0`. */
+  readonly heldLeases: readonly string[]
+  /**
+   * Totals since this instance started, for the service's own objectives and for the lag objectives
+   * of its subscribers. Add up their increases across instances and services.
+   */
+  readonly objectives: readonly ObjectiveCounts[]
+  /**
+   * Unset if the service is not ready or its database did not respond in time. All instances of a
+   * service report the same database, so use one instance's value and not the sum.
+   */
+  readonly database?: DatabaseSnapshot
+  /** Present for a sharded service. `pool` and `database` are then the totals of its shards. */
+  readonly shards?: readonly ShardSnapshot[]
+}
+
+/** The distribution of a sharded service's buckets. */
+export interface DirectorySnapshot {
+  /** The number of buckets of each shard that has any. */
+  readonly buckets: Readonly<Record<string, number>>
+  /** The unfinished moves. No process runs an interrupted one. */
+  readonly moves: Readonly<Record<'running' | 'reverting' | 'interrupted', number>>
+}
+
+/** One shard of a service. */
+export interface ShardSnapshot {
+  readonly name: string
+  /** This instance's load on the shard during the last minute. */
+  readonly load: ShardRate
+  readonly pool?: PoolUsage
+  /** Unset if the shard did not respond in time. */
+  readonly database?: DatabaseSnapshot
+}
+
+/** The events that an instance has counted for one objective. */
+export interface ObjectiveCounts {
+  readonly name: string
+  readonly good: number
+  readonly bad: number
+}
+
+/** The state in a service's database. It can be up to 10 seconds old. */
+export interface DatabaseSnapshot {
+  /**
+   * One entry for each declared event edge and event, in both directions. On an incoming edge it
+   * describes the events that a broker delivered and the service has stored for a retry.
+   */
+  readonly outbox: readonly OutboxSnapshot[]
+  /** One entry for each declared saga. */
+  readonly sagas: readonly SagaCounts[]
+  /** The unexpired leases of all instances, at most 1,000. */
+  readonly leases: readonly LeaseSnapshot[]
+  /** Present for the first shard of a sharded service. */
+  readonly directory?: DirectorySnapshot
+  /** One entry for each declared reconciliation. Unset if there is none. */
+  readonly reconciliations?: readonly ReconciliationStatus[]
+  /** One entry for each declared or stored version. Unset if no projection is declared. */
+  readonly projections?: readonly ProjectionStatus[]
+  /** One entry for each declared stream. Unset if the service has neither streams nor followers. */
+  readonly streams?: readonly StreamCounts[]
+  /** One entry for each declared follower. Unset if the service has neither streams nor followers. */
+  readonly followers?: readonly FollowerSnapshot[]
+}
+
+/** The streams of one kind. If there are 10,000 or more, these are lower bounds. */
+export interface StreamCounts {
+  readonly stream: string
+  readonly streams: number
+  readonly events: number
+  /** The number of events in the longest stream. */
+  readonly longest: number
+}
+
+/** How far a follower has read the owner's history. */
+export interface FollowerSnapshot {
+  readonly follower: string
+  /** True once the whole history has been applied. Later events arrive through the outbox. */
+  readonly isComplete: boolean
+  readonly eventsRead: number
+  /** The error code, if the most recent page failed. */
+  readonly lastError: string | null
+}
+
+/** The undelivered events of one type on one edge. From 10,000 on, a count is a lower bound. */
+export interface OutboxSnapshot {
+  /** Such as `orders>ledger`. */
+  readonly edge: string
+  /** Such as `orders.placed`. */
+  readonly event: string
+  /** The events that are due or being retried, without dead letters. */
+  readonly pending: number
+  /** How long the oldest pending event has been due, or 0 if there is none. */
+  readonly lagMs: number
+  readonly deadLetters: number
+  /** Set if the subscription has a lag objective. Dead letters can be overdue too. */
+  readonly overdue?: { readonly objective: string; readonly events: number }
+}
+
+/** The unfinished sagas with one name. If a service has 10,000 or more, these are lower bounds. */
+export interface SagaCounts {
+  readonly saga: string
+  readonly running: number
+  readonly compensating: number
+  /** The sagas that keep failing or need an operator. They are not in the other two counts. */
+  readonly stuck: number
+}
+
+/** A lease that some instance holds. */
+export interface LeaseSnapshot {
+  readonly name: string
+  readonly holder: string
+  /** The fencing token, in decimal. */
+  readonly token: string
+  readonly expiresInMs: number
+}

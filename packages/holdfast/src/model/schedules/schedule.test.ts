@@ -1,0 +1,50 @@
+/**
+ * Tests that an invalid schedule is rejected when it is declared.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { contract, schedule, type ScheduleOptions, service, sql } from '../index.ts'
+
+const cron = '0 0 * * *'
+const INVALID: readonly (readonly [object, RegExp])[] = [
+  [{ cron: '61 * * * *' }, /invalid cron expression '61 \* \* \* \*'.*minute: 61/],
+  [{ cron: '* * * *' }, /expected 5 or 6 fields, but found 4/],
+  [{ cron: '0 0 0 1 1 * 2030' }, /expected 5 or 6 fields, but found 7/],
+  [{ cron: '2030-01-01T00:00:00' }, /not a list of fields/],
+  [{ cron: undefined }, /not a list of fields/],
+  [{ cron: '@reboot' }, /invalid cron expression/],
+  [{ cron: '@sometimes' }, /invalid cron expression/],
+  [{ cron: '0 0 30 2 *' }, /never matches a date/],
+  [{ cron: '* * 31 4,6 *', timeZone: 'Europe/Berlin' }, /never matches a date/],
+  [{ timeZone: 'Europe/Berln' }, /unknown time zone 'Europe\/Berln'/],
+  [{ timezone: 'UTC' }, /unknown option 'timezone'/],
+  [{ missed: 'none' }, /Valid values: latest, all, skip/],
+  [{ maxCatchUp: 5 }, /requires missed: 'all'/],
+  [{ missed: 'all', maxCatchUp: 0 }, /integer from 1 to 1000/],
+  [{ timeout: '2h' }, /the limit is '1h'/],
+]
+
+for (const [invalid, message] of INVALID) {
+  test(`a schedule with ${JSON.stringify(invalid)} is rejected`, () => {
+    const options: ScheduleOptions = { cron, ...invalid }
+
+    assert.throws(() => schedule('job', options, () => {}), {
+      code: 'HF_DECLARATION_INVALID',
+      detail: new RegExp(`^schedule 'job': .*${message.source}`),
+    })
+  })
+}
+
+test('names must be valid, and distinct within a service', () => {
+  const db = sql({ migrations: new URL('file:///nowhere/') })
+
+  assert.throws(() => schedule('a@b', { cron }, () => {}), /must start with a letter/)
+  assert.throws(
+    () =>
+      service(contract('jobs', {}), db, {
+        handlers: {},
+        schedules: [schedule('job', { cron }, () => {}), schedule('job', { cron }, () => {})],
+      }),
+    /two schedules are named 'job'/,
+  )
+})

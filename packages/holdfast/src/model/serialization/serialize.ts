@@ -1,0 +1,213 @@
+/**
+ * Converts inputs, outputs, business errors and events to validated JSON for sending
+ * (docs/serialization.md).
+ *
+ * The sender writes the declared fields of the schema's input as JSON, and the receiver parses that
+ * JSON with the schema (`validate`). A receiver that does not have the schema gets the parsed
+ * result instead.
+ *
+ * Invariants:
+ *   Z1. A transform or a default takes effect exactly once: a parsed result is never parsed again.
+ *   Z2. A field that the schema does not declare is never sent. If it cannot be removed, nothing is
+ *       sent.
+ *   Z3. The sender validates the JSON that the receiver will parse, in the same way.
+ *   Z4. The value is read before `serialize` returns, even if the schema is asynchronous.
+ *
+ * Rejected alternatives: ADR 0030.
+ */
+import { isDeepStrictEqual, types } from 'node:util'
+import type { Issue, Schema } from '../index.ts'
+import { andThen, type ValidationResult, validate } from './validate.ts'
+import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
+import { shapeOf } from './shape-of-schema.ts'
+import { TooComplexError } from './shape-cache.ts'
+import { ANY, isPlainObject } from './shape.ts'
+
+/** Why a value cannot be sent. `cause` is what the schema or a getter threw. */
+export interface Rejection {
+  readonly issues: readonly Issue[]
+  readonly cause?: unknown
+  /** True if PostgreSQL cannot store a text in the value. */
+  readonly isUnstorable?: boolean
+  /**
+   * True if an option of a union or a preprocessing step reported the issues while the value was
+   * copied.
+   */
+  readonly isFromSchema?: boolean
+}
+
+/** A value that is ready to send. */
+export interface Serialized {
+  readonly issues?: undefined
+  /** JSON for a receiver that has the schema, or `undefined` if the value is absent. */
+  readonly text: string | undefined
+  /**
+   * The value that the receiver gets by parsing `text`. Idempotency keys and ordering keys are
+   * derived from it.
+   */
+  readonly parsed: unknown
+}
+
+/** The result of `serialize`. */
+export type Serialization = Serialized | Rejection
+
+/** What a value is sent as. */
+export type Destination =
+  | 'input'
+  | 'external input'
+  | 'output'
+  | 'business error'
+  | 'event'
+  | 'stored'
+
+const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
+  input: { untypedDates: 'reject' },
+  'external input': { untypedDates: 'stringify' },
+  output: { untypedDates: 'reject' },
+  'business error': { untypedDates: 'reject', depth: 1 },
+  event: { untypedDates: 'reject', isStored: true },
+  stored: { untypedDates: 'reject', isStored: true },
+}
+
+/**
+ * Captures and validates a value. Returns a promise only if the schema does. Never throws or
+ * rejects.
+ */
+export function serialize(
+  schema: Schema,
+  value: unknown,
+  destination: Destination,
+): Serialization | Promise<Serialization> {
+  const captured = capture(schema, value, destination)
+  if (captured.issues !== undefined)
+    return captured.isFromSchema === true ? withHints(captured, value) : captured
+  // Written first, because a transform may modify its argument.
+  const text: string | undefined = JSON.stringify(captured.json)
+  return andThen(validate(schema, captured.json), (verdict) => {
+    if (verdict.issues !== undefined) return withHints(verdict, value)
+    const whole = { text, parsed: verdict.value }
+    if (text === undefined)
+      return destination === 'output' || destination === 'event' ? asNull(schema, whole) : whole
+    return shapeOf(schema) === undefined ? pruneByResult(schema, text, whole) : whole
+  })
+}
+
+/** JSON data, or the reason why there is none. */
+export type Captured = { readonly json: unknown; readonly issues?: undefined } | Rejection
+
+/**
+ * Copies the declared part of a value without validating it. If the schema's library is not
+ * supported, it copies the whole value.
+ */
+export function capture(schema: Schema, value: unknown, destination: Destination): Captured {
+  const options = OPTIONS[destination]
+  return attempt(() => {
+    const shape = shapeOf(schema)
+    if (shape !== undefined) return encode(shape, value, options)
+    return encode(ANY, value, { ...options, untypedDates: 'stringify' })
+  })
+}
+
+/**
+ * The parsed result as data for a receiver without the schema. Dates stay dates, for the caller to
+ * format.
+ */
+export function parsedAsData(
+  { parsed }: Serialized,
+  options: Pick<EncoderOptions, 'keepsBigints'> = {},
+): Captured {
+  return attempt(() => encode(ANY, parsed, { ...options, untypedDates: 'keep' }))
+}
+
+/** A new copy of the JSON data. */
+export function jsonOf({ text }: Pick<Serialized, 'text'>): unknown {
+  return text === undefined ? undefined : JSON.parse(text)
+}
+
+function attempt(run: () => unknown): Captured {
+  try {
+    return { json: run() }
+  } catch (cause) {
+    if (cause instanceof Unserializable)
+      return {
+        issues: cause.issues,
+        isUnstorable: cause.reason === 'text',
+        isFromSchema: cause.reason === 'schema',
+      }
+    if (cause instanceof TooComplexError) return { issues: [{ message: cause.message }] }
+    const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
+    return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }
+  }
+}
+
+/**
+ * Adds hints to the issues. The schema validated the JSON and not the sender's original value, so
+ * its own messages can be confusing.
+ */
+function withHints({ issues, cause }: Rejection, value: unknown): Rejection {
+  const hinted = Array.from(issues, (issue) => {
+    const hint = hintAt(value, issue.path)
+    return hint === undefined ? issue : { path: issue.path, message: `${issue.message}. ${hint}` }
+  })
+  return { issues: hinted, cause }
+}
+
+function hintAt(value: unknown, path: Issue['path'] = []): string | undefined {
+  let found: PropertyDescriptor | undefined = { value }
+  for (const part of path) {
+    const key = typeof part === 'object' ? part.key : part
+    found = Object.getOwnPropertyDescriptor(Object(found?.value), key)
+  }
+  if (types.isDate(found?.value))
+    return 'A Date is sent as an ISO timestamp, which z.coerce.date() and z.iso.datetime() accept'
+  if (path.length > 0 && found !== undefined && 'value' in found && found.value === undefined)
+    return 'JSON omits a field that is undefined. Declare the key as optional, or send a value'
+  return undefined
+}
+
+/** An absent output or payload travels as `null`, which must not turn into a different value. */
+function asNull(schema: Schema, absent: Serialized): Serialization | Promise<Serialization> {
+  return andThen(validate(schema, null), (verdict) => {
+    if (isSame(verdict, absent.parsed ?? null, null)) return absent
+    return { issues: [{ message: 'undefined would arrive as null. Send a value or null' }] }
+  })
+}
+
+/**
+ * For a library whose definitions Holdfast cannot read: keeps the fields that appear in the parsed
+ * result, provided that they alone give the same result.
+ */
+function pruneByResult(
+  schema: Schema,
+  text: string,
+  whole: Serialized,
+): Serialization | Promise<Serialization> {
+  const json = restrict(JSON.parse(text), whole.parsed)
+  const pruned = JSON.stringify(json)
+  if (pruned === text) return whole
+  return andThen(validate(schema, json), (verdict) => {
+    if (isSame(verdict, whole.parsed)) return { text: pruned, parsed: whole.parsed }
+    const message =
+      'the schema reshapes an object, so its declared fields are unknown. Use Zod 4, Valibot or ArkType, or move the transform into the handler'
+    return { issues: [{ message }] }
+  })
+}
+
+function isSame(verdict: ValidationResult<unknown>, expected: unknown, absentAs?: null): boolean {
+  if (verdict.issues !== undefined) return false
+  return isDeepStrictEqual(verdict.value === undefined ? absentAs : verdict.value, expected)
+}
+
+function restrict(json: unknown, parsed: unknown): unknown {
+  if (Array.isArray(json)) {
+    const items: readonly unknown[] = Array.isArray(parsed) ? parsed : []
+    return json.map((item: unknown, index) => restrict(item, items[index]))
+  }
+  if (!isPlainObject(json)) return json
+  const result: object = Object(parsed)
+  return Object.fromEntries(
+    Object.entries(json)
+      .filter(([key]) => Object.hasOwn(result, key))
+      .map(([key, field]) => [key, restrict(field, Reflect.get(result, key))]),
+  )
+}

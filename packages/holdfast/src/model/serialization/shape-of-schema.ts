@@ -1,0 +1,25 @@
+/**
+ * Finds the shape of a schema, whichever supported library it comes from.
+ */
+import type { Schema } from '../index.ts'
+import { arktypeShape } from './arktype.ts'
+import { ANY, type Shape } from './shape.ts'
+import { valibotShape } from './valibot.ts'
+import { zodShape } from './zod.ts'
+
+const known = new WeakMap<Schema, Shape | undefined>()
+
+/**
+ * The shape of a schema's input, or `undefined` if Holdfast cannot read the library's definitions.
+ */
+export function shapeOf(schema: Schema): Shape | undefined {
+  const cached = known.get(schema)
+  if (cached !== undefined || known.has(schema)) return cached
+  const { vendor } = schema['~standard']
+  const shape =
+    vendor === 'holdfast' || vendor === 'unchecked'
+      ? ANY
+      : (zodShape(schema) ?? valibotShape(schema) ?? arktypeShape(schema))
+  known.set(schema, shape)
+  return shape
+}

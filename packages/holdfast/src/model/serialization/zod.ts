@@ -1,0 +1,116 @@
+/**
+ * Reads the shape of a Zod 4 or Zod Mini schema from `_zod.def`, which Zod documents for library
+ * authors.
+ */
+import type { Schema } from '../index.ts'
+import {
+  ANY,
+  anyShape,
+  DATE,
+  type LazyShape,
+  memoized,
+  parserOf,
+  SCALAR,
+  scalarOf,
+  type Shape,
+  withFallback,
+} from './shape.ts'
+
+interface ZodNode extends Schema {
+  readonly _zod: { readonly def: Definition; readonly values?: ReadonlySet<unknown> }
+}
+
+/** Each property exists only for the types that use it. */
+interface Definition {
+  readonly type: string
+  readonly coerce?: boolean
+  readonly shape: Readonly<Record<string, ZodNode>>
+  readonly catchall?: ZodNode
+  readonly keyType: ZodNode
+  readonly valueType: ZodNode
+  readonly mode?: string
+  readonly element: ZodNode
+  readonly items: readonly ZodNode[]
+  readonly rest?: ZodNode | null
+  readonly options: readonly ZodNode[]
+  readonly left: ZodNode
+  readonly right: ZodNode
+  readonly in: ZodNode
+  readonly out: ZodNode
+  readonly innerType?: ZodNode
+  readonly getter: () => ZodNode
+}
+
+/** The shape of a Zod schema, or `undefined` if the schema is not from Zod 4. */
+export function zodShape(schema: Schema): Shape | undefined {
+  // Every Zod 4 schema has `_zod`.
+  return '_zod' in schema ? shapeOf(schema as ZodNode)() : undefined
+}
+
+const shapeOf: (node: ZodNode) => LazyShape = memoized(read)
+
+/** Types whose values the schema does not describe. JSON cannot hold a map or a set in any case. */
+const OPAQUE = new Set(['any', 'unknown', 'custom', 'transform', 'map', 'set', 'file'])
+
+function read(node: ZodNode): Shape {
+  const { def, values } = node['_zod']
+  switch (def.type) {
+    case 'object':
+      return readObject(def)
+    case 'record':
+      return readRecord(def)
+    case 'array':
+      return { kind: 'array', first: [], rest: shapeOf(def.element), last: [], isStrict: true }
+    case 'tuple': {
+      const rest = def.rest ? shapeOf(def.rest) : undefined
+      return { kind: 'array', first: def.items.map(shapeOf), rest, last: [], isStrict: true }
+    }
+    case 'union': {
+      const options = def.options.map((each) => ({ shape: shapeOf(each), parse: parserOf(each) }))
+      return { kind: 'union', options, isOrdered: true }
+    }
+    case 'intersection':
+      return { kind: 'intersection', parts: [shapeOf(def.left), shapeOf(def.right)] }
+    case 'pipe':
+      return readPipe(node)
+    case 'lazy':
+      return shapeOf(def.getter())()
+    case 'date':
+      return def.coerce === true ? SCALAR : DATE
+    default:
+      if (def.innerType !== undefined) return readWrapper(def.type, def.innerType)
+      if (OPAQUE.has(def.type)) return ANY
+      return values === undefined ? scalarOf(def.type) : { kind: 'scalar', values: [...values] }
+  }
+}
+
+function readObject({ shape, catchall }: Definition): Shape {
+  const fields = new Map(Object.entries(shape).map(([key, field]) => [key, shapeOf(field)]))
+  const isStrict = catchall?.['_zod'].def.type === 'never'
+  const rest = catchall === undefined || isStrict ? [] : [{ shape: shapeOf(catchall) }]
+  return { kind: 'object', fields, rest, isStrict }
+}
+
+function readRecord({ keyType, valueType, mode }: Definition): Shape {
+  const shape = shapeOf(valueType)
+  if (mode !== 'loose')
+    return { kind: 'object', fields: new Map(), rest: [{ shape }], isStrict: true }
+  const parseKey = parserOf(keyType)
+  const matches = (key: string): boolean => !Reflect.get(parseKey(key), 'issues')
+  const rest = [{ matches, shape }, { shape: anyShape }]
+  return { kind: 'object', fields: new Map(), rest, isStrict: true }
+}
+
+function readPipe(node: ZodNode): Shape {
+  const { def } = node['_zod']
+  const first = shapeOf(def.in)()
+  if (first !== ANY || shapeOf(def.out)() === ANY) return first
+  return { kind: 'preprocessed', inner: shapeOf(def.out), parse: parserOf(node) }
+}
+
+/** `optional`, `nullable`, `default`, `readonly` and the like. */
+function readWrapper(type: string, inner: ZodNode): Shape {
+  const shape = shapeOf(inner)()
+  // A literal with `catch` accepts other values too.
+  return type === 'catch' ? withFallback(shape) : shape
+}
