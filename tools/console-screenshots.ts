@@ -7,8 +7,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { load } from '../examples/market/load.ts'
-import { AUTHORIZE_EDGE, listViews, openView } from '../test/console/pages.ts'
-import { startMarket, TIMEOUT_MS } from '../test/console/running-market.ts'
+import { AUTHORIZE_EDGE, listViews, openView } from '../test/dev/console/pages.ts'
+import { startMarket, TIMEOUT_MS } from '../test/dev/console/running-market.ts'
 import { launchBrowser } from '../test/support/browser.ts'
 
 /** Together they fill the map's window of one minute. */
@@ -17,7 +17,7 @@ const FAULTY_MS = 18_000
 
 const [folder] = process.argv.slice(2)
 await using market = await startMarket(
-  folder === undefined ? 'examples/market' : 'test/console/system',
+  folder === undefined ? 'examples/market' : 'test/dev/console/system',
 )
 await using browser = await launchBrowser()
 

@@ -9,13 +9,13 @@ import { after, before, suite, test } from 'node:test'
 import axe from 'axe-core'
 import type { Page } from 'playwright-core'
 import type { Status } from '../../packages/dev/src/console/api.ts'
-import { AUTHORIZE_EDGE, listViews, openView } from '../console/pages.ts'
+import { AUTHORIZE_EDGE, listViews, openView } from '../dev/console/pages.ts'
 import {
   eventually,
   type RunningMarket,
   startMarket,
   TIMEOUT_MS,
-} from '../console/running-market.ts'
+} from '../dev/console/running-market.ts'
 import { launchBrowser } from '../support/browser.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
@@ -82,7 +82,7 @@ suite('the console in a browser', () => {
 
   before(async () => {
     market = resources.use(
-      await startMarket('test/console/system', { DATABASE_URL: await freshPostgresUrl() }),
+      await startMarket('test/dev/console/system', { DATABASE_URL: await freshPostgresUrl() }),
     )
     const browser = resources.use(await launchBrowser())
     page = await browser.newPage({

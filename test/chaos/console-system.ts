@@ -17,7 +17,7 @@ import {
 } from 'holdfast'
 import { z } from 'zod'
 
-const database = sql({ migrations: new URL('../sim/audit/migrations/', import.meta.url) })
+const database = sql({ migrations: new URL('../dev/sim/audit/migrations/', import.meta.url) })
 const Item = z.object({ id: z.string() })
 const idempotencyKey = ({ id }: { id: string }): string => id
 

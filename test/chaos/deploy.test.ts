@@ -13,8 +13,14 @@ import { after, test } from 'node:test'
 import { market } from '../../examples/market/system.ts'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { generateCompose } from '../../packages/dev/src/deploy/index.ts'
-import { manifestsOf, ofKind, type PodTemplate, selects, templateOf } from '../deploy/manifests.ts'
-import { shop } from '../deploy/project/system.ts'
+import {
+  manifestsOf,
+  ofKind,
+  type PodTemplate,
+  selects,
+  templateOf,
+} from '../dev/deploy/manifests.ts'
+import { shop } from '../dev/deploy/project/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { resolveCompose } from '../support/docker-compose.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
@@ -22,7 +28,7 @@ import { createCa, issueFor } from '../support/test-pki.ts'
 
 type Variables = Readonly<Record<string, string>>
 
-const FOLDER = 'test/deploy/project'
+const FOLDER = 'test/dev/deploy/project'
 const NAMES = ['orders', 'stock-levels']
 const SETTINGS = {
   environment: { HOLDFAST_SHUTDOWN_DELAY_MS: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '30000' },

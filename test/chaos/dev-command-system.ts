@@ -29,7 +29,7 @@ const shop = contract('shop', {
 
 const fees = configuration('fees', z.object({ SHOP_FEE: z.coerce.number(), SHOP_NAME: z.string() }))
 const provider = configuration('provider', z.object({ CARDS_URL: z.url() }))
-const database = sql({ migrations: new URL('../sim/audit/migrations/', import.meta.url) })
+const database = sql({ migrations: new URL('../dev/sim/audit/migrations/', import.meta.url) })
 const pay = edge(cards, { deadline: '30s' })
 
 const shopService = service(shop, database, {

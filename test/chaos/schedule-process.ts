@@ -9,7 +9,7 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { createServiceCallFactory } from '../../packages/holdfast/src/rpc/index.ts'
 import { createScheduler } from '../../packages/holdfast/src/features/schedules/index.ts'
-import { db, INSERT_RUN } from '../schedules/jobs/system.ts'
+import { db, INSERT_RUN } from '../features/schedules/jobs/system.ts'
 
 const [url = '', name = ''] = process.argv.slice(2)
 

@@ -10,7 +10,7 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { yearly } from '../schedules/jobs/system.ts'
+import { yearly } from '../features/schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 test(

@@ -17,7 +17,7 @@ import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { eventually, startCommand } from './console-process.ts'
 
-const FOLDER = 'test/rebalancing/tenants'
+const FOLDER = 'test/features/sharding/rebalancing/tenants'
 const READ_TOKEN = 'r'.repeat(32)
 const PATIENT = ['--max-pause', '60s', '--batch-size', '64']
 

@@ -74,7 +74,7 @@ test('a fuzzing run without --seed starts at a random seed, and a violation dete
   const flags = ['--duration', '30m', '--workers', '1']
 
   const { code, summary } = await runAndInterrupt(
-    'test/sim/memory-leak/memory-leak.sim.ts',
+    'test/dev/sim/memory-leak/memory-leak.sim.ts',
     ...flags,
   )
 

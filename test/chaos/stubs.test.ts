@@ -13,8 +13,8 @@ import { stub } from 'holdfast-dev/testing'
 import { Stripe } from 'stripe'
 import { openStubFile } from '../../packages/dev/src/cli/dev/stub-file.ts'
 import { startStubs } from '../../packages/dev/src/cli/dev/stubs.ts'
-import { stripe } from '../testing/stripe/contract.ts'
-import { shop } from '../testing/stripe/system.ts'
+import { stripe } from '../dev/testing/stripe/contract.ts'
+import { shop } from '../dev/testing/stripe/system.ts'
 
 const createFolder = async () => mkdtempDisposable(join(tmpdir(), 'holdfast-stubs-'))
 
@@ -38,7 +38,7 @@ test('the Stripe SDK reaches the stub, whose state and keys survive a restart', 
 })
 
 test('a configured URL takes precedence, and a module without a stub is rejected', async () => {
-  const url = new URL('../testing/stripe/contract.ts', import.meta.url)
+  const url = new URL('../dev/testing/stripe/contract.ts', import.meta.url)
   const wrong = system('shop', {
     services: shop.services,
     external: [external(stripe, { stub: url })],

@@ -29,7 +29,7 @@ const shop = contract('shop', {
 })
 const settings = configuration('settings', z.object({ FEE: z.coerce.number() }))
 const log = dependency<(line: string) => void>('log', () => assert.fail('not replaced'))
-const db = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
+const db = sql({ migrations: new URL('../dev/sim/bank/migrations/', import.meta.url) })
 const shopService = service(shop, db, {
   dependencies: [log, settings],
   authorize: { sell: 'anyone', fee: 'anyone' },

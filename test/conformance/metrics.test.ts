@@ -14,7 +14,7 @@ import { connectPostgres, type RunningSystem, serve, type TelemetryListener } fr
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
-import { notebook } from '../metrics/notes.ts'
+import { notebook } from '../core/metrics/notes.ts'
 
 const NOTES = 'holdfast_system="notebook",holdfast_service="notes"'
 const saves = (outcome: string): string =>

@@ -284,7 +284,7 @@ const reports = contract('reports', {
 })
 const reporting = system('reporting', {
   services: [
-    service(reports, sql({ migrations: new URL('../testing/migrations/', import.meta.url) }), {
+    service(reports, sql({ migrations: new URL('../dev/testing/migrations/', import.meta.url) }), {
       authorize: { read: 'anyone' },
       handlers: { read: () => 'confidential' },
     }),

@@ -12,7 +12,7 @@ import { type Database, openDatabase } from '../../packages/holdfast/src/db/inde
 import { redrive } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { newTrace, runInContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { notesSystem } from '../auth/notes-system.ts'
+import { notesSystem } from '../core/auth/notes-system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 interface Running {

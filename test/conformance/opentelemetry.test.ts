@@ -18,7 +18,7 @@ import { freshPostgresUrl } from '../support/databases.ts'
 import { assertComplete, pathsTo } from '../support/spans.ts'
 import { eventually } from '../support/test-pki.ts'
 
-const database = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
+const database = sql({ migrations: new URL('../dev/sim/bank/migrations/', import.meta.url) })
 const nothing = { input: z.object({}), output: z.int() }
 const back = contract('back', { get: query(nothing) })
 const front = contract('front', { get: query({ ...nothing, http: { route: 'GET /get' } }) })

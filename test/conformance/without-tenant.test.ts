@@ -22,12 +22,12 @@ import { z } from 'zod'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { eventually } from '../sagas/rig.ts'
+import { eventually } from '../features/sagas/rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 const role = 'notes_tenant'
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
-const database = sql({ migrations: new URL('../auth/invoices/', import.meta.url) })
+const database = sql({ migrations: new URL('../core/auth/invoices/', import.meta.url) })
 const billing = contract(
   'billing',
   {

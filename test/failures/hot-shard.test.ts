@@ -21,7 +21,7 @@ import {
 } from '../../packages/holdfast/src/features/sharding/rebalancing/index.ts'
 import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { database, tenants, usageService } from '../rebalancing/tenants/system.ts'
+import { database, tenants, usageService } from '../features/sharding/rebalancing/tenants/system.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 

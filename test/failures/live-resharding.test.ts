@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { writeOwnership } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { MoveRig, startLoad } from '../shard-moves/rig.ts'
+import { MoveRig, startLoad } from '../features/sharding/moves/rig.ts'
 import { engines } from '../support/databases.ts'
 
 const TIMEOUT = { timeoutMs: 60_000 }

@@ -11,7 +11,7 @@ import type { LogRecord } from 'holdfast/node'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
-const database = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
+const database = sql({ migrations: new URL('../dev/sim/bank/migrations/', import.meta.url) })
 const Order = z.object({ n: z.int(), item: z.string(), password: z.string() })
 const stock = contract('stock', { take: command({ input: Order, idempotencyKey: 'from-caller' }) })
 const orders = contract('orders', {

@@ -24,7 +24,7 @@ import {
 } from 'holdfast'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { readerDatabase, reports } from '../streams/accounts.ts'
+import { readerDatabase, reports } from '../features/event-sourcing/streams/accounts.ts'
 
 const Deposit = z.object({ account: z.string(), cents: z.int() })
 

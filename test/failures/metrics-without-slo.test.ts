@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { judgeEvent, type TelemetryEvent } from 'holdfast/internal'
 import { evaluateObjective } from '../../packages/dev/src/slo/index.ts'
-import { notebook, notesService } from '../metrics/notes.ts'
+import { notebook, notesService } from '../core/metrics/notes.ts'
 
 const MINUTE_MS = 60_000
 

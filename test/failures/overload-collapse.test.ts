@@ -9,7 +9,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { maxGoodput, measureSteadyState } from '../papers/overload.ts'
+import { maxGoodput, measureSteadyState } from '../dev/papers/overload.ts'
 
 test('without admission control, goodput collapses at twice the capacity', () => {
   const { goodPerSecond } = measureSteadyState(2, {

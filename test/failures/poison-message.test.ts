@@ -3,7 +3,7 @@
  *
  * A failing event should block only its own ordering key, be attempted a bounded number of times,
  * and be delivered in order once the consumer is fixed. The warehouse cannot pack one line of order
- * `o0` until the test fixes it. test/event/redelivery.test.ts covers the redrive of dead letters.
+ * `o0` until the test fixes it. test/core/events/redelivery.test.ts covers the redrive of dead letters.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

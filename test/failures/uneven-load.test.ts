@@ -11,7 +11,7 @@ import {
   roundRobin,
   percentToFailingServer,
   percentWithinOneSecond,
-} from '../papers/endpoints.ts'
+} from '../dev/papers/endpoints.ts'
 
 test('round robin keeps sending requests to an instance that hangs', () => {
   assert.ok(percentWithinOneSecond(roundRobin()) < 96)

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { loadTarget } from '../../packages/dev/src/cli/sim/load-target.ts'
-import { bankScenario, shardedBank } from '../sim/sharded/system.ts'
+import { bankScenario, shardedBank } from '../dev/sim/sharded/system.ts'
 
 /** Between them, these systems use every feature. */
 const SYSTEMS = {

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { runForHash } from '../sim/run-for-hash.ts'
+import { runForHash } from '../dev/sim/run-for-hash.ts'
 
 const SINGLE_INSTANCE_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8]
 const MULTI_INSTANCE_SEEDS = [1, 2, 3, 4]

@@ -8,7 +8,7 @@ const FENCE = 'packages/holdfast/src/db/tables/leader.ts'
 const SUITE = 'test/conformance/lease-store.test.ts'
 
 const TAKEOVER_WAITS = {
-  file: 'test/leaders/fence.test.ts',
+  file: 'test/features/leaders/fence.test.ts',
   test: 'F1: a takeover waits for an open fenced transaction',
 }
 
@@ -64,7 +64,7 @@ export const leaseMutants = [
     description: 'the fence does not check the holder',
     patches: [patch(FENCE, ' and holder = lease_holder', '')],
     killedBy: {
-      file: 'test/leaders/fence.test.ts',
+      file: 'test/features/leaders/fence.test.ts',
       test: 'the fence rejects another holder that has the same token',
     },
   },

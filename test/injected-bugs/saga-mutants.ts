@@ -8,8 +8,8 @@ function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/features/sagas/${file}`, original, replacement }
 }
 
-const RACES = 'test/sagas/races.test.ts'
-const PLANNER = 'test/sagas/planner.test.ts'
+const RACES = 'test/features/sagas/races.test.ts'
+const PLANNER = 'test/features/sagas/planner.test.ts'
 
 /** The saga mutants, in the order of `docs/mutants.md`. */
 export const sagaMutants: readonly Mutant[] = [

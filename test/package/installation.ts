@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { cpSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { VERSION } from '../../packages/create-holdfast/src/manifest.ts'
-import { blocksOf, sectionsOf } from '../docs/page.ts'
+import { blocksOf, sectionsOf } from '../repository/docs/page.ts'
 import { emptyProject, type Project, ROOT } from './project.ts'
 import { assertNothingOfOursIsFetched } from './templates.ts'
 

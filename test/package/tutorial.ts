@@ -9,7 +9,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { type Block, blocksOf } from '../docs/page.ts'
+import { type Block, blocksOf } from '../repository/docs/page.ts'
 import { type DevServer, type Project, ROOT } from './project.ts'
 
 /** Only a request that will never get the expected response takes this long. */

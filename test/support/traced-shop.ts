@@ -20,7 +20,7 @@ import {
 } from 'holdfast'
 import { z } from 'zod'
 
-const database = sql({ migrations: new URL('../sim/bank/migrations/', import.meta.url) })
+const database = sql({ migrations: new URL('../dev/sim/bank/migrations/', import.meta.url) })
 const Item = z.object({ id: z.string() })
 const change = () => command({ input: Item, idempotencyKey: 'from-caller' })
 

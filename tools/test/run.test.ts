@@ -95,7 +95,7 @@ test('the exit code says whether everything passed, including after the last tes
 })
 
 test('a file is assigned to the suites by its folder and its imports', () => {
-  assert.deepEqual(kindsOf('test/docs.test.ts'), ['unit'])
+  assert.deepEqual(kindsOf('test/repository/docs.test.ts'), ['unit'])
   assert.deepEqual(kindsOf('test/conformance/inbox.test.ts'), [
     'unit',
     'integration postgresql',

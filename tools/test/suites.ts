@@ -11,7 +11,7 @@ import { postgresServers, type Server } from './servers.ts'
 const TEST_GLOBS = [
   'test/chaos/**/*.test.ts',
   'examples/**/*.test.ts',
-  'test/sim/**/*.test.ts',
+  'test/dev/sim/**/*.test.ts',
   'test/**/*.test.ts',
   'bench/*.test.ts',
   'bench/!(peers)/*.test.ts',
@@ -106,12 +106,12 @@ const ONE_VERSION = new RegExp(
     '^test/(chaos|failures|stress)/',
     'conformance/mounting',
     'conformance/broker-http',
-    'event/dead-letters-cli',
+    'events/dead-letters-cli',
     'leaders/rounds',
     'reconciliation/million-rows',
     'regressions/(idle-connections-kept|restore)',
     'sagas/operators',
-    'shard-moves/(held|streams)',
+    'sharding/moves/(held|streams)',
   ].join('|'),
 )
 

@@ -8,7 +8,7 @@ import {
   DATABASE_URL,
   HAS_BUG,
   serve,
-} from '../../../test/compatibility/apps/database/shop.ts'
+} from '../../../test/dev/compatibility/apps/database/shop.ts'
 import { PrismaClient } from './.holdfast/client/client.ts'
 
 const adapter = new PrismaPg({ connectionString: DATABASE_URL })

@@ -2,7 +2,7 @@
  * JSON Schemas for the problem details that a service returns for failures and refusals.
  *
  * The RPC server builds these responses without a schema, so the format is repeated here.
- * `test/map/exports.test.ts` validates real responses against it.
+ * `test/dev/map/exports.test.ts` validates real responses against it.
  *
  * @see RFC 9457
  */

@@ -404,7 +404,7 @@ function resolveBreaker(
     openMs,
     // The open time does not grow. Two trial calls per second are a negligible load, whereas
     // doubling the time kept callers blocked for five seconds after the upstream had recovered
-    // (experiment N11 in `test/papers/metastable.ts`).
+    // (experiment N11 in `test/dev/papers/metastable.ts`).
     openMsMax: openMs,
     // A trial call that is still within its deadline has not failed.
     halfOpenMsMax: Math.max(10_000, deadlineMs),

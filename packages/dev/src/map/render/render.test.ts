@@ -1,5 +1,5 @@
 /**
- * Tests for the text, Mermaid and SVG renderers. test/map renders the full market example.
+ * Tests for the text, Mermaid and SVG renderers. test/dev/map renders the full market example.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

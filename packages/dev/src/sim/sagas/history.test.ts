@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createCheckout } from '../../../../../test/sim/checkout/system.ts'
+import { createCheckout } from '../../../../../test/dev/sim/checkout/system.ts'
 import { listDeclaredSteps } from './declared-steps.ts'
 import { SagaHistory } from './history.ts'
 

@@ -1,0 +1,127 @@
+/**
+ * Tests that the functions of a handler's context act for their own operation when a shared queue
+ * runs them in the async context of another one.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { apiKey, command, contract, edge, event, query, service, withPrepare } from 'holdfast'
+import { z } from 'zod'
+import type { SagaAccess } from '../../../packages/holdfast/src/execution/context/index.ts'
+import { insideTransaction } from '../../../packages/holdfast/src/db/transaction-context.ts'
+import { createClient, wrapFunctions } from '../../../packages/holdfast/src/rpc/index.ts'
+import {
+  currentPrincipal,
+  newTrace,
+  runInContext,
+} from '../../../packages/holdfast/src/telemetry/index.ts'
+import { Deadline } from '../../../packages/holdfast/src/base/time/index.ts'
+import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
+import { ManualWorld } from '../../support/manual-world.ts'
+import { bearer, startHarness } from './harness.ts'
+
+const principal = z.object({ id: z.string() })
+const shape = { input: z.object({}), output: z.unknown() }
+const back = contract('back', { who: query(shape) }, { principal })
+const toBack = edge(back, { deadline: '5s' })
+const backService = service(back, noDatabase, {
+  handlers: { who: ({ principal: user }) => user?.id ?? 'anonymous' },
+})
+const authenticate = apiKey({ toPrincipal: ({ credential }) => ({ id: credential }) })
+
+const observe = (): string => currentPrincipal()?.id ?? 'anonymous'
+
+/** Each function returns the user for whom the saga runtime would act, instead of its result. */
+const report = async (): Promise<never> => observe() as never
+const sagas: SagaAccess = {
+  inTransaction: () => ({ get: report, start: report, cancel: report }),
+  outsideTransaction: () => ({ get: report, wait: report }),
+  signal: report,
+}
+// The functions above ignore their arguments.
+const ANY = undefined as never
+
+/** Runs a job as a queue would after a job of another user, whose deadline has passed. */
+async function inQueue<T>(world: ManualWorld, job: () => Promise<T>): Promise<T> {
+  const other = {
+    trace: newTrace(world.random),
+    deadline: Deadline.in(world.clock, 0),
+    principal: { id: 'other' },
+    operation: 'front.other',
+  }
+  return runInContext(other, async () => insideTransaction(job))
+}
+
+test('every function of a command and of a query acts for its own user', async (t) => {
+  const world = new ManualWorld()
+  const database = await manualDatabase(world, 'select 1')
+  t.after(async () => database.close())
+  const emittedFor: string[] = []
+  const orderingKey = (): string => String(emittedFor.push(observe()))
+  const front = contract(
+    'front',
+    {
+      save: command({ ...shape, http: { route: 'POST /save' } }),
+      show: query({ ...shape, http: { route: 'GET /show' } }),
+      saved: event({ payload: z.null(), orderingKey }),
+    },
+    { principal },
+  )
+  const frontService = service(front, noDatabase, {
+    uses: [toBack],
+    authenticate,
+    authorize: { save: 'authenticated', show: 'authenticated' },
+    handlers: {
+      save: withPrepare(
+        async (context) =>
+          inQueue(world, async () => ({
+            read: await context.read(observe),
+            call: await context.call(toBack.who, {}),
+            outcome: Reflect.get(await context.call.outcome(toBack.who, {}), 'value'),
+            early: await context.sagas.get(ANY, ''),
+            wait: await context.sagas.wait(ANY, ''),
+          })),
+        async (context) =>
+          inQueue(world, async () => {
+            context.emit.saved(null)
+            return {
+              ...context.prepared,
+              get: await context.sagas.get(ANY, ''),
+              start: await context.sagas.start(ANY, ANY),
+              cancel: await context.sagas.cancel(ANY, ''),
+            }
+          }),
+      ),
+      show: async (context) => inQueue(world, async () => context.sagas.get(ANY, '')),
+    },
+  })
+  const { send } = await startHarness(world, [frontService, backService], { sagas, database })
+
+  const saved = await send('POST /save', bearer('ada'))
+
+  const names = ['read', 'call', 'outcome', 'early', 'wait', 'get', 'start', 'cancel']
+  assert.deepEqual(JSON.parse(saved.text), Object.fromEntries(names.map((name) => [name, 'ada'])))
+  assert.deepEqual(emittedFor, ['ada'])
+  assert.equal((await send('GET /show', bearer('ben'))).text, '"ben"')
+})
+
+test('createClient and wrap use a principal only if the call passes one', async () => {
+  const world = new ManualWorld()
+  await startHarness(world, [
+    service(contract('idle', {}), noDatabase, { handlers: {} }),
+    backService,
+  ])
+  const call = createClient({ world, resolve: () => 'http://back:1' })
+  const wrapped = wrapFunctions(toBack, { who: observe }, { world })
+  const options = { principal: { id: 'ada' } }
+  const trace = newTrace(world.random)
+  const ambient = { trace, deadline: undefined, principal: { id: 'other' }, operation: 'a.b' }
+
+  const users = await runInContext(ambient, async () => [
+    await call(toBack.who, {}),
+    await wrapped.who({}),
+    await call(toBack.who, {}, options),
+    await wrapped.who({}, options),
+  ])
+
+  assert.deepEqual(users, ['anonymous', 'anonymous', 'ada', 'ada'])
+})

@@ -1,0 +1,191 @@
+/**
+ * Tests principals and tenants in sagas, cancelable events, schedules, leaders and brokers.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { connect } from '@nats-io/transport-node'
+import { getSaga, startSaga } from 'holdfast/node'
+import {
+  decodePrincipal,
+  qualifyId,
+  unqualifyId,
+} from '../../../packages/holdfast/src/execution/auth/index.ts'
+import { eventually } from '../../features/sagas/rig.ts'
+import { NatsCluster } from '../../support/nats-server.ts'
+import { RedisServer } from '../../support/redis-server.ts'
+import { order, startTenants } from './tenants-system.ts'
+
+type Shop = Awaited<ReturnType<typeof startTenants>>
+
+const start = async (shop: Shop, user: string | undefined, id = 'o1') =>
+  shop.as(user, ({ sagas }) => sagas.start(order, { id }))
+
+const untilStatus = async ({ db }: Shop, tenant: string | undefined, status: string) =>
+  eventually(async () => (await getSaga(db, order, 'o1', { tenant }))?.status === status)
+
+test('N1: no two pairs of a tenant and an ID are stored alike', () => {
+  const texts = ['a', 'b', '@', '/', '%', '%2F', 'a/b', '@a', '@a/b', '@/a', 'a%2Fb', '/b', 'a/']
+  const pairs = [undefined, ...texts].flatMap((tenant) =>
+    texts.map((id) => ({ id, stored: qualifyId(tenant, id) })),
+  )
+
+  assert.equal(new Set(pairs.map(({ stored }) => stored)).size, pairs.length)
+  for (const { id, stored } of pairs) assert.equal(unqualifyId(stored), id)
+})
+
+test("a saga's steps, calls, compensations and events run for the user who started it", async () => {
+  await using shop = await startTenants()
+  await start(shop, 'ada@acme')
+  await shop.until('reserve o1 as ada@acme', 'stock got o1 as ada@acme', 'mail got o1 as anonymous')
+
+  await shop.decide('ben@acme', { id: 'o1', isApproved: false })
+  await untilStatus(shop, 'acme', 'compensated')
+
+  // `release` runs only if it finds the key of `reserve`, so both had the same scope.
+  const lines = ['note [acme o1]', 'release o1', 'undo note', 'compensated']
+  await shop.until(...lines.map((line) => `${line} as ada@acme`))
+  assert.equal((await getSaga(shop.db, order, 'o1', { tenant: 'acme' }))?.state.savedFor, 'ada')
+  const { rows } = await shop.db.query<{ text: string; principal: unknown }>(
+    `select saga::text as text, context->'principal' as principal from hf.saga`,
+  )
+  assert.deepEqual(
+    rows.map(({ principal }) => principal),
+    [{ id: 'ada', tenant: 'acme' }],
+  )
+  for (const part of shop.tokens.flatMap((token) => token.split('.')))
+    assert.ok(!rows[0]?.text.includes(part))
+})
+
+test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's saga", async () => {
+  await using shop = await startTenants()
+  await start(shop, 'ada@acme')
+
+  for (const user of ['eve@evil', 'eve', undefined]) {
+    for (const id of ['o1', '@acme/o1']) {
+      const found: unknown[] = []
+      await shop.send(user, {
+        prepare: async (sagas) =>
+          found.push(await sagas.get(order, id), await sagas.wait(order, id)),
+        run: async ({ sagas }) =>
+          found.push(await sagas.get(order, id), await sagas.cancel(order, id)),
+      })
+      assert.deepEqual(found, [undefined, undefined, undefined, 'not-found'])
+    }
+  }
+  await shop.decide('eve@evil', { id: 'o1', tenant: 'acme', isApproved: false })
+  await shop.decide(undefined, { id: '@acme/o1', isApproved: false })
+  const signaled = `select id from hf.saga where signals <> '[]' order by id collate "C"`
+  await eventually(async () => (await shop.db.query(signaled)).rowCount === 2)
+  assert.deepEqual((await shop.db.query(signaled)).rows, [{ id: '@/@acme/o1' }, { id: '@evil/o1' }])
+  assert.deepEqual(await start(shop, 'eve@evil'), { id: 'o1', isNew: true })
+  await untilStatus(shop, 'evil', 'compensated')
+  await shop.until('note [evil o1] as eve@evil')
+
+  // An event without a principal, such as one from a webhook, names the tenant itself.
+  await shop.decide(undefined, { id: 'o1', tenant: 'acme', isApproved: true })
+  await untilStatus(shop, 'acme', 'completed')
+  let status: string | undefined
+  await shop.send('ben@acme', {
+    prepare: async (sagas) => (status = (await sagas.wait(order, 'o1'))?.status),
+  })
+  assert.equal(status, 'completed')
+  assert.equal(await shop.as('ben@acme', ({ sagas }) => sagas.cancel(order, 'o1')), 'too-late')
+})
+
+test('starting the same ID as another user is a conflict, with or without a tenant', async () => {
+  await using shop = await startTenants()
+  for (const user of ['ada@acme', 'ada']) {
+    assert.equal((await start(shop, user))?.isNew, true)
+    assert.equal((await start(shop, user))?.isNew, false)
+  }
+
+  for (const user of ['ben@acme', 'ben', undefined]) {
+    const code = await shop.as(user, async ({ sagas }) =>
+      sagas
+        .start(order, { id: 'o1' })
+        .catch((error: unknown) => Reflect.get(Object(error), 'code')),
+    )
+    assert.equal(code, 'HF_SAGA_CONFLICT')
+  }
+})
+
+test('startSaga takes a principal, and stores only what the schema keeps', async () => {
+  await using shop = await startTenants()
+  const principal = { id: 'ada', tenant: 'acme' }
+
+  await startSaga(shop.db, order, { id: 'o1' }, { principal: { ...principal, token: 'secret' } })
+
+  await shop.until('reserve o1 as ada@acme')
+  const { rows } = await shop.db.query(`select context->'principal' as principal from hf.saga`)
+  assert.deepEqual(rows, [{ principal }])
+  await assert.rejects(startSaga(shop.db, order, { id: 'o2' }, { principal: { id: '' } }), {
+    code: 'HF_SAGA_INVALID',
+  })
+})
+
+test("a user cannot cancel another tenant's delayed event", async () => {
+  await using shop = await startTenants()
+  for (const user of ['ada@acme', 'eve@evil'])
+    await shop.as(user, ({ emit }) => emit.noted({ id: 'o1' }, { delay: '1h', cancelId: 'c' }))
+  const cancel = async (user: string | undefined, id = 'c') =>
+    shop.as(user, ({ emit }) => emit.noted.cancel(id))
+
+  assert.deepEqual([await cancel(undefined), await cancel(undefined, '@acme/c')], [0, 0])
+  assert.deepEqual([await cancel('eve@evil'), await cancel('eve@evil')], [1, 0])
+  assert.equal(await cancel('ben@acme'), 1)
+})
+
+test('schedules and leaders see no rows, and reach each tenant by calling with a principal', async () => {
+  await using shop = await startTenants({ hasJobs: true })
+
+  for (const tenant of ['a', 'b'])
+    await shop.as(`ada@${tenant}`, ({ tx }) => tx.query('insert into note values ($1)', [tenant]))
+
+  const jobs = ['schedule read', 'schedule', 'leader read', 'leader']
+  await shop.until(...jobs.map((job) => `${job} [] of 2 as anonymous`))
+  await shop.until('sweep [a] as job@a', 'sweep [b] as job@b')
+})
+
+async function assertPrincipalTravels(settings: Readonly<Record<string, string>>): Promise<void> {
+  await using shop = await startTenants({ settings })
+  await start(shop, 'ada@acme')
+  await shop.decide('ben@acme', { id: 'o1', isApproved: true })
+  await shop.until('stock got o1 as ada@acme', 'mail got o1 as anonymous')
+  await untilStatus(shop, 'acme', 'completed')
+}
+
+/** Checks that the broker never saw a principal for `mail`, which declares none. */
+function assertWithheld(messages: readonly string[]): void {
+  const principalsOf = (edge: string) => {
+    const onEdge = messages.filter((each) => each.includes(`"holdfastedge":"${edge}"`))
+    const encoded = new Set(onEdge.map((each) => /"holdfastprincipal":"(.*?)"/.exec(each)?.[1]))
+    return [...encoded].map((each) => each && decodePrincipal(each))
+  }
+  assert.deepEqual(principalsOf('sales>stock'), [{ id: 'ada', tenant: 'acme' }])
+  assert.deepEqual(principalsOf('sales>mail'), [undefined])
+}
+
+test('over NATS, the principal reaches only the subscribers that declare one', async (t) => {
+  const cluster = await NatsCluster.start(1, ['-js'])
+  t.after(() => cluster.stop())
+  const [url = ''] = cluster.urls
+  const observer = await connect({ servers: url })
+  const messages: string[] = []
+  try {
+    observer.subscribe('>', { callback: (_error, message) => void messages.push(message.string()) })
+    await observer.flush()
+    await assertPrincipalTravels({ HOLDFAST_NATS_URL: url })
+    await observer.flush()
+  } finally {
+    await observer.close()
+  }
+
+  assertWithheld(messages)
+})
+
+test('over Redis, the principal reaches its subscribers', async (t) => {
+  const server = await RedisServer.start()
+  t.after(() => server.stop())
+
+  await assertPrincipalTravels({ HOLDFAST_REDIS_URL: server.url })
+})

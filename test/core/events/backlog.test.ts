@@ -1,0 +1,287 @@
+/**
+ * Tests the backlog limit of an event edge: how the backlog is measured, and what `emit` does at
+ * the limit.
+ */
+import assert from 'node:assert/strict'
+import { after, beforeEach, describe, test } from 'node:test'
+import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import type { BacklogOptions } from '../../../packages/holdfast/src/model/contract.ts'
+import {
+  contract,
+  event,
+  service,
+  sql,
+  system,
+  subscribe,
+} from '../../../packages/holdfast/src/model/index.ts'
+import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/subscription.ts'
+import { redrive } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import {
+  adjustBacklog,
+  BacklogGauge,
+} from '../../../packages/holdfast/src/execution/outbox/backlog.ts'
+import { recordFailures } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
+import { writeEvents } from '../../../packages/holdfast/src/execution/outbox/writer.ts'
+import { engines } from '../../support/databases.ts'
+import {
+  clear,
+  eventDatabase,
+  manualWorld,
+  orders,
+  createTestContext,
+  outboxSize,
+} from '../../support/event-world.ts'
+
+const db = sql({ migrations: new URL('file:///nowhere/') })
+
+const isFull = (error: unknown): boolean => isHoldfastError(error, 'HF_OUTBOX_FULL')
+
+for (const engine of engines) {
+  const database = await eventDatabase(await engine.fresh())
+  after(() => database.close())
+
+  /**
+   * Builds `orders` with a backlog limit and `mail` as its subscriber. Each call to `emit` is one
+   * transaction.
+   */
+  const setUp = (backlog: BacklogOptions, subscription: SubscriptionOptions = {}) => {
+    const placed = event({
+      payload: orders.placed.payload,
+      orderingKey: (step) => step.key,
+      backlog,
+    })
+    const limitedContract = contract('orders', { placed })
+    const source = service(limitedContract, db, { handlers: {} })
+    const mail = service(contract('mail', {}), db, {
+      handlers: {},
+      subscriptions: [subscribe(limitedContract.placed, () => {}, subscription)],
+    })
+    const shop = system('shop', { services: [source, mail] })
+    const world = manualWorld()
+    const serviceContext = createTestContext({ system: shop, service: source }, { world, database })
+    const emit = async (events = 1): Promise<void> => {
+      const pendingEvent = { event: 'placed', key: 'k', payload: { key: 'k', n: 1 } }
+      const flushed = await database.transaction({ timeoutMs: 5_000 }, (tx) =>
+        writeEvents(
+          serviceContext,
+          tx,
+          Array.from({ length: events }, () => pendingEvent),
+        ),
+      )
+      flushed.afterCommit()
+    }
+    const gauge = new BacklogGauge(
+      { database, clock: world.clock },
+      shop.eventEdges,
+      limitedContract,
+    )
+    return { serviceContext, world, gauge, emit }
+  }
+
+  describe(`backlog on ${engine.name}`, () => {
+    beforeEach(async () => {
+      await clear(database)
+      await setUp({}).gauge.measure(database)
+    })
+
+    test('L1: a full edge rejects an emit, and the error names the edge, the count and the limit', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 2 })
+      await emit()
+      await gauge.measure(database)
+      await emit()
+      world.advance(60_000)
+      await gauge.measure(database)
+
+      await assert.rejects(
+        emit(),
+        (error) =>
+          isFull(error) &&
+          /^orders>mail: .*: 2 events are pending.*limit.*2 events$/.test(
+            String(Reflect.get(Object(error), 'message')),
+          ),
+      )
+      assert.equal(await outboxSize(database), 2)
+    })
+
+    test('L1: an edge whose oldest event exceeds maxAge rejects an emit even if the backlog is small', async () => {
+      const { gauge, emit, world } = setUp({ maxAge: '1h' })
+      await emit()
+      await gauge.measure(database)
+      await emit()
+      await database.query(`update hf.outbox set created_at = created_at - interval '61 minutes'`)
+      world.advance(60_000)
+      await gauge.measure(database)
+
+      await assert.rejects(emit(), isFull)
+    })
+
+    test('dead letters and delayed events do not count toward maxAge', async () => {
+      const { gauge, emit } = setUp({ maxAge: '1h' })
+      await emit()
+      await emit()
+      await database.query(
+        `update hf.outbox set created_at = created_at - interval '2 hours', due_at = 'infinity', last_error = 'dead'`,
+      )
+      await emit()
+      await gauge.measure(database)
+
+      await emit()
+
+      assert.equal(await outboxSize(database), 4)
+    })
+
+    for (const onDeadLetter of ['block', 'skip'] as const) {
+      const verb = onDeadLetter === 'skip' ? 'counts' : 'does not count'
+      test(`an event behind a dead letter ${verb} toward maxAge when onDeadLetter is ${onDeadLetter}`, async () => {
+        const { gauge, emit } = setUp({ maxAge: '1h' }, { onDeadLetter })
+        await emit(2)
+        await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
+        await database.query(
+          `update hf.outbox set due_at = 'infinity', last_error = 'dead'
+           where seq = (select min(seq) from hf.outbox)`,
+        )
+        await gauge.measure(database)
+
+        await (onDeadLetter === 'skip' ? assert.rejects(emit(), isFull) : emit())
+      })
+    }
+
+    test('the age of a redriven dead letter counts from the redrive, even if it fails again', async () => {
+      const { gauge, emit, world } = setUp({ maxAge: '1h' })
+      const measure = async (): Promise<void> => {
+        world.advance(60_000)
+        await gauge.measure(database)
+      }
+      await emit(2)
+      await database.query(
+        `update hf.outbox set created_at = created_at - interval '2 days', due_at = 'infinity', last_error = 'dead'
+         where seq = (select min(seq) from hf.outbox)`,
+      )
+      await database.query(
+        `update hf.outbox set created_at = created_at - interval '2 days' where last_error is null`,
+      )
+
+      await redrive(database)
+      await measure()
+      await emit()
+      await database.query(
+        `update hf.outbox set due_at = clock_timestamp(), last_error = 'again' where due_at = '-infinity'`,
+      )
+      await measure()
+      await emit()
+      await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
+      await measure()
+
+      await assert.rejects(emit(), isFull)
+    })
+
+    test('the age of a failed delayed event counts from its due time', async () => {
+      const { gauge, emit } = setUp({ maxAge: '1h' })
+      await emit()
+      const { rows } = await database.query<{ partition: number; seq: string; id: string }>(
+        `update hf.outbox set created_at = created_at - interval '2 days', due_at = created_at returning partition, seq::text, id`,
+      )
+      const failure = { error: 'no', attempts: 1, delayMs: 60_000 }
+      await recordFailures(
+        database,
+        'orders>mail',
+        rows.map((row) => ({ ...row, ...failure })),
+      )
+      await gauge.measure(database)
+
+      await emit()
+    })
+
+    test('with overflow: drop, the transaction commits and the dropped event is reported', async () => {
+      const { gauge, emit, serviceContext } = setUp({ maxEvents: 1, overflow: 'drop' })
+      await emit()
+      await gauge.measure(database)
+
+      await emit()
+
+      assert.equal(await outboxSize(database), 1)
+      assert.ok(
+        serviceContext.telemetry.some(
+          (each) => each.type === 'error' && each.operation === 'drop orders>mail',
+        ),
+      )
+    })
+
+    test('an edge accepts events again after its backlog has drained', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 1 })
+      await emit()
+      await gauge.measure(database)
+      await assert.rejects(emit(), isFull)
+
+      await database.query('delete from hf.outbox')
+      world.advance(60_000)
+      await gauge.measure(database)
+
+      await emit()
+    })
+
+    test('L1: events that this process commits between two measurements are counted', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 3 })
+      await gauge.measure(database)
+
+      for (let n = 0; n < 3; n += 1) await emit()
+
+      await assert.rejects(emit(), isFull)
+      assert.equal(await outboxSize(database), 3)
+    })
+
+    test('L1: events of the current transaction are counted, and a rejected transaction stores none', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 3 })
+      await gauge.measure(database)
+      await emit()
+
+      await assert.rejects(emit(3), isFull)
+      await emit(2)
+
+      assert.equal(await outboxSize(database), 3)
+    })
+
+    test('a delivery frees capacity immediately', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 1 })
+      await gauge.measure(database)
+      await emit()
+      await assert.rejects(emit(), isFull)
+
+      adjustBacklog(database, 'orders>mail', -1)
+
+      await emit()
+    })
+
+    test('the count includes rows above the watermark and every row that has a due time', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 2 })
+      await emit(2)
+      const { rows } = await database.query<{ above: string }>(
+        'select (max(seq) + 1)::text as above from hf.outbox',
+      )
+      const aboveAll = (): string => rows[0]?.above ?? ''
+
+      world.advance(60_000)
+      await gauge.measure(database, aboveAll)
+      await emit()
+      await database.query("update hf.outbox set due_at = 'infinity'")
+      world.advance(60_000)
+      await gauge.measure(database, aboveAll)
+
+      await assert.rejects(emit(), isFull)
+    })
+
+    test('L2: the backlog is not measured again immediately', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 1 })
+      await gauge.measure(database)
+      await database.query(
+        `insert into hf.outbox (edge, partition, id, payload) values ('orders>mail', 0, 'by another', '1')`,
+      )
+      world.advance(900)
+      await gauge.measure(database)
+
+      await emit()
+
+      assert.equal(await outboxSize(database), 2)
+    })
+  })
+}

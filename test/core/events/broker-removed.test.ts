@@ -1,0 +1,67 @@
+/**
+ * Tests that a consumer still delivers its parked events after the system stops using a broker.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { httpPush, createRelay } from '../../../packages/holdfast/src/events/index.ts'
+import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { Parking } from '../../../packages/holdfast/src/events/broker/parking.ts'
+import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
+import { createMessage } from '../../support/broker-rig.ts'
+import { pglite } from '../../support/databases.ts'
+import {
+  eventDatabase,
+  eventSystem,
+  incomingRequest,
+  manualWorld,
+  createTestContext,
+  until,
+  outboxSize,
+} from '../../support/event-world.ts'
+
+/** Longer than the maximum interval between two maintenance runs. */
+const MAINTENANCE_INTERVAL_MS = 1_200_000
+
+for (const name of ['inventory', 'mail']) {
+  test(`events that ${name} parked are delivered after the broker is removed`, async () => {
+    await using connections = await pglite.fresh()
+    const database = await eventDatabase(connections)
+    const { system } = eventSystem()
+    const service = system.services.find((each) => each.name === name)
+    assert.ok(service !== undefined)
+    const world = manualWorld({
+      send: async (origin, { headers, body }) =>
+        origin === `http://${name}`
+          ? inbox.handle(incomingRequest(body ?? '', headers))
+          : { status: 204, headers: {}, body: new Uint8Array() },
+    })
+    const serviceContext = createTestContext({ system, service }, { world, database })
+    const inbox = createServiceServer(serviceContext)
+    const edge = `orders>${name}`
+    const message = {
+      ...createMessage(1, 'a'),
+      edge,
+      time: new Date(world.clock.wallMs()).toISOString(),
+    }
+    const failure = new HoldfastError('HF_HANDLER_FAILED', { detail: 'not ready' })
+    await new Parking(serviceContext, { edge, partition: partitionOf(message) }, []).park(
+      message,
+      failure,
+    )
+    await database.query(`update hf.outbox set created_at = created_at - interval '2 minutes'`)
+    const relay = createRelay(serviceContext, httpPush(serviceContext))
+
+    relay.start()
+    world.advance(MAINTENANCE_INTERVAL_MS)
+    await until(world, async () => (await outboxSize(database)) === 0)
+    await relay.stop()
+
+    const consumed = serviceContext.telemetry.filter(({ type }) => type === 'event.consumed')
+    assert.equal(consumed.length, 1)
+    assert.ok(
+      !serviceContext.telemetry.some(({ type }) => type === 'error'),
+      'no event is reported as orphaned',
+    )
+  })
+}

@@ -1,0 +1,117 @@
+/**
+ * Tests periodic maintenance: inbox rows that are retained for a year must not slow down the purge
+ * of rows that are retained for a week, and orphaned events must be reported.
+ *
+ * Each delete runs under `EXPLAIN ANALYZE` on a real PostgreSQL server, to count the inbox blocks
+ * that it scans.
+ */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import { Maintenance } from '../../../packages/holdfast/src/events/relay/maintenance.ts'
+import { postgres } from '../../support/databases.ts'
+import {
+  eventDatabase,
+  eventSystem,
+  manualWorld,
+  createTestContext,
+  until,
+} from '../../support/event-world.ts'
+
+interface Plan {
+  readonly 'Node Type': string
+  readonly 'Shared Hit Blocks': number
+  readonly 'Shared Read Blocks': number
+  readonly 'Actual Rows': number
+  readonly Plans?: readonly Plan[]
+}
+
+const database = await eventDatabase(await postgres.fresh())
+after(() => database.close())
+
+async function queryNumber(text: string): Promise<number> {
+  const { rows } = await database.query<{ n: number }>(`select (${text})::int as n`)
+  return rows[0]?.n ?? 0
+}
+
+/** Wraps the database and passes the plan of each delete to `onPlan`. */
+function explainDeletes(onPlan: (plan: Plan) => void): Database {
+  const query = async (text: string, params?: readonly unknown[]) => {
+    if (!text.startsWith('delete')) return database.query(text, params)
+    const { rows } = await database.query<{ 'QUERY PLAN': readonly [{ Plan: Plan }] }>(
+      `explain (analyze, buffers, format json) ${text}`,
+      params,
+    )
+    const [{ Plan: plan } = assert.fail('no plan')] = rows[0]?.['QUERY PLAN'] ?? []
+    onPlan(plan)
+    return { rows: [], rowCount: plan.Plans?.at(-1)?.['Actual Rows'] ?? 0 }
+  }
+  return { ...database, query: query as Database['query'] }
+}
+
+/**
+ * Counts the blocks that were scanned for expired rows, excluding the second visit that deletes
+ * them.
+ */
+function blocksSearched({ Plans = [], ...node }: Plan): number {
+  const isSearch = /^(?:Seq|Bitmap Heap|Tid Range) Scan$/.test(node['Node Type'])
+  const own = isSearch ? node['Shared Hit Blocks'] + node['Shared Read Blocks'] : 0
+  return Plans.reduce((sum, each) => sum + blocksSearched(each), own)
+}
+
+test('a maintenance run scans each inbox block once, however many rows are retained', async () => {
+  await database.query(
+    `insert into hf.inbox (scope, id, created_at)
+     select case when n <= 30000 then 'call:orders.pay:web' when n = 35000 then 'dead:orders>inventory'
+         else 'event:orders>inventory' end,
+       n, clock_timestamp() - case when n < 35000 then interval '8 days' else interval '2 years' end
+     from generate_series(1, 35000) as n`,
+  )
+  const blocks = await queryNumber(`pg_relation_size('hf.inbox') / 8192`)
+  const world = manualWorld()
+  const { system, orders: service } = eventSystem()
+  let searched = 0
+  const explaining = explainDeletes((plan) => (searched += blocksSearched(plan)))
+  const serviceContext = createTestContext({ system, service }, { world, database: explaining })
+  const maintenance = new Maintenance(serviceContext, {
+    onError: (error) => assert.ifError(error),
+    onParkedEdge: () => {},
+  })
+
+  maintenance.start()
+  world.advance(1_200_000)
+  await until(world, async () => (await queryNumber('select count(*) from hf.inbox')) === 30_000)
+  await maintenance.stop()
+
+  assert.ok(searched <= blocks, `the run scanned ${searched} blocks, but the inbox has ${blocks}`)
+})
+
+test('orphaned events are reported with their edge and count', async () => {
+  await database.query(
+    `insert into hf.outbox (edge, partition, id, payload, created_at)
+     select edge, n % 4, n, '{}', clock_timestamp() - interval '1 hour' * hours
+     from generate_series(1, 3) as n, (values ('orders>inventory', 2), ('orders>stock', 2),
+       ('aaa>mail', 1), ('zzz>mail', 0)) as old(edge, hours)`,
+  )
+  const world = manualWorld()
+  const { system, orders: service } = eventSystem()
+  const reported: string[] = []
+  const maintenance = new Maintenance(createTestContext({ system, service }, { world, database }), {
+    onError: (error) => reported.push(String(error)),
+    onParkedEdge: () => {},
+  })
+
+  maintenance.start()
+  world.advance(1_200_000)
+  await until(world, () => reported.length >= 2)
+  await maintenance.stop()
+
+  const matches = reported.map((each) => /^HoldfastError: (.+?): .+: (.+?), the oldest/.exec(each))
+  assert.deepEqual(
+    matches.map((each) => each?.slice(1)),
+    [
+      ['aaa>mail', '3 events are pending'],
+      ['orders>stock', '3 events are pending'],
+    ],
+  )
+})

@@ -1,0 +1,62 @@
+/**
+ * Tests that tens of thousands of dead letters do not block other keys and can be redriven at once.
+ */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import {
+  listDecisions,
+  listDeadLetters,
+  redrive,
+} from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { deleteAndFetch } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
+import { postgres } from '../../support/databases.ts'
+import { EDGE } from '../../support/event-relays.ts'
+import { eventDatabase, outboxSize } from '../../support/event-world.ts'
+
+const KEYS = 50_000
+
+const FETCH_OPTIONS = { limit: 10, skips: [], delivered: [] }
+
+/** Inserts `KEYS` events into one partition, each with its own key. */
+async function fill(database: Database, id: string, error: string | null): Promise<void> {
+  await database.query(
+    `insert into hf.outbox (edge, partition, id, key, payload, headers, last_error, due_at, created_at)
+     select $1, 0, $2 || n, 'order-' || n, '1', '{"event":"orders.placed"}', $3::text,
+       case when $3::text is not null then 'infinity'::timestamptz end, clock_timestamp() - interval '2 days'
+     from generate_series(1, ${KEYS}) as n`,
+    [EDGE, id, error],
+    { timeoutMs: 60_000 },
+  )
+}
+
+test('50,000 keys that dead letters block do not delay other keys, and one redrive unblocks them all', async () => {
+  const database = await eventDatabase(await postgres.fresh())
+  after(() => database.close())
+  await fill(database, 'dead-', 'HF_HANDLER_FAILED: no')
+  await fill(database, 'behind-', null)
+  await database.query(
+    `insert into hf.outbox (edge, partition, id, key, payload) values ($1, 0, 'fine', 'fine', '1')`,
+    [EDGE],
+  )
+
+  const { messages } = await deleteAndFetch(
+    database,
+    { edge: EDGE, partitions: [0] },
+    FETCH_OPTIONS,
+  )
+  const redriven = await redrive(database, {}, undefined, { blocking: [`${EDGE} orders.placed`] })
+  const { rows } = await database.query<{ n: number }>(
+    `select count(*)::int as n from hf.outbox where headers ? 'since'`,
+  )
+
+  assert.deepEqual(
+    messages.map(({ id }) => id),
+    ['fine'],
+  )
+  assert.equal(redriven, KEYS)
+  assert.deepEqual(await listDeadLetters(database), [])
+  assert.equal(rows[0]?.n, 2 * KEYS, 'the age of the blocked events is reset too')
+  assert.equal(await outboxSize(database), 2 * KEYS + 1)
+  assert.equal((await listDecisions(database)).length, 1_000)
+})

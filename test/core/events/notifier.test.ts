@@ -1,0 +1,148 @@
+/**
+ * Tests notifications between two processes that share an outbox, of which only one holds the
+ * leases.
+ *
+ * PostgreSQL delivers notifications in real time. The clock of the lease holder is stopped, so it
+ * never polls.
+ */
+import assert from 'node:assert/strict'
+import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../../packages/holdfast/src/base/world/index.ts'
+import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { Relays, recordingBroker } from '../../support/event-relays.ts'
+import {
+  clear,
+  emitSteps,
+  eventDatabase,
+  manualWorld,
+  outboxSize,
+} from '../../support/event-world.ts'
+
+const real = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+const url = await freshPostgresUrl()
+const database = await eventDatabase(connectPostgres({ url }))
+const [one, other] = [1, 2].map(() => openDatabase(connectPostgres({ url }), real))
+assert.ok(one && other)
+after(() => Promise.all([database, one, other].map((each) => each.close())))
+const relays = new Relays(database)
+
+/** Waits in real time until the condition holds. */
+async function waitFor(condition: () => boolean | Promise<boolean>): Promise<void> {
+  const startedMs = nodeClock.monotonicMs()
+  while (!(await condition())) {
+    assert.ok(
+      nodeClock.monotonicMs() - startedMs < 20_000,
+      'the condition did not hold within 20 s',
+    )
+    await turn()
+  }
+}
+
+const listeners = async (): Promise<number> => {
+  const { rows } = await database.query<{ n: number }>(
+    `select count(*)::int as n from pg_stat_activity
+     where query = 'listen "hf.outbox"' and datname = current_database()`,
+  )
+  return rows[0]?.n ?? 0
+}
+
+describe('notifications between processes', () => {
+  beforeEach(() => clear(database))
+  afterEach(() => relays.stop())
+
+  test('a commit in one process wakes the relay of another that holds the lease', async () => {
+    const [holderWorld, emitterWorld] = [manualWorld(), manualWorld()]
+    const broker = recordingBroker()
+    const holder = relays.start(broker, holderWorld, one)
+    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    const { serviceContext } = relays.start(recordingBroker(), emitterWorld, other)
+    await waitFor(async () => (await listeners()) === 2)
+
+    await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
+    await waitFor(() => {
+      emitterWorld.advance(20)
+      return broker.sent.length === 2
+    })
+
+    assert.equal(holderWorld.clock.monotonicMs(), 0, 'the relay did not poll')
+    await waitFor(async () => (await outboxSize(database)) === 0)
+  })
+
+  test('H1: a process that holds every partition sends no notification', async () => {
+    const world = manualWorld()
+    const statements: string[] = []
+    const recording: Database = {
+      exclusive: false,
+      query: (text, params, options) => {
+        statements.push(text)
+        return one.query(text, params, options)
+      },
+      queryAll: (all, options) => {
+        statements.push(...all.map(({ text }) => text))
+        return one.queryAll(all, options)
+      },
+      transaction: (options, work) => one.transaction(options, work),
+      listen: (channel, onNotification) => one.listen?.(channel, onNotification),
+      close: () => one.close(),
+    }
+    const holder = relays.start(recordingBroker(), world, recording)
+    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    await waitFor(async () => (await listeners()) === 1)
+    statements.length = 0
+
+    await emitSteps(holder.serviceContext, 'placed', [{ key: 'a', n: 1 }])
+    await waitFor(async () => {
+      world.advance(20)
+      return (await outboxSize(database)) === 0
+    })
+
+    assert.ok(statements.length > 0)
+    assert.deepEqual(
+      statements.filter((text) => text.includes('pg_notify')),
+      [],
+    )
+  })
+
+  test('polling finds events behind a pooler that accepts LISTEN but drops notifications', async () => {
+    const [holderWorld, emitterWorld] = [manualWorld(), manualWorld()]
+    const withoutNotifications: Database = {
+      exclusive: false,
+      query: (text, params, options) => one.query(text, params, options),
+      queryAll: (all, options) => one.queryAll(all, options),
+      transaction: (options, work) => one.transaction(options, work),
+      listen: () => () => undefined,
+      close: () => one.close(),
+    }
+    const broker = recordingBroker()
+    const holder = relays.start(broker, holderWorld, withoutNotifications)
+    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    const { serviceContext } = relays.start(recordingBroker(), emitterWorld, other)
+
+    await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
+    await waitFor(() => {
+      holderWorld.advance(100)
+      return broker.sent.length === 2
+    })
+
+    await waitFor(async () => (await outboxSize(database)) === 0)
+  })
+
+  test('a disconnected listener reconnects automatically', async () => {
+    relays.start(recordingBroker(), manualWorld(), one)
+    await waitFor(async () => (await listeners()) === 1)
+
+    await database.query(
+      `select pg_terminate_backend(pid) from pg_stat_activity where query = 'listen "hf.outbox"'`,
+    )
+    await waitFor(async () => (await listeners()) === 0)
+
+    await waitFor(async () => (await listeners()) === 1)
+  })
+})

@@ -1,0 +1,251 @@
+/**
+ * Tests the statement that deletes delivered rows and fetches the next ones, and how partitions
+ * share a request.
+ */
+import assert from 'node:assert/strict'
+import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import type { Broker } from '../../../packages/holdfast/src/events/broker/broker.ts'
+import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
+import {
+  deleteAndFetch,
+  recordFailures,
+  type OutboxRow,
+} from '../../../packages/holdfast/src/execution/outbox/reader.ts'
+import { engines } from '../../support/databases.ts'
+import { EDGE, recordingBroker, Relays } from '../../support/event-relays.ts'
+import {
+  clear,
+  emitSteps,
+  eventDatabase,
+  manualWorld,
+  until,
+  outboxSize,
+} from '../../support/event-world.ts'
+
+const ALL = { edge: EDGE, partitions: [0, 1, 2, 3] }
+
+/** One key for each partition. */
+const keys = [0, 1, 2, 3].map((index) => {
+  for (let n = 0; ; n += 1) {
+    const key = `k${n}`
+    if (partitionOf({ key, id: '' }) === index) return key
+  }
+})
+
+const idsOf = (messages: readonly OutboxRow[]): string[] => messages.map(({ id }) => id)
+
+/**
+ * Creates a broker that supports batches and records each request. `fails` selects the requests
+ * that fail.
+ */
+const createBatchBroker = (fails: (ids: readonly string[]) => boolean = () => false) => {
+  const requests: string[][] = []
+  const send = async (ids: string[]): Promise<void> => {
+    requests.push(ids)
+    if (fails(ids)) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'no' })
+  }
+  const broker: Broker = {
+    ...recordingBroker(),
+    deliver: (_, { id }) => send([id]),
+    deliverAll: (_, messages) => send(messages.map(({ id }) => id)),
+  }
+  return { broker, requests }
+}
+
+for (const engine of engines) {
+  const database = await eventDatabase(await engine.fresh())
+  after(() => database.close())
+  const relays = new Relays(database)
+
+  /** Inserts rows `m0`, `m1`, and so on with these keys, each in the partition of its key. */
+  const write = async (keysOfRows: readonly string[], body = '1'): Promise<void> => {
+    for (const [n, key] of keysOfRows.entries()) {
+      await database.query(
+        `insert into hf.outbox (edge, partition, id, key, payload, headers) values ($1, $2, $3, $4, $5, $6)`,
+        [EDGE, partitionOf({ key, id: '' }), `m${n}`, key, body, '{"event":"orders.placed"}'],
+      )
+    }
+  }
+
+  /** Deletes the delivered rows and returns the next ones. */
+  const read = async (
+    delivered: readonly OutboxRow[],
+    limit = 100,
+  ): Promise<readonly OutboxRow[]> =>
+    (await deleteAndFetch(database, ALL, { limit, skips: [], delivered })).messages
+
+  describe(`delete and fetch on ${engine.name}`, () => {
+    beforeEach(() => clear(database))
+    afterEach(() => relays.stop())
+
+    test('delivered rows are deleted and the next rows are fetched, across all partitions', async () => {
+      await write(['a', 'b', 'c', 'd', 'e', 'f'])
+      const first = await read([], 1)
+
+      const second = await read(first, 1)
+      const rest = await read(second)
+
+      assert.deepEqual([...first, ...second, ...rest].map(({ id }) => id).toSorted(), [
+        'm0',
+        'm1',
+        'm2',
+        'm3',
+        'm4',
+        'm5',
+      ])
+      assert.deepEqual(idsOf(first), idsOf(first).toSorted(), 'rows are ordered by seq')
+      assert.equal(await outboxSize(database), rest.length)
+    })
+
+    test('Q5: after a failover, a new row that reuses a sequence number is not mistaken for the fetched one', async () => {
+      await write(['a', 'b'])
+      const lost = await read([])
+      const [first] = lost
+      assert.ok(first)
+      // The standby had received neither these rows nor the sequence's latest value.
+      await database.query("update hf.outbox set id = 'new ' || id")
+
+      await recordFailures(database, EDGE, [
+        { ...first, error: 'no', attempts: 1, delayMs: undefined },
+      ])
+      const left = await read(lost)
+
+      assert.deepEqual(idsOf(left), ['new m0', 'new m1'])
+      assert.deepEqual(
+        left.map(({ hasFailed }) => hasFailed),
+        [false, false],
+      )
+    })
+
+    test('deleting a failed message after its delivery unblocks its key in the same statement', async () => {
+      await write(['a', 'a'])
+      const [failed] = await read([])
+      assert.ok(failed)
+      await recordFailures(database, EDGE, [{ ...failed, error: 'no', attempts: 1, delayMs: 0 }])
+      const again = await read([])
+      assert.deepEqual(idsOf(again), ['m0'])
+
+      const next = await read(again)
+
+      assert.deepEqual(idsOf(next), ['m1'])
+    })
+
+    test('Q2: a delayed event does not overtake a failed or redriven event of its key, even with a limit of one', async () => {
+      for (const [dueAt, error] of [
+        ["clock_timestamp() - interval '1 minute'", "'no'"],
+        ["'-infinity'", 'null'],
+      ]) {
+        await clear(database)
+        await write(['a', 'a'])
+        await database.query(
+          `update hf.outbox set due_at = clock_timestamp() - interval '1 hour' where id = 'm0'`,
+        )
+        await database.query(
+          `update hf.outbox set due_at = ${dueAt}, last_error = ${error} where id = 'm1'`,
+        )
+
+        const first = await read([], 1)
+        const next = await read(first, 1)
+
+        assert.deepEqual([idsOf(first), idsOf(next)], [['m1'], ['m0']])
+      }
+    })
+
+    test('a fetch returns up to 2 MB per partition, plus the message that crosses the limit', async () => {
+      await write(['a', 'a', 'a', 'a', 'a'], JSON.stringify('x'.repeat(900_000)))
+
+      assert.deepEqual(idsOf(await read([])), ['m0', 'm1', 'm2'])
+    })
+
+    test('a fetch reports isComplete only when it is certain that no rows remain', async () => {
+      const isCompleteWith = async (limit: number): Promise<boolean> =>
+        (await deleteAndFetch(database, ALL, { limit, skips: [], delivered: [] })).isComplete
+      await write(['a', 'a'])
+
+      assert.deepEqual([await isCompleteWith(2), await isCompleteWith(3)], [false, true])
+      await write(['a', 'a', 'a'], JSON.stringify('x'.repeat(900_000)))
+      assert.equal(await isCompleteWith(100), false, 'there may be more than two megabytes')
+      await clear(database)
+      await write(['a', 'a'])
+      await database.query(
+        "update hf.outbox set due_at = 'infinity', last_error = 'no' where id = 'm0'",
+      )
+      assert.equal(await isCompleteWith(100), false, 'the second waits for the first')
+    })
+
+    test('without failures, all partitions of an edge are sent in one request', async () => {
+      const { broker, requests } = createBatchBroker()
+      await write(keys)
+
+      relays.start(broker, manualWorld())
+      await until(manualWorld(), async () => (await outboxSize(database)) === 0)
+
+      assert.deepEqual(requests, [['m0', 'm1', 'm2', 'm3']])
+    })
+
+    test('V2: after a failure, partitions are sent separately and the failing one blocks no other', async () => {
+      const { broker, requests } = createBatchBroker((ids) => ids.includes('m2'))
+      await write([...keys, ...keys])
+      const world = manualWorld()
+
+      relays.start(broker, world)
+      await until(world, async () => (await outboxSize(database)) === 2)
+
+      assert.deepEqual(requests[0], ['m0', 'm1', 'm2', 'm3', 'm4', 'm5', 'm6', 'm7'])
+      const separateRequests = new Set(requests.slice(1).map(String))
+      assert.deepEqual(
+        ['m0,m4', 'm1,m5', 'm2,m6', 'm3,m7'].filter((pair) => !separateRequests.has(pair)),
+        [],
+      )
+    })
+
+    for (const [name, sqlFragment] of [
+      ['a wakeup during a fetch does not wait for the next poll', 'lateral'],
+      ['a wakeup during the final delete does not wait for the next poll', 'delete from hf.outbox'],
+    ] as const) {
+      test(name, async () => {
+        const { broker, requests } = createBatchBroker()
+        const world = manualWorld()
+        let hasEmitted = false
+        const intercepted: Database = {
+          ...database,
+          queryAll: async (statements) => {
+            const rows = await database.queryAll(statements)
+            const isMatch = statements.some(
+              ({ text, params }) => text.includes(sqlFragment) && params?.[0] === EDGE,
+            )
+            if (isMatch && !hasEmitted) {
+              hasEmitted = true
+              // Emit after the statement's snapshot, but before the relay receives the result.
+              await emit(2)
+              await turn()
+            }
+            return rows
+          },
+        }
+        const { serviceContext, relay } = relays.start(broker, world, intercepted)
+        // Like a host, name the edges that have new events, so that the relay polls no other edge.
+        const wakingContext = {
+          ...serviceContext,
+          wake: (edges?: readonly string[]) => relay.wake(edges),
+        }
+        const emit = (n: number): Promise<void> =>
+          emitSteps(wakingContext, 'noted', [{ key: '', n }])
+        const { clock } = world
+        await until(world, () => serviceContext.telemetry.some(({ type }) => type === 'lease'))
+        const startedMs = clock.monotonicMs()
+
+        await emit(1)
+        await until(world, () => requests.length === 2)
+
+        assert.ok(
+          clock.monotonicMs() - startedMs < 400,
+          'the event was sent before the poll at 500 ms',
+        )
+      })
+    }
+  })
+}

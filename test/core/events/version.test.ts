@@ -1,0 +1,273 @@
+/**
+ * Tests which events a consumer upcasts or rejects: other versions, events older than the inbox
+ * retention, and events from a skewed clock.
+ */
+import assert from 'node:assert/strict'
+import { after, beforeEach, describe, test } from 'node:test'
+import { HoldfastError, isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { z } from 'zod'
+import {
+  command,
+  contract,
+  event,
+  voidSchema,
+  service,
+  sql,
+  system,
+  subscribe,
+} from '../../../packages/holdfast/src/model/index.ts'
+import type { Upcasters } from '../../../packages/holdfast/src/model/contract.ts'
+import {
+  formatTimestamp,
+  type WireResponse,
+} from '../../../packages/holdfast/src/base/world/index.ts'
+import { purgeInboxRange } from '../../../packages/holdfast/src/events/envelope/retention.ts'
+import {
+  EVENT_MEDIA_TYPE,
+  writeEnvelope,
+} from '../../../packages/holdfast/src/events/envelope/envelope.ts'
+import type { Message } from '../../../packages/holdfast/src/events/envelope/message.ts'
+import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
+import { decideRetry } from '../../../packages/holdfast/src/events/relay/retry-policy.ts'
+import { engines } from '../../support/databases.ts'
+import {
+  clear,
+  eventDatabase,
+  incomingRequest,
+  manualWorld,
+  orders,
+  createTestContext,
+} from '../../support/event-world.ts'
+
+const DAY_MS = 86_400_000
+
+/** The payload is `{ n }` in version 3, `{ count }` in version 2, and `{ amount }` in version 1. */
+const upgraded = contract('orders', {
+  placed: event({
+    payload: orders.placed.payload,
+    version: 3,
+    upcast: {
+      1: (old) => ({ count: Reflect.get(Object(old), 'amount') }),
+      2: (old) => ({ key: 'k', n: Reflect.get(Object(old), 'count') }),
+    },
+  }),
+})
+
+const throwingUpcaster = (): never => {
+  throw new TypeError('no such field: secret')
+}
+
+for (const engine of engines) {
+  const database = await eventDatabase(await engine.fresh())
+  after(() => database.close())
+  const world = manualWorld()
+  const nowMs = world.clock.wallMs()
+
+  const consumer = (producer: Pick<typeof upgraded, '~contract' | 'placed'> = upgraded) => {
+    const db = sql({ migrations: new URL('file:///nowhere/') })
+    const inventory = service(contract('inventory', {}), db, {
+      handlers: {},
+      subscriptions: [
+        subscribe(producer.placed, async ({ tx, event: step }) => {
+          await tx.query('insert into seen (key, n) values ($1, $2)', [step.key, step.n])
+        }),
+      ],
+    })
+    const shop = system('shop', { services: [service(producer, db, { handlers: {} }), inventory] })
+    return createTestContext({ system: shop, service: inventory }, { world, database })
+  }
+
+  const post = (
+    serviceContext: ReturnType<typeof consumer>,
+    overrides: Partial<Message>,
+  ): Promise<WireResponse> => {
+    const message: Message = {
+      id: '019a0000-0000-7000-8000-000000000001',
+      edge: 'orders>inventory',
+      event: 'orders.placed',
+      key: 'k',
+      payload: { key: 'k', n: 1 },
+      time: formatTimestamp(nowMs),
+      traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
+      attempt: 1,
+      ...overrides,
+    }
+    return receive(
+      serviceContext,
+      incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': EVENT_MEDIA_TYPE }),
+    )
+  }
+
+  const seen = async (): Promise<number[]> => {
+    const { rows } = await database.query<{ n: number }>('select n from seen')
+    return rows.map((row) => row.n)
+  }
+
+  describe(`versions and age on ${engine.name}`, () => {
+    beforeEach(() => clear(database))
+
+    test('W1: an older version is upcast one version at a time', async () => {
+      const response = await post(consumer(), { version: 1, payload: { amount: 42 } })
+
+      assert.deepEqual([response.status, await seen()], [204, [42]])
+    })
+
+    test('an event without a version is treated as version 1', async () => {
+      await post(consumer(), { payload: { amount: 7 } })
+
+      assert.deepEqual(await seen(), [7])
+    })
+
+    test('W2: a newer version is rejected with a retryable error', async () => {
+      const response = await post(consumer(), { version: 4 })
+
+      assert.deepEqual(codeOf(response), [503, 'HF_EVENT_VERSION_UNSUPPORTED'])
+      assert.deepEqual(await seen(), [])
+    })
+
+    test('an older version without an upcaster is rejected with HF_EVENT_INVALID', async () => {
+      const serviceContext = consumer(
+        contract('orders', {
+          placed: event({
+            payload: orders.placed.payload,
+            version: 3,
+            upcast: { 2: (old) => old },
+          }),
+        }),
+      )
+
+      const response = await post(serviceContext, { version: 1 })
+
+      assert.deepEqual(codeOf(response), [400, 'HF_EVENT_INVALID'])
+    })
+
+    test('G1: an event older than the inbox retention is rejected without running the handler', async () => {
+      const response = await post(consumer(), {
+        version: 3,
+        time: formatTimestamp(nowMs - 8 * DAY_MS),
+      })
+
+      assert.deepEqual(codeOf(response), [410, 'HF_EVENT_EXPIRED'])
+      assert.deepEqual(await seen(), [])
+    })
+
+    test('G1: the age of an event that is known to have had no effect counts from ageFrom', async () => {
+      const response = await post(consumer(), {
+        version: 3,
+        time: formatTimestamp(nowMs - 30 * DAY_MS),
+        ageFrom: formatTimestamp(nowMs - DAY_MS),
+      })
+
+      assert.equal(response.status, 204)
+    })
+
+    test('an upcaster that throws is not reported as a handler failure', async () => {
+      const serviceContext = consumer(
+        contract('orders', {
+          placed: event({
+            payload: orders.placed.payload,
+            version: 2,
+            upcast: { 1: throwingUpcaster },
+          }),
+        }),
+      )
+
+      const response = await post(serviceContext, { version: 1 })
+
+      assert.deepEqual(codeOf(response), [400, 'HF_EVENT_INVALID'])
+      assert.doesNotMatch(new TextDecoder().decode(response.body), /secret/)
+    })
+
+    test('G1: events expire earlier than inbox rows are purged, by more than the allowed clock skew', async () => {
+      const young = await post(consumer(), {
+        version: 3,
+        time: formatTimestamp(nowMs - 6.9 * DAY_MS),
+      })
+      const old = await post(consumer(), {
+        id: 'another',
+        version: 3,
+        time: formatTimestamp(nowMs - 7 * DAY_MS + 100_000),
+      })
+
+      assert.deepEqual([young.status, old.status], [204, 410])
+    })
+
+    test('G2: the inbox purges events after seven days, and idempotency keys after their retention', async () => {
+      await post(consumer(), { version: 3 })
+      await database.query(
+        `insert into hf.inbox (scope, id, created_at) values
+           ('event:orders>inventory', 'old', clock_timestamp() - interval '7 days 1 minute'),
+           ('event:orders>inventory', 'young', clock_timestamp() - interval '6 days 23 hours'),
+           ('call:orders.place', 'old', clock_timestamp() - interval '8 days'),
+           ('call:orders.place', 'young', clock_timestamp() - interval '6 days'),
+           ('call:orders.placeAll', 'old', clock_timestamp() - interval '8 days'),
+           ('call:orders.pay:web', 'old', clock_timestamp() - interval '365 days'),
+           ('call:orders.pay:web', 'older', clock_timestamp() - interval '367 days'),
+           ('once', 'old', clock_timestamp() - interval '365 days'),
+           ('once', 'older', clock_timestamp() - interval '367 days')`,
+      )
+      const input = z.object({ id: z.string() })
+      const retaining = contract('orders', {
+        place: command({ input, idempotencyKey: ({ id }) => id, retention: '7d' }),
+        placeAll: command({ input, idempotencyKey: ({ id }) => id }),
+        pay: command({ input, idempotencyKey: 'from-caller' }),
+      })
+
+      const count = await purgeInboxRange(database, retaining, 0)
+
+      const { rows } = await database.query(
+        `select scope || ' ' || id as row from hf.inbox where id in ('old', 'older', 'young') order by 1`,
+      )
+      assert.equal(count, 4)
+      assert.deepEqual(
+        rows.map(({ row }) => row),
+        [
+          'call:orders.pay:web old',
+          'call:orders.place young',
+          'call:orders.placeAll old',
+          'event:orders>inventory young',
+          'once old',
+        ],
+      )
+    })
+
+    test('an event from a clock that is one hour ahead is rejected with a retryable HF_CLOCK_SKEW', async () => {
+      const hlc = (nowMs + 3_600_000).toString(16).padStart(12, '0').concat('0000')
+      const serviceContext = consumer()
+
+      const response = await post(serviceContext, { version: 3, hlc })
+
+      assert.deepEqual(codeOf(response), [503, 'HF_CLOCK_SKEW'])
+      assert.ok(
+        serviceContext.telemetry.some(
+          (each) => each.type === 'error' && each.code === 'HF_CLOCK_SKEW',
+        ),
+      )
+    })
+  })
+}
+
+test('J1: an event that its consumer reports as expired is dead-lettered immediately', () => {
+  const random = { float: () => 0, bytes: () => new Uint8Array() }
+
+  const decision = decideRetry(new HoldfastError('HF_EVENT_EXPIRED', { detail: 'old' }), 0, random)
+
+  assert.equal(decision.kind, 'dead')
+})
+
+const declare = (version: number, upcast: Upcasters) =>
+  event({ payload: voidSchema, version, upcast })
+
+const isInvalid = (error: unknown): boolean => isHoldfastError(error, 'HF_DECLARATION_INVALID')
+
+test('an invalid version or upcaster chain throws when the event is declared', () => {
+  assert.throws(() => declare(0, {}), isInvalid)
+  assert.throws(() => declare(3, { 1: (old) => old }), isInvalid)
+  assert.throws(() => declare(2, { 2: (old) => old }), isInvalid)
+  assert.equal(declare(3, { 2: (old) => old }).version, 3)
+})
+
+function codeOf({ status, body }: WireResponse): [number, unknown] {
+  const problem: unknown = JSON.parse(new TextDecoder().decode(body))
+  return [status, Reflect.get(Object(problem), 'code')]
+}

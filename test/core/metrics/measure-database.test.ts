@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Database, migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { measureDatabase } from '../../../packages/holdfast/src/host/metrics/measure-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../../packages/holdfast/src/base/world/index.ts'
+import { engines, postgres } from '../../support/databases.ts'
+import { ManualNetwork } from '../../support/manual-world.ts'
+import { notebook, notesService } from './notes.ts'
+
+const world = {
+  clock: nodeClock,
+  timers: nodeTimers,
+  random: nodeRandom,
+  network: new ManualNetwork(),
+}
+const SLOW = { timeoutMs: 120_000 }
+
+async function insertEvents(
+  database: Database,
+  count: number,
+  { age = '0 s', due = 'null', error = 'null', edge = 'notes>archive' } = {},
+): Promise<void> {
+  await database.query(
+    `insert into hf.outbox (edge, partition, id, payload, headers, created_at, due_at, last_error)
+     select $1, 0, n, '{}', '{"event":"notes.saved"}', now() - interval '${age}', ${due}::timestamptz, ${error}
+     from generate_series(1, ${count}) as n`,
+    [edge],
+    SLOW,
+  )
+}
+
+async function insertSagas(
+  database: Database,
+  count: number,
+  status: string,
+  columns: object,
+): Promise<void> {
+  await database.query(
+    `insert into hf.saga (name, id, status, ${Object.keys(columns).join()})
+     select 'review', gen_random_uuid(), $1, ${Object.values(columns).join()} from generate_series(1, ${count})`,
+    [status],
+    SLOW,
+  )
+}
+
+for (const engine of engines) {
+  test(`${engine.name}: events, sagas and leases are counted by state`, async () => {
+    await using fresh = await engine.fresh()
+    const database = openDatabase(fresh, world)
+    await migrate(database, [])
+    await insertEvents(database, 1, { age: '-1 h' })
+    await insertEvents(database, 2, { age: '1 h' })
+    await insertEvents(database, 4, { age: '9 h', due: `(now() + interval '1 h')` })
+    await insertEvents(database, 8, { age: '9 h', due: `(now() - interval '2 h')` })
+    await insertEvents(database, 16, { age: '1 h', due: `(now() + interval '1 h')`, error: `'x'` })
+    await insertEvents(database, 32, { age: '9 h', due: `'infinity'`, error: `'x'` })
+    await insertEvents(database, 64, { edge: 'notes>undeclared' })
+    await insertSagas(database, 1, 'running', { is_ready: true, wake_at: 'now()' })
+    await insertSagas(database, 2, 'running', { wake_at: 'now()' })
+    await insertSagas(database, 4, 'compensating', { wake_at: 'now()' })
+    await insertSagas(database, 8, 'running', { wake_at: 'now()', stuck_reason: `'x'` })
+    await insertSagas(database, 16, 'completed', { expires_at: 'now()' })
+    await database.query(
+      `insert into hf.lease values ('leader:a', 7, 'me', now() + interval '1 h'), ('leader:b', 1, 'me', '-infinity')`,
+    )
+
+    const { outbox, sagas, leases } = await measureDatabase(
+      database,
+      notebook,
+      notesService,
+      SLOW.timeoutMs,
+    )
+
+    assert.deepEqual(
+      outbox.map((row) => [row.edge, row.pending, row.deadLetters, row.overdue?.events]),
+      [['notes>archive', 1 + 2 + 8 + 16, 32, 2 + 8 + 16 + 32]],
+    )
+    assert.equal(Math.round((outbox[0]?.lagMs ?? 0) / 3_600_000), 2)
+    assert.deepEqual(sagas, [{ saga: 'review', running: 3, compensating: 4, stuck: 8 }])
+    assert.deepEqual(
+      leases.map(({ name, token }) => [name, token]),
+      [['leader:a', '7']],
+    )
+  })
+}
+
+if (engines.includes(postgres)) {
+  test('M1: the rows read are bounded, and delayed events do not hide a stall', async () => {
+    await using fresh = await postgres.fresh()
+    const database = openDatabase(fresh, world)
+    await migrate(database, [])
+    await insertEvents(database, 60_000, { due: `(now() + interval '1 h')` })
+    await insertEvents(database, 5, { age: '1 h' })
+    await insertSagas(database, 30_000, 'running', { wake_at: 'now()' })
+    await insertSagas(database, 30_000, 'completed', { expires_at: 'now()' })
+    let rowsRead = Number.NaN
+    const READ = `select sum(seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables
+      where relname in ('outbox', 'saga')`
+    // The statistics of a transaction can only be read inside it.
+    const queryAll: Database['queryAll'] = async (statements) =>
+      database.transaction(SLOW, async (tx) => {
+        const read = async (): Promise<number> =>
+          (await tx.query<{ rows: number }>(READ, [])).rows[0]?.rows ?? Number.NaN
+        const before = await read()
+        const results = await tx.queryAll(statements)
+        rowsRead = (await read()) - before
+        return results
+      })
+
+    const counting = { queryAll } as Database // Measuring uses only `queryAll`.
+    const { outbox, sagas } = await measureDatabase(
+      counting,
+      notebook,
+      notesService,
+      SLOW.timeoutMs,
+    )
+
+    assert.equal(outbox[0]?.overdue?.events, 5)
+    assert.equal(sagas[0]?.running, 10_000)
+    assert.ok(rowsRead > 10_000 && rowsRead < 25_000, `${rowsRead} rows`)
+  })
+}

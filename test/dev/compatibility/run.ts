@@ -1,0 +1,53 @@
+/**
+ * Simulates the entries of a group, and prints one line of JSON for each.
+ *
+ * Usage: node --conditions=holdfast-src test/dev/compatibility/run.ts GROUP [NAME...]
+ */
+import { system } from 'holdfast'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { type Entry, loadGroup } from './entry.ts'
+
+/** What the simulations of one entry found. */
+export interface EntryResult {
+  readonly name: string
+  /** The trace hashes of the first seed, before and after all other runs. */
+  readonly hashes: readonly [string, string]
+  readonly withBug: readonly Finding[]
+  readonly withoutBug: readonly Finding[]
+  readonly wallMs: number
+}
+
+interface Finding {
+  readonly seed: number
+  readonly check: string
+  readonly detail: string
+}
+
+const EMPTY_SYSTEM = system('compatibility', { services: [] })
+
+function listFindings({ violations }: SimulationResult): readonly Finding[] {
+  return violations.map(({ seed, check, detail }) => ({ seed, check, detail }))
+}
+
+async function runEntry(entry: Entry): Promise<EntryResult> {
+  const run = async (hasBug: boolean, seeds: readonly number[]): Promise<SimulationResult> =>
+    simulate(EMPTY_SYSTEM, { ...entry.scenario({ hasBug }), seeds })
+  const [firstSeed, ...otherSeeds] = entry.seeds
+  const first = await run(false, [firstSeed])
+  const others = otherSeeds.length === 0 ? [] : [await run(false, otherSeeds)]
+  const withBug = await run(true, entry.seeds)
+  const again = await run(false, [firstSeed])
+  return {
+    name: entry.name,
+    hashes: [first.traceHash, again.traceHash],
+    withBug: listFindings(withBug),
+    withoutBug: [first, ...others].flatMap(listFindings),
+    wallMs: Math.round([first, ...others, withBug, again].reduce((sum, r) => sum + r.wallMs, 0)),
+  }
+}
+
+const [group = '', ...names] = process.argv.slice(2)
+for (const entry of await loadGroup(group)) {
+  if (names.length > 0 && !names.includes(entry.name)) continue
+  console.log(JSON.stringify(await runEntry(entry)))
+}

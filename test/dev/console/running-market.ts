@@ -1,0 +1,117 @@
+/**
+ * Runs `holdfast dev` on the market with freshly built console pages, for tests and screenshots.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { openDevIssuer } from 'holdfast-dev/tokens'
+import { market } from '../../../examples/market/system.ts'
+import { buildConsole } from '../../../packages/console/build.ts'
+import type { Routes } from '../../../packages/dev/src/console/api.ts'
+
+/** Only a hang takes this long, even on a loaded machine. */
+export const TIMEOUT_MS = 240_000
+
+/** A development server. Disposing of it stops it and removes its data. */
+export interface RunningMarket extends AsyncDisposable {
+  /** The link that the server printed, with the token. */
+  readonly consoleUrl: string
+  readonly publicOrigin: string
+  /** A token of a member of staff, for the public routes. */
+  readonly userToken: () => string
+  /** Calls the console's API, and fails unless it succeeds. */
+  api<Name extends keyof Routes>(
+    name: Name,
+    parameters: Routes[Name]['parameters'],
+  ): Promise<Routes[Name]['response']>
+}
+
+/** `folder` holds the `system.ts` of the market, or of a system that extends it. */
+export async function startMarket(
+  folder: string,
+  variables: Readonly<Record<string, string>> = {},
+): Promise<RunningMarket> {
+  buildConsole()
+  const directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
+  const cli = resolve('packages/holdfast/src/cli/main.ts')
+  const dev = spawn(process.execPath, ['--conditions=holdfast-src', cli, 'dev', folder], {
+    env: {
+      ...variables,
+      NO_COLOR: '1',
+      PORT: '0',
+      HOLDFAST_DIR: directory,
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+    },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+  const closed = once(dev, 'close')
+  const ready = Promise.withResolvers<void>()
+  let output = ''
+  for (const stream of [dev.stdout, dev.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      if (output.includes('Press Ctrl-C')) return
+      output += text
+      if (output.includes('Press Ctrl-C')) ready.resolve()
+    })
+  }
+  async function stop(): Promise<void> {
+    dev.kill('SIGTERM')
+    await closed
+    await rm(directory, { recursive: true, force: true })
+  }
+
+  await Promise.race([ready.promise, closed])
+  const consoleUrl = /http\S+#token=\S+/.exec(output)?.[0]
+  const publicOrigin = /public +(http\S+)/.exec(output)?.[1]
+  if (consoleUrl === undefined || publicOrigin === undefined) {
+    await stop()
+    assert.fail(`holdfast dev did not print both addresses:\n${output}`)
+  }
+  const issuer = openDevIssuer(market, directory)
+  return {
+    consoleUrl,
+    publicOrigin,
+    userToken: () => issuer.token({ sub: 'ada', staff: true }),
+    api: (name, parameters) => callApi(consoleUrl, name, parameters),
+    [Symbol.asyncDispose]: stop,
+  }
+}
+
+async function callApi<Response>(url: string, name: string, parameters: object): Promise<Response> {
+  const [method = '', path = ''] = name.split(' ')
+  const search =
+    method === 'GET' ? `?${new URLSearchParams(Object.entries(parameters)).toString()}` : ''
+  const response = await fetch(new URL(path + search, url), {
+    method,
+    headers: {
+      authorization: `Bearer ${url.split('#token=')[1]}`,
+      'content-type': 'application/json',
+    },
+    body: method === 'GET' ? null : JSON.stringify(parameters),
+  })
+  const text = await response.text()
+  assert.ok(response.ok, `${name}: ${response.status} ${text}`)
+  return JSON.parse(text)
+}
+
+/** Repeats `attempt` until it neither throws nor returns `undefined` or `false`. */
+export async function eventually<Value>(
+  attempt: () => Promise<Value | undefined | false>,
+): Promise<Value> {
+  const untilMs = performance.now() + TIMEOUT_MS
+  let cause: unknown
+  while (performance.now() < untilMs) {
+    try {
+      const value = await attempt()
+      if (value !== undefined && value !== false) return value
+    } catch (error) {
+      cause = error
+    }
+    await sleep(200)
+  }
+  throw new Error(`Timed out waiting for ${String(attempt)}`, { cause })
+}

@@ -1,0 +1,284 @@
+/** Tests what `holdfast export docker`, `compose` and `kubernetes` derive, without any server. */
+import assert from 'node:assert/strict'
+import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, matchesGlob } from 'node:path'
+import { test } from 'node:test'
+import { client, system } from 'holdfast'
+import marketSettings from '../../../examples/market/holdfast.deploy.json' with { type: 'json' }
+import { market } from '../../../examples/market/system.ts'
+import { shop as withWebhook } from '../../../examples/mount/system.ts'
+import {
+  generateCompose,
+  generateDockerfile,
+  generateKubernetes,
+} from '../../../packages/dev/src/deploy/index.ts'
+import { runCli } from '../../support/command-line.ts'
+import { hotel } from '../testing/system.ts'
+import {
+  manifestsOf,
+  ofKind,
+  type PolicyRule,
+  type Resource,
+  selects,
+  templateOf,
+} from './manifests.ts'
+import { shop } from './project/system.ts'
+
+const DNS = 'kube-system/kube-dns:53,53'
+
+/** Describes each policy by the workloads that its selectors really match. */
+function describePolicies(
+  all: readonly Resource[],
+): Record<string, { in: string[]; out: string[] }> {
+  const workloads = [...ofKind(all, 'Deployment'), ...ofKind(all, 'Job')]
+  const matching = (selector: Readonly<Record<string, string>>): string =>
+    workloads
+      .filter(({ spec }) => selects(selector, spec.template))
+      .map(({ metadata }) => metadata.name.replace(/-\w{10}$/, ''))
+      .join('+') || Object.values(selector).join()
+  const describe = ({ from, to, ports }: PolicyRule): string => {
+    const peers = (from ?? to)?.map(({ ipBlock, namespaceSelector, podSelector }) =>
+      [
+        ipBlock?.cidr,
+        namespaceSelector && matching(namespaceSelector.matchLabels),
+        podSelector && matching(podSelector.matchLabels),
+      ]
+        .filter(Boolean)
+        .join('/'),
+    )
+    return `${peers?.join('+') ?? 'any'}:${ports.map(({ port }) => port).join()}`
+  }
+  return Object.fromEntries(
+    ofKind(all, 'NetworkPolicy').map(({ spec }) => {
+      assert.deepEqual(spec.policyTypes, ['Ingress', 'Egress'])
+      const rules = { in: spec.ingress.map(describe), out: spec.egress.map(describe) }
+      return [matching(spec.podSelector.matchLabels), rules]
+    }),
+  )
+}
+
+function variablesOf(all: readonly Resource[], name: string): Record<string, string> {
+  const [{ env }] = templateOf(all, name).spec.containers
+  return Object.fromEntries(
+    env.map((each) => [each.name, each.value ?? `from ${each.valueFrom?.secretKeyRef.name}`]),
+  )
+}
+
+test('the network policies of the market allow its edges and its infrastructure, and nothing else', () => {
+  const [database, provider] = ['10.20.0.0/24:5432', '203.0.113.0/24:443']
+  const service = (callers: string[], callees: string[]): object => ({
+    in: [...callers, 'gateway:4000', 'monitoring:9464'],
+    out: [DNS, database, ...callees, 'monitoring:4318', 'any:443'],
+  })
+  const migrations = market.services.map(({ name }) => [
+    `${name}-migrate`,
+    { in: [], out: [DNS, database] },
+  ])
+  assert.deepEqual(describePolicies(manifestsOf(market, marketSettings)), {
+    orders: service([], ['cart:4001', 'inventory:4001', 'ledger:4001', 'payments:4001']),
+    cart: service(['orders:4001'], []),
+    inventory: service(['orders:4001'], []),
+    ledger: service(['orders:4001'], [provider]),
+    payments: service(['orders:4001'], [provider]),
+    profiles: service([], []),
+    ...Object.fromEntries(migrations),
+  })
+})
+
+test('with a broker, event edges lead to the broker instead of the subscriber', () => {
+  const settings = { broker: { kind: 'nats', namespace: 'nats' }, jwks: { namespace: 'login' } }
+  const all = manifestsOf(market, settings)
+  const { orders, cart, profiles } = describePolicies(all)
+  const edges = ['inventory:4001', 'payments:4001', 'nats:4222']
+  assert.deepEqual(orders?.out, [DNS, 'any:5432', ...edges, 'login:443'])
+  assert.deepEqual(cart, { in: ['any:4000'], out: [DNS, 'any:5432', 'nats:4222', 'login:443'] })
+  assert.deepEqual(profiles?.out, [DNS, 'any:5432', 'login:443'])
+  assert.equal(variablesOf(all, 'cart')['HOLDFAST_NATS_URL'], 'from cart-secrets')
+})
+
+test("a provider's rule has the ports of its API and of its token endpoint", () => {
+  const environment = {
+    HOLDFAST_URL_PROVIDER: 'https://api.test:8443',
+    HOLDFAST_OAUTH_URL_PROVIDER: 'https://login.test:9443/token',
+  }
+  const secrets = ['HOLDFAST_OAUTH_CLIENT_ID_PROVIDER', 'HOLDFAST_OAUTH_CLIENT_SECRET_PROVIDER']
+  const { payments } = describePolicies(manifestsOf(market, { environment, secrets }))
+  assert.deepEqual(payments?.out, [DNS, 'any:5432', 'any:8443', 'any:9443', 'any:443'])
+  assert.throws(
+    () => manifestsOf(market, { environment, services: { payments: { secrets } } }),
+    /cart would not start without HOLDFAST_OAUTH_CLIENT_ID_PROVIDER/,
+  )
+})
+
+test('a service that calls a provider can reach the proxy, and a token endpoint that is secret', () => {
+  const { payments, profiles } = describePolicies(
+    manifestsOf(market, {
+      environment: { HOLDFAST_URL_PROVIDER: 'https://a.test:8443', https_proxy: 'http://p:3128' },
+      secrets: ['URL', 'CLIENT_ID', 'CLIENT_SECRET'].map(
+        (each) => `HOLDFAST_OAUTH_${each}_PROVIDER`,
+      ),
+      external: { provider: { namespace: 'bank' } },
+      proxy: { namespace: 'squid' },
+    }),
+  )
+  assert.deepEqual(payments?.out.slice(2), ['bank:8443', 'bank:443', 'squid:3128', 'any:443'])
+  assert.deepEqual(profiles?.out.slice(2), ['any:443'])
+})
+
+test('a declared client gets a certificate and reaches only the service that it calls', () => {
+  const reports = client('reports', { uses: shop.services.flatMap(({ uses }) => uses) })
+  const withClient = system('shop', { services: shop.services, clients: [reports] })
+  const all = manifestsOf(withClient, { clients: { reports: { namespace: 'bi' } } })
+  assert.deepEqual(describePolicies(all)['stock-levels']?.in, ['orders:4001', 'bi:4001'])
+  assert.deepEqual(describePolicies(all)['orders']?.in, ['any:4000'])
+  assert.ok(ofKind(all, 'Certificate').some(({ spec }) => spec.secretName === 'reports-tls'))
+})
+
+test('the order of the services changes nothing', () => {
+  const reversed = system('market', {
+    services: market.services.toReversed(),
+    external: market.external,
+  })
+  assert.deepEqual(manifestsOf(reversed), manifestsOf(market))
+  assert.deepEqual(generateCompose(reversed, {}, '.'), generateCompose(market, {}, '.'))
+})
+
+const grace = (name: string, environment = {}): number =>
+  templateOf(manifestsOf(shop, { environment }), name).spec.terminationGracePeriodSeconds
+
+const poolSize = (maxConnections: number, services = {}): string | undefined =>
+  variablesOf(manifestsOf(shop, { database: { maxConnections }, services }), 'orders')[
+    'HOLDFAST_DB_POOL_SIZE'
+  ]
+
+test('the grace period covers the delay, the deadlines and the deliveries', () => {
+  // preStop, shutdown delay, public timeout or incoming deadline, event delivery, margin
+  assert.equal(grace('orders'), 5 + 5 + 5 + 10 + 10)
+  assert.equal(grace('stock-levels'), 5 + 5 + 20 + 10 + 10)
+  const slow = { HOLDFAST_SHUTDOWN_DELAY_MS: '30000', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' }
+  assert.equal(grace('orders', slow), 5 + 30 + 60 + 10 + 10)
+})
+
+test('pools fit the connection limit while every replica is being replaced', () => {
+  // Two services with four pods each, and two connections besides the pool.
+  assert.deepEqual(
+    [96, 95, 32].map((max) => poolSize(max)),
+    ['10', '9', '2'],
+  )
+  assert.throws(() => poolSize(31), /can open 32 database connections during a rollout/)
+  assert.equal(poolSize(48, { stockLevels: { database: { cidrs: ['10.1.0.0/24'] } } }), '10')
+  assert.equal(poolSize(48, { stockLevels: { replicas: 1, poolSize: 2 } }), '8')
+})
+
+test('secrets appear only as references', () => {
+  const all = manifestsOf(withWebhook, {
+    secrets: ['MAIL_KEY'],
+    database: { separateMigrationRole: true },
+  })
+  const references = Object.entries(variablesOf(all, 'orders')).filter(
+    ([, value]) => value === 'from orders-secrets',
+  )
+  assert.deepEqual(
+    references.map(([name]) => name),
+    ['DATABASE_URL_ORDERS', 'HOLDFAST_WEBHOOK_SECRET_ORDERS_PAID', 'MAIL_KEY'],
+  )
+  assert.match(JSON.stringify(ofKind(all, 'Job')), /"orders-migration","key":"DATABASE_URL_ORDERS"/)
+  assert.equal(
+    variablesOf(manifestsOf(market), 'cart')['DATABASE_URL_CART__B'],
+    'from cart-secrets',
+  )
+  const { A, B } = variablesOf(manifestsOf(shop, { environment: { A: '$(B)', B: 'no' } }), 'orders')
+  assert.deepEqual([A, B], ['$$(B)', 'no'])
+})
+
+test("the notes say that a dependency's variables must be listed", () => {
+  for (const generate of [generateCompose, generateKubernetes])
+    assert.match(generate(hotel, {}, '.').notes.join(), /lodging has the dependencies greeting/)
+})
+
+test('invalid settings are reported by name, without their values', () => {
+  for (const [settings, expected] of [
+    [[], /the file must be an object/],
+    [{ replica: 2 }, /replica is unknown \(valid: replicas,/],
+    [{ services: { stock: {} } }, /services.stock is unknown \(valid: stockLevels, orders\)/],
+    [{ replicas: 0, database: { cidrs: ['10.0.0.1'] } }, /replicas must be.*cidrs\[0\] must be/],
+    [{ extraEgress: [{ namespace: 'mail' }] }, /extraEgress\[0\].port is required/],
+    [{ environment: { MAIL_KEY: 'hunter2' } }, /MAIL_KEY looks like a secret/],
+    [{ environment: { HOLDFAST_OAUTH_CLIENT_SECRET_A: 'hunter2' } }, /looks like a secret/],
+    [{ environment: { MAIL: 'smtp://a:hunter2@b' } }, /MAIL looks like a secret/],
+    [{ environment: { HOLDFAST_ALLOW_PLAINTEXT: 'true' } }, /remove HOLDFAST_ALLOW_PLAINTEXT/],
+    [{ secrets: ['HOLDFAST_NATS_URL_ORDERS'] }, /remove HOLDFAST_NATS_URL_ORDERS/],
+    [{ environment: { HOLDFAST_SHUTDOWN_DELAY_MS: '5s' } }, /must be an integer/],
+  ] as const) {
+    assert.throws(
+      () => manifestsOf(shop, settings),
+      ({ message }: Error) => expected.test(message) && !message.includes('hunter2'),
+    )
+  }
+  assert.throws(() => manifestsOf(system('my shop', { services: [] })), /DNS label/)
+})
+
+test('the Dockerfile copies vendored tarballs, and a project that it cannot install is rejected', () => {
+  const files = new Map<string, string>()
+  const generate = (packages?: object): string | undefined => {
+    if (packages) files.set('package-lock.json', JSON.stringify({ packages }))
+    return generateDockerfile((path) => files.get(path), 'main.ts').files['Dockerfile']
+  }
+  assert.throws(generate, /the entry point main.ts does not exist/)
+  files.set('main.ts', '')
+  assert.throws(generate, /package-lock.json is missing/)
+  const text = generate({
+    a: { resolved: 'file:vendor/a.tgz' },
+    b: { resolved: 'file:vendor/b.tgz', dev: true },
+  })
+  assert.deepEqual(text?.match(/^COPY \[.*/gm), ['COPY ["vendor/a.tgz","vendor/a.tgz"]'])
+  assert.match(text ?? '', /--omit=dev --omit=optional$/m)
+  assert.match(generate({ native: { optional: true, os: ['linux'] } }) ?? '', /--omit=dev$/m)
+  assert.throws(() => generate({ a: { resolved: 'file:../a.tgz' } }), /outside the project/)
+  assert.throws(() => generate({ a: { resolved: 'packages/a', link: true } }), /linked folder/)
+  assert.throws(
+    () => generate({ 'node_modules/holdfast': { dev: true } }),
+    /development dependency/,
+  )
+})
+
+function ignoreFileAfter(existing?: string): string {
+  const read = (path: string): string | undefined => (path === '.dockerignore' ? existing : '{}')
+  return generateDockerfile(read, 'main.ts').files['.dockerignore'] ?? ''
+}
+
+test(".dockerignore excludes files that usually hold secrets, and keeps the user's patterns", () => {
+  const fresh = ignoreFileAfter()
+  const isCopied = (path: string): boolean =>
+    !fresh.split('\n').some((pattern) => matchesGlob(path, pattern))
+  const paths = ['.envrc', 'a/.env-prod', 'orders.env', 'compose.override.yaml', 'a.p12', 'main.ts']
+  assert.deepEqual(paths.filter(isCopied), ['main.ts'])
+  const extended = `${fresh}secrets/\n!ca.pem\n`
+  assert.equal(ignoreFileAfter(fresh), fresh)
+  assert.equal(ignoreFileAfter(extended), extended)
+  assert.equal(ignoreFileAfter('secrets/\r\n!ca.pem\r\n'), extended)
+  assert.equal(ignoreFileAfter(`secrets/\n${fresh}!ca.pem\n`), extended)
+})
+
+test('the command overwrites nothing without --force, and --check writes nothing', async () => {
+  using output = mkdtempDisposableSync(join(tmpdir(), 'holdfast-export-'))
+  const run = (...flags: string[]) =>
+    runCli(['export', 'kubernetes', 'test/dev/deploy/project', '--output', output.path, ...flags])
+  const edited = join(output.path, '4-services.yaml')
+  writeFileSync(edited, 'edited')
+  const [refused, checked] = await Promise.all([run(), run('--check')])
+  assert.deepEqual([refused.code, checked.code], [2, 1])
+  assert.match(refused.errors, /4-services.yaml[^]*--force/)
+  assert.match(checked.out, /1-namespace.yaml is missing[^]*4-services.yaml is out of date/)
+  assert.deepEqual(
+    [readdirSync(output.path), readFileSync(edited, 'utf8')],
+    [['4-services.yaml'], 'edited'],
+  )
+  assert.match((await run('--force')).out, /The Secret orders-secrets needs DATABASE_URL_ORDERS/)
+  const [same, otherImage] = await Promise.all([
+    run('--check'),
+    run('--check', '--image', 'shop:2'),
+  ])
+  assert.deepEqual([same.code, otherImage.code], [0, 1])
+})

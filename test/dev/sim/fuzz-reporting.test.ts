@@ -1,0 +1,78 @@
+/**
+ * Tests that `holdfast sim` reports the violations that it found even if the fuzzing run itself
+ * fails. The scenario always fails, each worker dies in its second batch of seeds, and the results
+ * directory may be unwritable.
+ */
+import assert from 'node:assert/strict'
+import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { withoutHeartbeat } from '../../support/heartbeat.ts'
+
+const CRASHING_SCENARIO = `
+  let runs = 0
+  // Captured before the simulation starts. Inside it, process.kill ends only a simulated process.
+  const { pid } = process
+  const kill = process.kill.bind(process)
+  export const scenario = {
+    programs: {},
+    workload: async () => {
+      runs += 1
+      if (process.connected && runs > 5) kill(pid, 'SIGKILL')
+      throw new Error('the till is empty')
+    },
+  }`
+
+suite('reporting violations when the fuzzing run fails', () => {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-hunted-')))
+  const sim = (...options: readonly string[]): SpawnSyncReturns<string> => {
+    const main = new URL('../../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
+    const flags = ['--conditions=holdfast-src', main, 'sim', 'crashing.sim.ts', ...options]
+    const env = { ...process.env, NO_COLOR: '1' }
+    return spawnSync(process.execPath, flags, { cwd: root, encoding: 'utf8', env })
+  }
+
+  before(() => {
+    writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
+    writeFileSync(join(root, 'crashing.sim.ts'), CRASHING_SCENARIO)
+  })
+
+  after(() => rmSync(root, { recursive: true }))
+
+  test('K1: a violation is reported with its repro token even if the results cannot be saved', () => {
+    writeFileSync(join(root, '.holdfast'), 'not a directory')
+
+    const { status, stdout, stderr } = sim('--seeds', '1')
+
+    rmSync(join(root, '.holdfast'))
+    assert.equal(status, 1, stderr)
+    assert.match(stdout, /the till is empty/)
+    assert.match(stdout, /replay {3}holdfast replay hf1\.1\.\S+ crashing\.sim\.ts/)
+    assert.match(
+      withoutHeartbeat(stderr),
+      /^Shrinking seed 1, .*: holdfast replay 1 crashing\.sim\.ts\n! could not save the results in \.holdfast\/sim: .*\n$/,
+    )
+  })
+
+  test('R3: seeds that finished before a worker died are reported, including a seed from the corpus', () => {
+    mkdirSync(join(root, '.holdfast/sim'), { recursive: true })
+    writeFileSync(join(root, 'seeds.txt'), 'crashing, 40, -, it was empty\n')
+
+    const { status, stdout, stderr } = sim('--seeds', '40', '--workers', '2')
+
+    assert.equal(status, 1, stderr)
+    assert.match(stdout, /\d seeds \(40, \d/)
+    assert.match(stdout, /^also ran {2}1 saved regression seed \(40\)$/m)
+    assert.match(stderr, /a simulation worker failed: it exited with SIGKILL/)
+  })
+
+  test('--mode is rejected together with options that would ignore it', () => {
+    for (const other of ['--duration', '--check-determinism'])
+      assert.match(
+        sim(other, '1', '--mode', 'exhaustive-crash').stderr,
+        /--mode .* cannot be used with/,
+      )
+  })
+})

@@ -1,0 +1,136 @@
+/**
+ * Tests that `holdfast sim init` writes scenarios that run.
+ */
+import assert from 'node:assert/strict'
+import { readFile, symlink } from 'node:fs/promises'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { findEntry } from '../../../packages/dev/src/cli/sim/init/find-entry.ts'
+import { findSchema } from '../../../packages/dev/src/cli/sim/init/find-schema.ts'
+import { ProjectFiles } from '../../../packages/dev/src/cli/sim/init/project-files.ts'
+import { loadTarget } from '../../../packages/dev/src/cli/sim/load-target.ts'
+import { type Project, project } from '../../support/sim-project.ts'
+
+const folderOf = (files: Project): string => fileURLToPath(files.url('.'))
+
+async function runScenario(files: Project): Promise<SimulationResult> {
+  const { system, scenario } = await loadTarget(folderOf(files))
+  return simulate(system, { ...scenario, seeds: 1, faults: [] })
+}
+
+test('the scenario of a project with Knex migrations runs, has no secrets, and is not overwritten', async (t) => {
+  const files = await project(t, {
+    'package.json':
+      '{"name":"@acme/Shop_API","type":"commonjs","scripts":{"start":"node -r dotenv/config src/server"}}',
+    '.env':
+      'JWT_SECRET=do-not-copy\nSMTP_HOST=do-not-copy\nCREDIT_URL=https://me:do-not-copy@api.credits.example/v1\nSELF_URL=http://localhost:3000',
+    'knexfile.js': "module.exports = { client: 'pg', connection: process.env.DATABASE_URL }",
+    'migrations/1_items.js':
+      "exports.up = (knex) => knex.schema.createTable('items', (t) => t.increments())\nexports.down = () => {}",
+    'src/server.js': `const knex = require('knex')(require('../knexfile'))
+if (!process.env.JWT_SECRET || !process.env.DATABASE_URL) throw new Error('not configured')
+require('net').connect(587, process.env.SMTP_HOST).on('error', () => {})
+require('express')().get('/', async (_, response) => response.json(await knex('items'))).listen(process.env.PORT)`,
+  })
+  await symlink(new URL('../../../node_modules', import.meta.url), files.url('node_modules'))
+
+  const first = await files.holdfast('sim', 'init')
+  const text = await readFile(files.url('shop-api.sim.mjs'), 'utf8')
+  const second = await files.holdfast('sim', 'init', 'src/server.js')
+  const { violations, outcomes } = await runScenario(files)
+
+  assert.equal(first.code, 0, first.output)
+  assert.match(text, /GET \/ \(src\/server\.js\)/)
+  assert.match(text, /\/\/ hosts: \{ 'api\.credits\.example': null \},/)
+  assert.doesNotMatch(text + first.output, /do-not-copy/)
+  assert.match(second.output, /already has a scenario, shop-api\.sim\.mjs/)
+  assert.deepEqual([violations, outcomes], [[], { 'shop-api GET /': { 200: 20 } }])
+})
+
+test('the scenario of a Holdfast project calls its first operation', async (t) => {
+  const source = new URL('counter/system.ts', import.meta.url)
+  const files = await project(t, { 'system.ts': `export * from '${source.href}'` })
+
+  await files.holdfast('sim', 'init')
+  const { violations, outcomes } = await runScenario(files)
+
+  assert.deepEqual([violations, outcomes], [[], { 'counter.count': { 200: 20 } }])
+})
+
+for (const [scripts, entry] of [
+  [{ start: 'npm run build && node dist/http.js', build: 'tsc' }, 'src/http.ts'],
+  [{ dev: 'cross-env A=1 tsx watch --env-file=.env src/http.ts | pino-pretty' }, 'src/http.ts'],
+  [
+    { dev: "nodemon --watch 'src/**' --exec ts-node -r tsconfig-paths/register src/http.ts" },
+    'src/http.ts',
+  ],
+  [{ start: 'cd src && node http' }, 'src/http.ts'],
+  [{ start: 'nest start' }, 'src/main.ts'],
+  [{ dev: 'node tasks.js dev' }, 'src/main.ts'],
+  [{ dev: 'nodemon -L src/http.ts --watch "src/**/*.ts" -e ts' }, 'src/http.ts'],
+] as const) {
+  test(`the entry of ${JSON.stringify(scripts)} is ${entry}`, async (t) => {
+    const files = await project(t, {
+      'package.json': JSON.stringify({ scripts }),
+      'src/http.ts': '',
+      'src/main.ts': '',
+      'tasks.js': "require('child_process').spawn('nodemon')",
+    })
+
+    const command = findEntry(new ProjectFiles(folderOf(files)))
+
+    assert.deepEqual([command.entry, command.args], [entry, []])
+  })
+}
+
+for (const [sources, schema] of [
+  [{ 'prisma/migrations/1_init/migration.sql': '' }, 'prisma/migrations'],
+  [{ 'drizzle/meta/_journal.json': '' }, 'drizzle'],
+  [
+    { 'drizzle/meta/_journal.json': '', 'app.ts': "migrate(db, { migrationsFolder: 'drizzle' })" },
+    undefined,
+  ],
+  [{ 'db/seed.sql': '', 'db/schema.sql': 'create table a ()' }, 'db/schema.sql'],
+  [{ 'init.sql': 'insert into a values (1)', 'z.sql': 'CREATE TABLE a (n int)' }, 'z.sql'],
+] as const) {
+  test(`the schema of a project with ${Object.keys(sources).join(' and ')} is ${schema}`, async (t) => {
+    assert.equal(findSchema(new ProjectFiles(folderOf(await project(t, sources)))).schema, schema)
+  })
+}
+
+test("MikroORM's migrations are run by its command-line tool", async (t) => {
+  const files = await project(t, {
+    'migrations/Migration1.ts': '',
+    'node_modules/@mikro-orm/cli/package.json': '{"bin":{"mikro-orm":"./cli.js"}}',
+  })
+
+  const { setup } = findSchema(new ProjectFiles(folderOf(files)))
+
+  assert.deepEqual(setup, [{ entry: 'node_modules/@mikro-orm/cli/cli.js', args: ['migration:up'] }])
+})
+
+test('a file that creates tables is a setup script, unless the program imports it', async (t) => {
+  const files = await project(t, {
+    'a.js': 'sql`create table cache ()`',
+    'b.js': 'sql`create table items ()`',
+    'server.js': "import './a.js'",
+  })
+
+  const { setup } = findSchema(new ProjectFiles(folderOf(files)))
+
+  assert.deepEqual(setup, [{ entry: 'b.js', args: [] }])
+})
+
+test("only the files in Drizzle's journal are applied", async (t) => {
+  const files = await project(t, {
+    'drizzle/meta/_journal.json': '{"entries":[{"tag":"0_a"}]}',
+    'drizzle/0_a.sql': 'create table items ()',
+    'drizzle/0_abandoned.sql': 'create table items ()',
+    'index.js': 'export const fetch = () => new Response()',
+  })
+
+  await files.holdfast('sim', 'init')
+
+  assert.deepEqual((await runScenario(files)).violations, [])
+})

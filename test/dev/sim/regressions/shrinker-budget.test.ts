@@ -1,0 +1,48 @@
+/**
+ * Faults are called "needed" only if the shrinker has shown that they are.
+ */
+import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { test, type TestContext } from 'node:test'
+import { type Project, project } from '../../../support/sim-project.ts'
+
+/** A scenario that fails once `failures` requests have been refused. Each run has at least `events` events. */
+async function failingAfter(t: TestContext, failures: number, events: number): Promise<Project> {
+  return project(t, {
+    'app.js': 'export const fetch = () => new Response()',
+    'app.sim.js': `let failed
+export const scenario = {
+  programs: { app: { entry: new URL('app.js', import.meta.url) } },
+  faults: ['connection-refused'],
+  workload: async (w) => {
+    failed = 0
+    for (let n = 0; n < 200; n += 1) await w.request('app', { path: '/' }).catch(() => (failed += 1))
+    for (let n = 0; n < ${events}; n += 1) await w.sleep('1ms')
+  },
+  finally: { 'few requests fail': () => failed < ${failures} },
+}`,
+  })
+}
+
+const SIM = ['sim', 'app.sim.js', '--seeds', '6', '--workers', '1']
+
+test('a search that ran out of budget says so in the text, the JSON and the HTML', async (t) => {
+  const files = await failingAfter(t, 6, 20_000)
+
+  const [text, json] = await Promise.all([files.holdfast(...SIM), files.holdfast(...SIM, '--json')])
+  const { failureReport } = JSON.parse(json.output)
+  const html = await readFile(files.url(failureReport.file), 'utf8')
+
+  assert.equal(failureReport.isMinimal, false)
+  assert.match(text.output, /FAIL.*reproduces with \d+ of \d+ faults, not fully shrunk/)
+  for (const report of [text.output, json.output, html]) {
+    assert.match(report, /ran out of budget, so fewer faults may be enough/)
+    assert.doesNotMatch(report, /faults needed|The failure needs/)
+  }
+})
+
+test('a search that finished says how many faults are needed', async (t) => {
+  const { output } = await (await failingAfter(t, 2, 0)).holdfast(...SIM)
+
+  assert.match(output, /FAIL.* 2 of \d+ faults needed/)
+})

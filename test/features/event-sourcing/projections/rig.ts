@@ -1,0 +1,158 @@
+/**
+ * Runs releases of the `ledger` service side by side on one PostgreSQL database.
+ */
+import assert from 'node:assert/strict'
+import type { Principal, SqlExecutor, System, TransactionContext } from 'holdfast'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import type { ServiceContext } from '../../../../packages/holdfast/src/execution/context/index.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/index.ts'
+import { executeTransaction } from '../../../../packages/holdfast/src/execution/index.ts'
+import {
+  createServiceHost,
+  type ServiceHost,
+  serviceContextOf,
+} from '../../../../packages/holdfast/src/host/host.ts'
+import { readMigrations } from '../../../../packages/holdfast/src/host/index.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import { listProjections } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+import { newTrace, runInContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../../../packages/holdfast/src/base/world/index.ts'
+import { postgres } from '../../../support/databases.ts'
+import { eventually } from '../../../support/releases.ts'
+import { account, type ledger, selectDifferences } from './ledger/system.ts'
+
+type Context = TransactionContext<typeof ledger, SqlExecutor>
+
+const timing = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+const unused = () => Promise.reject(new Error('these hosts have no network'))
+
+/** Appends one payment. */
+export async function pay({ streams }: Context, id: string, cents = 1): Promise<void> {
+  const data = { id, cents, owner: 'Ada Lovelace' }
+  await streams.append(account, id, { type: 'paid', data }, { expectedVersion: 'any' })
+}
+
+/** One running instance. */
+export class Instance {
+  readonly host: ServiceHost
+  readonly context: ServiceContext
+
+  constructor(host: ServiceHost) {
+    this.host = host
+    this.context = serviceContextOf(host)
+  }
+
+  /** Runs `work` like a handler. */
+  run<T>(work: (context: Context) => Promise<T>, principal?: Principal): Promise<T> {
+    const operation = { trace: newTrace(nodeRandom), deadline: undefined, operation: 'ledger.pay' }
+    return runInContext({ ...operation, principal }, () =>
+      executeTransaction(this.context, 120_000, (_tx, context) => work(context as never)),
+    )
+  }
+
+  pay(id: string, cents = 1): Promise<void> {
+    return this.run((context) => pay(context, id, cents))
+  }
+
+  /** Calls the query `total` through the server. */
+  async total(
+    id: string,
+  ): Promise<{ status: number; version: number; cents: number; text: string }> {
+    const { status, body } = await this.host.handle({
+      method: 'POST',
+      path: '/ledger/total',
+      headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '60000' },
+      readBody: () => Buffer.from(JSON.stringify({ id })),
+      signal: new AbortController().signal,
+    })
+    const text = Buffer.from(body).toString()
+    return { ...JSON.parse(text), status, text }
+  }
+
+  async status(version: number) {
+    const all = await listProjections(this.context.service, this.context.database)
+    const found = all.find((each) => each.version === version)
+    assert.ok(found)
+    return found
+  }
+
+  /** Waits until a version is live and has applied everything. */
+  async caughtUp(version: number): Promise<void> {
+    await eventually(async () => {
+      const { status, pending } = await this.status(version)
+      return status === 'live' && pending === 0
+    })
+  }
+}
+
+/** A database and its instances. */
+export class Rig implements AsyncDisposable {
+  readonly url: string
+  readonly database: Database
+  /** The errors that the instances have reported. */
+  readonly errors: unknown[] = []
+  readonly #hosts: ServiceHost[] = []
+
+  constructor(url: string) {
+    this.url = url
+    this.database = openDatabase(connectPostgres({ url }), timing)
+  }
+
+  static async create(): Promise<Rig> {
+    await using fresh = await postgres.fresh()
+    return new Rig(fresh.url ?? '')
+  }
+
+  async start(system: System): Promise<Instance> {
+    const [service] = system.services
+    assert.ok(service)
+    const host = createServiceHost({
+      service,
+      system,
+      world: { ...timing, network: { send: unused, listen: unused } },
+      connections: connectPostgres({ url: this.url }),
+      migrations: await readMigrations(service),
+      resolve: (target) => `http://${target}`,
+      access: 'audit',
+      onTelemetry: (event) => event.type === 'error' && this.errors.push(event.error),
+    })
+    this.#hosts.push(host)
+    await host.start()
+    return new Instance(host)
+  }
+
+  async rows(text: string): Promise<readonly Record<string, unknown>[]> {
+    return (await this.database.query(text, [], { timeoutMs: 60_000 })).rows
+  }
+
+  /** Asserts that a version has applied each stored event once and in order. */
+  async assertExact(version: number): Promise<void> {
+    assert.deepEqual(await this.rows(selectDifferences(version)), [])
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#hosts.map((host) => host.drain()))
+    await this.database.close()
+  }
+}
+
+/** Appends a payment in a transaction that stays open until the returned function is called. */
+export async function holdOpen(instance: Instance, id: string): Promise<() => Promise<void>> {
+  const [stored, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const committed = instance.run(async (context) => {
+    await pay(context, id, 500)
+    // A read sends the event, which takes its place in the sequence.
+    await context.streams.read(account, id)
+    stored.resolve()
+    await finish.promise
+  })
+  await Promise.race([stored.promise, committed])
+  return async () => {
+    finish.resolve()
+    await committed
+  }
+}

@@ -1,0 +1,80 @@
+/** Tests that a follower applies each event of the history and each later one once, in order. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { engines } from '../../../support/databases.ts'
+import { account, bank, createFollower, deposit, open } from './accounts.ts'
+import { StreamRig } from './rig.ts'
+
+const append = (rig: StreamRig, id: string, length: number, sender = {}) =>
+  rig.run(
+    ({ streams }) =>
+      streams.append(
+        account,
+        id,
+        Array.from({ length }, () => deposit(id)),
+        { expectedVersion: 'any' },
+      ),
+    sender,
+  )
+
+async function assertSeenOnce(rig: StreamRig, filter = 'true'): Promise<void> {
+  await rig.settle()
+  assert.deepEqual(
+    await rig.column(
+      'reports',
+      `select concat(tenant, account, version, payload) from seen order by tenant collate "C", account collate "C", place`,
+    ),
+    await rig.column(
+      'bank',
+      `select concat(tenant, stream_id, version, payload) from hf.stream_event where ${filter} order by tenant, stream_id, version`,
+    ),
+  )
+}
+
+for (const engine of engines) {
+  test(`${engine.name}: a follower that is deployed first waits for the owner, and takes over under load`, async () => {
+    await using rig = await StreamRig.open(engine, { hasTenancy: true })
+    const senders = [{ tenant: 'acme' }, { tenant: `ü:${'𠮷'.repeat(253)}` }]
+    for (const sender of senders) for (const id of ['a', 'b']) await append(rig, id, 210, sender)
+    const release = { hasTenancy: true, follower: createFollower() }
+
+    await rig.deploy('reports', release)
+    await rig.waitFor('reports', `select last_error = 'HF_STREAM_NOT_SUBSCRIBED' from hf.follower`)
+    assert.deepEqual(await rig.column('reports', 'select 1 from seen'), [])
+    await rig.deploy('bank', release)
+    for (let round = 0; round < 10; round += 1) {
+      const load = senders.flatMap((sender) =>
+        ['a', 'b', `new${round}`].map((id) => append(rig, id, 2, sender)),
+      )
+      await Promise.all([...load, round === 3 ? rig.deploy('reports', release) : undefined])
+    }
+
+    await assertSeenOnce(rig)
+    const [progress] = (await rig.host('reports').inspect()).database?.followers ?? []
+    assert.deepEqual([progress?.isComplete, progress?.lastError], [true, null])
+  })
+
+  test(`${engine.name}: lost messages are read from the owner at the next event or the next scan`, async () => {
+    const options = { events: [bank.deposited] }
+    const release = { follower: createFollower(options) }
+    await using rig = await StreamRig.open(engine, release)
+    await rig.deploy('reports', release)
+    await rig.settle()
+    rig.isLosingEvents = true
+    const large = [1, 2, 3].map(() => open('a', 'x'.repeat(900_000)))
+    await rig.run(({ streams }) => streams.append(account, 'a', large, { expectedVersion: 0 }))
+    await append(rig, 'a', 250)
+    await append(rig, 'b', 2)
+    await rig.settle()
+    rig.isLosingEvents = false
+
+    await append(rig, 'a', 1)
+    await assertSeenOnce(rig, `type = 'deposited' and stream_id = 'a'`)
+    await rig.deploy('reports', { follower: createFollower({ ...options, scan: 2 }) })
+    await rig.waitFor('reports', 'select scan = 2 from hf.follower')
+    await assertSeenOnce(rig, `type = 'deposited'`)
+    await assert.rejects(rig.send('history', { types: ['opened'] }, { caller: 'reports' }), {
+      code: 'HF_STREAM_NOT_SUBSCRIBED',
+    })
+  })
+}

@@ -1,0 +1,61 @@
+/** Tests what the event sourcing guide tells operators: erasing a person, and looking at a stream. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
+import { test } from 'node:test'
+import { Parameters } from '../../../../packages/holdfast/src/host/admin/parameters.ts'
+import * as methods from '../../../../packages/holdfast/src/host/admin/stream-methods.ts'
+import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
+import { postgres } from '../../../support/databases.ts'
+import { open, account } from './accounts.ts'
+import { StreamRig } from './rig.ts'
+
+const guide = readFileSync('docs/event-sourcing.md', 'utf8')
+
+/** Imports the guide's code, with this folder's stream and batches of two. */
+async function importRecipe() {
+  const source = (/\/\/ file: customers\.ts\n([^]*?)```/.exec(guide)?.[1] ?? assert.fail())
+    .replace('./account.ts', import.meta.resolve('./accounts.ts'))
+    .replace('BATCH_SIZE = 100', 'BATCH_SIZE = 2')
+  return import(`data:text/javascript,${encodeURIComponent(stripTypeScriptTypes(source))}`)
+}
+
+test("the guide's erasure reaches every stream of one person, and no other", async () => {
+  const { linkAccount, forgetCustomer } = await importRecipe()
+  await using rig = await StreamRig.open(postgres)
+  for (const table of guide.match(/^create table customer.*/gm) ?? [])
+    await rig.column('bank', table)
+  const create = (name: string, id: string) =>
+    rig.run(async ({ tx, streams }) => {
+      if (!(await linkAccount(tx, name, id))) return false
+      await streams.append(account, id, open(id, name), { expectedVersion: 0 })
+      return true
+    })
+  const forget = () => rig.run(({ tx, streams }) => forgetCustomer(tx, streams, 'ada'))
+  for (const id of ['a', 'b', 'c']) await create('ada', id)
+  await create('bob', 'd')
+
+  assert.equal(await forget(), false)
+  assert.equal(await create('ada', 'late'), false)
+  assert.equal(await forget(), true)
+
+  const names = `select payload ->> 'name' from hf.stream_event where version = 1 order by stream_id`
+  assert.deepEqual(await rig.column('bank', names), [null, null, null, 'bob'])
+})
+
+test('a read-only token receives no IDs, payloads or states', async () => {
+  await using rig = await StreamRig.open(postgres)
+  await rig.run(({ streams }) =>
+    streams.append(account, 'a', open('a', 'Ada'), { expectedVersion: 0 }),
+  )
+  const context = serviceContextOf(rig.host('bank')) ?? assert.fail()
+  const parameters = new Parameters({ stream: 'account', id: 'a' }, ['stream', 'id'])
+  const writer = { context, parameters, canReadPayloads: true }
+  const reader = { ...writer, canReadPayloads: false }
+
+  for (const handle of [methods.handleStreamEvents, methods.handleStreamState]) {
+    assert.match(JSON.stringify(await handle(writer)), /Ada/)
+    assert.doesNotMatch(JSON.stringify(await handle(reader)), /Ada/)
+  }
+  await assert.rejects(methods.handleListStreams(reader), { code: 'HF_USAGE' })
+})

@@ -1,0 +1,49 @@
+/**
+ * Three PostgreSQL servers with logical replication, which the tests of one process share.
+ */
+import {
+  connectPostgres,
+  ensureDatabase,
+} from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { afterAllFiles } from '../../../support/databases.ts'
+import { type PostgresServer, startPostgres } from '../../../support/postgres-server.ts'
+import { type ExtraTables, MoveRig, type RigDatabase } from './rig.ts'
+
+/** By default, a server starts a replication worker only every 5 seconds. */
+const COMMON = ['wal_level=logical', 'wal_retrieve_retry_interval=20ms', 'max_replication_slots=20']
+
+/** The servers print and read values differently. */
+const SETTINGS = [
+  ['timezone=Asia/Kathmandu', 'extra_float_digits=0', 'intervalstyle=sql_standard'],
+  ['timezone=America/St_Johns', 'datestyle=ISO,DMY'],
+  [],
+]
+
+let servers: Promise<PostgresServer[]> | undefined
+let databases = 0
+
+afterAllFiles(async () => Promise.all((await servers)?.map((server) => server.stop()) ?? []))
+
+/** Opens a pool that a rig can own. */
+export function connect(url: string): RigDatabase {
+  const pool = connectPostgres({ url, poolSize: 20 })
+  return {
+    url,
+    exclusive: false,
+    acquire: (waitMs) => pool.acquire(waitMs),
+    close: () => pool.close(),
+    [Symbol.asyncDispose]: () => pool.close(),
+  }
+}
+
+async function fresh(url = ''): Promise<RigDatabase> {
+  return connect(await ensureDatabase(url, `moves_${(databases += 1)}`))
+}
+
+/** Starts the wallets with each shard on a server of its own. */
+export async function openOnServers(shards: number, extra?: ExtraTables): Promise<MoveRig> {
+  servers ??= Promise.all(SETTINGS.map((own) => startPostgres([...COMMON, ...own])))
+  const urls = (await servers).map(({ url }) => url)
+  const pools = await Promise.all(urls.slice(0, shards).map(fresh))
+  return MoveRig.open(await fresh(urls.at(-1)), pools, extra)
+}

@@ -1,0 +1,104 @@
+/**
+ * Configuration, embedded shards and the commands for operators.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempDisposable, readdir } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, test } from 'node:test'
+import { outbox, serve } from 'holdfast/node'
+import { diagnose } from '../../../../packages/holdfast/src/cli/doctor/doctor.ts'
+import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
+import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index.ts'
+import { runCli } from '../../../support/command-line.ts'
+import { carts as contract, cartsEdge as carts, shop } from './carts/system.ts'
+import { customerIn, Rig } from './rig.ts'
+
+const FOLDER = 'test/features/sharding/routing/carts'
+
+const owners = async (given: Record<string, string>) =>
+  (await diagnose(shop, given)).find(({ check }) => check === 'shard-owners')
+
+describe('operating a sharded service', () => {
+  test('migrate, doctor, sagas and dead-letters cover every shard, and ignore old copies', async () => {
+    await using rig = await Rig.create()
+    const environment = { DATABASE_URL_CARTS: rig.url('a'), DATABASE_URL_CARTS__B: rig.url('b') }
+    const run = async (...args: string[]) =>
+      JSON.parse((await runCli([...args, FOLDER, '--json'], environment)).out)
+
+    assert.deepEqual(
+      (await run('migrate')).services.map(({ shard }: { shard: string }) => shard),
+      ['a', 'b'],
+    )
+    assert.equal((await owners(environment))?.detail, 'each bucket has one owner: a 4, b 4')
+    assert.equal(
+      (await owners({ DATABASE_URL_CARTS: rig.url('b'), DATABASE_URL_CARTS__B: rig.url('a') }))
+        ?.status,
+      'fail',
+    )
+
+    const customer = customerIn(0)
+    const instance = await rig.start()
+    await instance.call(carts.checkout, { customer, note: 'order' })
+    await instance.call(carts.announce, { customer, note: 'dead', delayMs: 3_600_000 })
+    await rig.waitForNotes('a', customer, ['reserved'])
+    await instance.drain()
+    await rig
+      .database('a')
+      .query(`update hf.outbox set due_at = 'infinity', last_error = 'HF_HANDLER_FAILED: x'`)
+    await rig.move(0, 'a', 'b')
+
+    assert.equal((await run('sagas', 'cancel', 'checkout', 'order')).result, 'canceled')
+    assert.deepEqual(
+      (await run('dead-letters', 'redrive', '--yes')).services.map(
+        ({ redriven }: { redriven: number }) => redriven,
+      ),
+      [0, 1],
+    )
+    await rig.start()
+    await rig.waitForNotes('b', customer, ['dead', 'released', 'reserved'])
+  })
+
+  test('without URLs, each shard is an embedded database', async () => {
+    await using directory = await mkdtempDisposable(join(tmpdir(), 'holdfast-shards-'))
+    const running = await serve(shop, { environment: { PORT: '0', HOLDFAST_DIR: directory.path } })
+    try {
+      const gauges = readGauges(shop, await running.inspect()).filter(
+        ({ metric }) => metric === 'shardUp',
+      )
+      assert.deepEqual(
+        gauges.map(({ labels }) => labels['shard']),
+        ['a', 'b'],
+      )
+      const folders = await readdir(join(directory.path, 'db'))
+      assert.ok(folders.includes('carts') && folders.includes('carts__b'))
+    } finally {
+      await running.drain()
+    }
+  })
+
+  test('an incomplete or misspelled configuration is refused', () => {
+    const url = 'postgres://db/carts'
+    assert.throws(
+      () => readConfig({ DATABASE_URL_CARTS: url }, shop),
+      /DATABASE_URL_CARTS__B must be set/,
+    )
+    assert.throws(
+      () => readConfig({ DATABASE_URL_CARTS__B: url }, shop),
+      /DATABASE_URL_CARTS must be set/,
+    )
+    assert.throws(
+      () => readConfig({ DATABASE_URL: url, DATABASE_URL_CARTS__C: url }, shop),
+      /names none of/,
+    )
+    assert.throws(() => readConfig({ HOLDFAST_SHARDS_CARTS: 'a,a' }, shop), /same name/)
+    assert.throws(
+      () => readConfig({ DATABASE_REPLICA_URL_CARTS: url }, shop),
+      /only from its primaries/,
+    )
+  })
+
+  test('a transaction outside a handler cannot emit events, because it has no fence', () => {
+    assert.throws(() => outbox(contract, shop), /is sharded/)
+  })
+})
