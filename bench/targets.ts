@@ -1,7 +1,7 @@
 /** The performance targets. None is an absolute time, because that would depend on the machine. */
 import type { Target } from './method/page.ts'
 
-/** The targets, in the order in which `docs/performance.md` lists them. */
+/** The targets, in the order in which `docs/design/performance.md` lists them. */
 export const targets: readonly Target[] = [
   {
     description: 'CPU per HTTP call, relative to bare `node:http` with undici',

@@ -1,5 +1,5 @@
 /**
- * `npm run docs:console`: takes the README's screenshot of the console, `docs/console.webp`.
+ * `npm run docs:console`: takes the README's screenshot of the console, `docs/operate/console.webp`.
  *
  * With a folder as its argument, it instead saves every page there in both themes, for reviewing a change.
  */
@@ -55,7 +55,7 @@ try {
       quality: 88,
       clip,
     })
-    writeFileSync('docs/console.webp', data, 'base64')
+    writeFileSync('docs/operate/console.webp', data, 'base64')
   } else {
     mkdirSync(folder, { recursive: true })
     for (const [name, address] of Object.entries(await listViews(market))) {

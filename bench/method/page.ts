@@ -1,4 +1,4 @@
-/** Generates the table in `docs/performance.md` that compares the saved results with the targets. */
+/** Generates the table in `docs/design/performance.md` that compares the saved results with the targets. */
 import { formatSummary, ratio, type Reference } from './report.ts'
 import type { Run } from './rounds.ts'
 import { summarize, type Summary } from './statistics.ts'

@@ -21,7 +21,7 @@ export type Results = Readonly<Record<string, SavedRun>>
 const RESULTS_FILE = join(ROOT, 'bench', 'results.json')
 
 /** The page that presents the results. */
-export const PAGE_FILE = join(ROOT, 'docs', 'performance.md')
+export const PAGE_FILE = join(ROOT, 'docs', 'design', 'performance.md')
 
 /** Returns the saved runs. */
 export function readResults(): Results {
@@ -43,7 +43,7 @@ export function saveRun(name: string, run: Run): void {
   writePage()
 }
 
-/** Regenerates the table in `docs/performance.md` from the saved runs. */
+/** Regenerates the table in `docs/design/performance.md` from the saved runs. */
 export function writePage(): void {
   writeFileSync(PAGE_FILE, updatePage(readFileSync(PAGE_FILE, 'utf8'), targets, readResults()))
   execute('oxfmt', PAGE_FILE)

@@ -1,4 +1,4 @@
-/** The bank with the production entry point of `docs/deploy.md`. */
+/** The bank with the production entry point of `docs/operate/deploy.md`. */
 import { serve } from 'holdfast/node'
 import { banking } from '../../examples/bank/system.ts'
 

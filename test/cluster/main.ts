@@ -1,6 +1,6 @@
 /**
  * `npm run test:cluster`: runs `driver.ts` in new user, network, PID, mount and IPC namespaces. See
- * `docs/cluster-test.md`.
+ * `docs/design/cluster-test.md`.
  *
  * Invariants:
  *   N1. No traffic leaves the machine, because the new network namespace has no route to it.

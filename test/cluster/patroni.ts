@@ -89,7 +89,7 @@ function configuration(host: Host, etcd: readonly Host[], replication: Options['
     name: host.name,
     restapi: { listen: `${host.address}:8008`, connect_address: `${host.address}:8008` },
     // With etcd's v3 API, Patroni 3.0.2 renews the leader key without comparing its owner, so a primary that
-    // was paused can take it back and discard its successor's commits (docs/cluster-test.md).
+    // was paused can take it back and discard its successor's commits (docs/design/cluster-test.md).
     etcd: { hosts: etcd.map(({ address }) => `${address}:2379`) },
     watchdog: { mode: 'off' },
     bootstrap: {

@@ -21,8 +21,8 @@ test('P1: the original text of every patch occurs exactly once in its file', () 
   }
 })
 
-test('docs/mutants.md lists each outbox and inbox mutant with the test that kills it', async () => {
-  const page = await readFile(new URL('../../docs/mutants.md', import.meta.url), 'utf8')
+test('docs/design/mutants.md lists each outbox and inbox mutant with the test that kills it', async () => {
+  const page = await readFile(new URL('../../docs/design/mutants.md', import.meta.url), 'utf8')
   const rows = page.matchAll(/^\| (M\d+: .+?) +\| `(.+?)` +\|$/gm)
 
   assert.deepEqual(

@@ -20,7 +20,7 @@ const FENCE = {
 const file = 'test/features/sharding/moves/held.test.ts'
 const ORDER = { file, test: 'O1, O3: the target opens after the seal, and the directory follows' }
 
-/** The mutants of moves, in the order of `docs/mutants.md`. */
+/** The mutants of moves, in the order of `docs/design/mutants.md`. */
 export const moveMutants: readonly Mutant[] = [
   {
     number: 'M29',

@@ -19,7 +19,7 @@ export interface Mutant {
   readonly killedBy: { readonly file: string; readonly test: string }
 }
 
-/** All mutants, in the order of `docs/mutants.md`. */
+/** All mutants, in the order of `docs/design/mutants.md`. */
 export const mutants: readonly Mutant[] = [
   {
     number: 'M1',

@@ -11,7 +11,7 @@ function patch(file: string, original: string, replacement: string): Patch {
 const RACES = 'test/features/sagas/races.test.ts'
 const PLANNER = 'test/features/sagas/planner.test.ts'
 
-/** The saga mutants, in the order of `docs/mutants.md`. */
+/** The saga mutants, in the order of `docs/design/mutants.md`. */
 export const sagaMutants: readonly Mutant[] = [
   {
     number: 'M24',

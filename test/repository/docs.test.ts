@@ -84,7 +84,9 @@ function deadLinks({ path, text }: Source): readonly string[] {
 
 test('file paths in the introductory pages exist', () => {
   const missing = pages
-    .filter(({ path }) => /^(README|ARCHITECTURE|CONTRIBUTING|docs\/(start|glossary))/.test(path))
+    .filter(({ path }) =>
+      /^(README|ARCHITECTURE|CONTRIBUTING|docs\/(start\/tutorial|reference\/glossary))/.test(path),
+    )
     .flatMap(({ path, text }) =>
       [...text.matchAll(/`((?:packages|src|test|docs|examples|tools)\/[\w/-]+\.(?:ts|md))`/g)]
         .map(([, named]) => named ?? '')
@@ -111,7 +113,7 @@ test('the configuration reference lists exactly the environment variables that a
   )
   const text = read(
     'packages/holdfast/src/adapters/{metrics,telemetry}/settings.ts',
-    'packages/holdfast/src/host/*config.ts',
+    'packages/holdfast/src/host/config/*config.ts',
     'packages/holdfast/src/adapters/serve.ts',
     'packages/holdfast/src/adapters/jwt/jwt.ts',
   )
@@ -126,7 +128,10 @@ test('the configuration reference lists exactly the environment variables that a
 })
 
 test('the simulation guide needs nothing from this repository', () => {
-  assert.doesNotMatch(page('docs/simulation.md'), /npm run |`(packages|test)\/|this repository/i)
+  assert.doesNotMatch(
+    page('docs/test/simulation.md'),
+    /npm run |`(packages|test)\/|this repository/i,
+  )
 })
 
 test('the README has at most 160 lines', () => {
@@ -206,7 +211,7 @@ test('each mutant names a test that exists', () => {
     'test/conformance/*-suite.ts',
     'bench/method/*.test.ts',
   ).map(({ text }) => text)
-  const named = page('docs/mutants.md')
+  const named = page('docs/design/mutants.md')
     .split('\n')
     .filter((line) => line.startsWith('| ') && line.includes('`'))
     .map((line) => /`([^`]+)` +\|$/.exec(line)?.[1] ?? line)

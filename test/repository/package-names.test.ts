@@ -31,7 +31,11 @@ test('no document, message or template fetches one of our names', () => {
     (text.match(FETCHES) ?? []).map((command) => `${path}: ${command}`),
   )
 
-  assert.deepEqual(found, [], 'Write `npx --no-install holdfast`, or refer to docs/install.md.')
+  assert.deepEqual(
+    found,
+    [],
+    'Write `npx --no-install holdfast`, or refer to docs/start/install.md.',
+  )
 })
 
 test('the check tells commands that fetch from those that do not', () => {

@@ -34,6 +34,6 @@ for (const [name, folder] of Object.entries(FOLDERS)) {
     ]
 
     assert.deepEqual(missing, [])
-    assert.ok([...links, ...pointers].includes('docs/start.md'))
+    assert.ok([...links, ...pointers].includes('docs/start/tutorial.md'))
   })
 }

@@ -23,9 +23,9 @@ hero:
   text: Backends that do not lose work or do it twice
   tagline: Write TypeScript handlers and SQL. Holdfast adds safe retries, reliable events and sagas on PostgreSQL, and tests your code against crashes and lost messages.
   actions:
-    - { theme: brand, text: Start the tutorial, link: /start }
-    - { theme: alt, text: Concepts, link: /concepts }
-    - { theme: alt, text: Is it right for you?, link: /comparison }
+    - { theme: brand, text: Start the tutorial, link: /start/tutorial }
+    - { theme: alt, text: Concepts, link: /start/concepts }
+    - { theme: alt, text: Is it right for you?, link: /start/comparison }
 ---
 
 `

@@ -29,7 +29,9 @@ const markdown: MarkdownOptions = {
 const search: DefaultTheme.LocalSearchOptions = {
   detailedView: true,
   _render: (text, env, md) =>
-    /^(adr\/0|source\/(?!examples\/\w+\/index)|reference\/api\.md|mutants)/.test(env.relativePath)
+    /^(adr\/0|source\/(?!examples\/\w+\/index)|reference\/api\.md|design\/mutants)/.test(
+      env.relativePath,
+    )
       ? ''
       : md.render(text, env),
   miniSearch: {
@@ -66,7 +68,7 @@ export const config = defineConfig({
   themeConfig: {
     logo: '/icon.svg',
     nav: [
-      { text: 'Guides', link: '/start', activeMatch: '^/[^/]+$' },
+      { text: 'Guides', link: '/start/tutorial', activeMatch: '^/(start|build|test|operate)/' },
       { text: 'Failures', link: '/failures/', activeMatch: '^/failures/' },
       { text: 'Reference', link: '/reference/api', activeMatch: '^/reference/' },
       { text: 'Examples', link: '/source/examples/market/', activeMatch: '^/source/examples/' },

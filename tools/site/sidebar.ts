@@ -8,56 +8,40 @@ import { sitePathOf } from './pages.ts'
 
 type Item = DefaultTheme.SidebarItem
 
-/** The pages in `docs/`, by section. Each is listed under its own title. */
+/** The guides, by section. Each is listed under its own title. */
 const GUIDES: Readonly<Record<string, readonly string[]>> = {
-  'Get started': ['install', 'start', 'concepts', 'comparison', 'limitations', 'glossary'],
-  Build: [
-    'services',
-    'http-api',
-    'call-edge',
-    'event-edge',
-    'sagas',
-    'compensation',
-    'schedules',
-    'leaders',
-    'dependencies',
-    'external-services',
-    'openapi-import',
-    'serialization',
-  ],
-  Test: [
-    'testing',
-    'stubs',
-    'simulation',
-    'simulate-existing',
-    'sim-compatibility',
-    'map',
-    'market',
-    'check',
-  ],
-  Secure: [
-    'authentication',
-    'multi-tenancy',
-    'public-port',
-    'mutual-tls',
-    'access-control',
-    'threat-model',
-  ],
-  'Add to an application': ['mounting', 'nestjs', 'adopt', 'adopt-events'],
-  'Model data': [
-    'migrations',
-    'consistency',
-    'event-sourcing',
-    'projections',
-    'reconciliation',
-    'version-vectors',
-  ],
-  Deploy: ['deploy', 'containers', 'kubernetes', 'postgres', 'quorum', 'nats', 'redis', 'doctor'],
-  Operate: ['runbooks', 'console', 'observability', 'metrics', 'slos', 'backup-and-restore'],
-  Scale: ['read-replicas', 'sharding', 'shard-rehearsal', 'shard-moves', 'hot-shards'],
-  'About the project': ['support', 'performance', 'cluster-test', 'mutants'],
+  'Get started': inFolder('start', 'install tutorial concepts market comparison limitations'),
+  Build: inFolder(
+    'build',
+    'services http-api call-edge event-edge sagas compensation schedules leaders dependencies external-services openapi-import serialization',
+  ),
+  Test: inFolder(
+    'test',
+    'testing stubs simulation simulate-existing sim-compatibility map check shard-rehearsal',
+  ),
+  'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
+  'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),
+  'Model data': inFolder(
+    'build',
+    'migrations consistency event-sourcing projections reconciliation version-vectors read-replicas sharding',
+  ),
+  Deploy: inFolder(
+    'operate',
+    'deploy containers kubernetes public-port mutual-tls postgres quorum nats redis doctor',
+  ),
+  Operate: inFolder(
+    'operate',
+    'runbooks console observability metrics slos backup-and-restore shard-moves hot-shards',
+  ),
 }
-const REFERENCES = ['api', 'cli', 'configuration', 'errors', 'findings', 'mux-protocol']
+const REFERENCES = inFolder(
+  'reference',
+  'api cli configuration errors findings mux-protocol glossary support',
+)
+
+function inFolder(folder: string, names: string): readonly string[] {
+  return names.split(' ').map((name) => `docs/${folder}/${name}.md`)
+}
 
 /** Returns the sidebar for each part of the site, by the start of its paths. */
 export function createSidebar(): Record<string, Item[]> {
@@ -69,13 +53,13 @@ export function createSidebar(): Record<string, Item[]> {
     { text: 'Decisions', items: ['docs/adr/README.md', ...list('docs/adr/0*.md')].map(page) },
   ]
   return {
-    '/': Object.entries(GUIDES).map(([text, names], index) => ({
+    '/': Object.entries(GUIDES).map(([text, files], index) => ({
       text,
       collapsed: index > 2,
-      items: names.map((name) => `docs/${name}.md`).map(page),
+      items: files.map(page),
     })),
     '/reference/': [
-      { text: 'Reference', items: REFERENCES.map((name) => page(`docs/reference/${name}.md`)) },
+      { text: 'Reference', items: REFERENCES.map(page) },
       {
         text: 'API',
         items: TOPICS.map(({ name, title }) => ({ text: title, link: `/reference/api/${name}` })),

@@ -1,5 +1,5 @@
 /**
- * `holdfast-dev/check`: checkers for recorded histories of operations. See `docs/check.md`.
+ * `holdfast-dev/check`: checkers for recorded histories of operations. See `docs/test/check.md`.
  */
 export {
   type Anomaly,

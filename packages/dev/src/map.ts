@@ -1,5 +1,5 @@
 /**
- * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/map.md`.
+ * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/test/map.md`.
  */
 export {
   checkThresholds,

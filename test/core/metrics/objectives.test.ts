@@ -167,7 +167,9 @@ test('the map warns about an objective that its dependencies cannot support', ()
 })
 
 test('the reference lists exactly the metrics that exist', () => {
-  const rows = readFileSync('docs/metrics.md', 'utf8').matchAll(/^\| `([a-z_]+)` +\| `([\w.]+)`/gm)
+  const rows = readFileSync('docs/operate/metrics.md', 'utf8').matchAll(
+    /^\| `([a-z_]+)` +\| `([\w.]+)`/gm,
+  )
 
   assert.deepEqual(
     [...rows].map(([, inPrometheus, name]) => `${inPrometheus} ${name}`).toSorted(),

@@ -28,7 +28,7 @@ const queries = read('docs/**/*.md')
   .flatMap(({ text }) => text.trim().split('\n'))
 
 test('every alert names the runbook that describes it', () => {
-  const sections = [...sectionsOf(readFileSync('docs/runbooks.md', 'utf8'))]
+  const sections = [...sectionsOf(readFileSync('docs/operate/runbooks.md', 'utf8'))]
   const alerts = [notebook, mirror]
     .flatMap((system): readonly { rules: Rule[] }[] => parse(generateAlertRules(system)).groups)
     .flatMap(({ rules }) => rules.filter(({ alert }) => alert !== undefined))
@@ -37,7 +37,10 @@ test('every alert names the runbook that describes it', () => {
   for (const { alert, annotations } of alerts) {
     const [title] = sections.find(([, text]) => text.includes(`\`${alert}\``)) ?? []
     const [anchor] = anchorsOf(`## ${title}`)
-    assert.equal(annotations?.runbook, `node_modules/holdfast-dev/docs/runbooks.md#${anchor}`)
+    assert.equal(
+      annotations?.runbook,
+      `node_modules/holdfast-dev/docs/operate/runbooks.md#${anchor}`,
+    )
   }
 })
 

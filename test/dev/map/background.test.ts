@@ -218,16 +218,16 @@ test('the diagrams show steps, awaited events, schedules and the protection of e
   assert.ok(renderMermaid(map).includes('30 2 #42; #42; #42;'))
 })
 
-test('the examples in docs/map.md match the actual output', () => {
-  const page = readFileSync('docs/map.md', 'utf8')
+test('the examples in docs/test/map.md match the actual output', () => {
+  const page = readFileSync('docs/test/map.md', 'utf8')
   const example = /```text\n(schedules\n.*?)```/s.exec(page)?.[1] ?? 'missing'
 
   for (const part of example.split('…\n'))
     assert.ok(renderText(map).join('\n').includes(part), part)
   assert.equal(
-    readFileSync('docs/saga.svg', 'utf8'),
+    readFileSync('docs/build/saga.svg', 'utf8'),
     renderSagaSvg(booking),
-    'Run `npm run holdfast -- map test/support/travel --saga booking --svg docs/saga.svg`.',
+    'Run `npm run holdfast -- map test/support/travel --saga booking --svg docs/build/saga.svg`.',
   )
 })
 

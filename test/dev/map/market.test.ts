@@ -98,8 +98,8 @@ test('docs/reference/findings.md has exactly one row for each finding code', () 
   assert.equal(sections.length, codes.length)
 })
 
-test('the map of the market in docs/map.md matches the actual output', () => {
-  const page = readFileSync('docs/map.md', 'utf8')
+test('the map of the market in docs/test/map.md matches the actual output', () => {
+  const page = readFileSync('docs/test/map.md', 'utf8')
   const text = renderText(map)
 
   const shown = /```text\n(market {2}[\s\S]*?)\n```/.exec(page)?.[1]?.split('\n') ?? []

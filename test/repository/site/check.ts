@@ -81,12 +81,12 @@ test("the API reference shows a function's options with their defaults", () => {
 })
 
 const FIRST_RESULTS = {
-  auth: '/authentication.html',
-  log: '/observability.html',
-  timeout: '/call-edge.html',
-  retry: '/call-edge.html',
-  cron: '/schedules.html',
-  PgBouncer: '/postgres.html',
+  auth: '/build/authentication.html',
+  log: '/operate/observability.html',
+  timeout: '/build/call-edge.html',
+  retry: '/build/call-edge.html',
+  cron: '/build/schedules.html',
+  PgBouncer: '/operate/postgres.html',
   HF_OUTBOX_FULL: '/reference/errors.html',
   CommandContext: '/reference/api/handlers.html',
 }

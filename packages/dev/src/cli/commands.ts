@@ -85,7 +85,7 @@ Environment:
   HOLDFAST_ADMIN_TOKEN       a read-write token that the instances accept
   HOLDFAST_ADMIN_READ_TOKEN  a read-only token
 
-Guide: node_modules/holdfast-dev/docs/console.md`
+Guide: node_modules/holdfast-dev/docs/operate/console.md`
 
 function addConsoleCommands(cli: Command): void {
   cli

@@ -20,7 +20,7 @@ const MEDIA_TYPES: Readonly<Record<string, string>> = {
 export async function readStaticFile(path: string): Promise<{ type: string; body: Uint8Array }> {
   const { folder, names } = await listFiles().catch(() => {
     const fix =
-      'Add the holdfast-console tarball as docs/install.md describes, or run `npm run build` in its repository.'
+      'Add the holdfast-console tarball as docs/start/install.md describes, or run `npm run build` in its repository.'
     throw new RequestError(404, `The pages of the console are missing. ${fix}`)
   })
   const wanted = path === '/' ? '/index.html' : path

@@ -1,6 +1,6 @@
 /**
  * Generates a Compose file that runs a system on one machine, with PostgreSQL and one container per
- * service (docs/containers.md).
+ * service (docs/operate/containers.md).
  */
 import { type System, toEnvName } from 'holdfast/internal'
 import { countConnections, POOL_SIZE_DEFAULT } from './connection-budget.ts'

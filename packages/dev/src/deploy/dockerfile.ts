@@ -67,7 +67,7 @@ export function generateDockerfile(
   if (read(entry) === undefined) {
     throw new HoldfastError('HF_USAGE', {
       detail: `the entry point ${entry} does not exist`,
-      fix: 'Create it as node_modules/holdfast-dev/docs/deploy.md shows, or set `entry` in holdfast.deploy.json.',
+      fix: 'Create it as node_modules/holdfast-dev/docs/operate/deploy.md shows, or set `entry` in holdfast.deploy.json.',
     })
   }
   const packages = parseLockFile(read('package-lock.json'))

@@ -1,6 +1,6 @@
 /**
  * Generates the Kubernetes manifests of a system, in four files that are applied in order
- * (docs/kubernetes.md).
+ * (docs/operate/kubernetes.md).
  */
 import { createHash } from 'node:crypto'
 import type { System } from 'holdfast/internal'

@@ -20,7 +20,7 @@ const REPORT_INTERVAL_MS = 60_000
 
 const UNVERIFIED = {
   detail: 'the connection does not prove who is calling',
-  fix: 'Serve `handle` with mutual TLS, as docs/mutual-tls.md describes, or mount `handlePublic`. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
+  fix: 'Serve `handle` with mutual TLS, as docs/operate/mutual-tls.md describes, or mount `handlePublic`. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
 }
 
 /**
@@ -31,7 +31,7 @@ const UNVERIFIED = {
  * or the caller is on loopback and `NODE_ENV` is not `production`. Both variables are read from
  * `environment`, and otherwise from `process.env`. Health checks are always served.
  *
- * The host traces and logs as `serve` does (docs/observability.md).
+ * The host traces and logs as `serve` does (docs/operate/observability.md).
  *
  * @throws HF_CONFIG_INVALID (effect none) if an `OTEL_*` or `HOLDFAST_LOG_*` variable is invalid.
  */

@@ -1,6 +1,6 @@
 /**
  * The `holdfast restored` command, which an operator runs after restoring a database
- * (docs/backup-and-restore.md).
+ * (docs/operate/backup-and-restore.md).
  */
 import { migrate, repairRestore, type RestoreStatus, restoreStatus } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'

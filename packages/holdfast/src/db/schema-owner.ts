@@ -34,7 +34,7 @@ interface Session {
 }
 
 const SHARING_FIX =
-  'Give each service its own database, or its own schema and role, as docs/postgres.md describes.'
+  'Give each service its own database, or its own schema and role, as docs/operate/postgres.md describes.'
 
 /**
  * Verifies that Holdfast's tables belong to `service`, and records that if they have no owner yet.
@@ -137,7 +137,7 @@ async function assertNotElsewhere(tx: Transaction, service: string): Promise<voi
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
-    fix: `Run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/backup-and-restore.md#roles-and-their-settings).`,
+    fix: `Run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#roles-and-their-settings).`,
   })
 }
 

@@ -38,7 +38,7 @@ export interface ServiceHost {
   readonly handle: WireHandler
   /**
    * Handles requests from untrusted clients: only declared routes, and no internal headers
-   * (`docs/public-port.md`).
+   * (`docs/operate/public-port.md`).
    */
   readonly handlePublic: WireHandler
   readonly health: Health

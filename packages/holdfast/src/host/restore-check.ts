@@ -18,7 +18,7 @@ export async function checkForRestore(context: ServiceContext): Promise<void> {
   if (!isRestored) return
   const error = new HoldfastError('HF_DB_RESTORED', {
     detail: 'the database was restored from a dump or moved to another cluster',
-    fix: 'The service continues. If the copy lacks recent commits, reconcile them as docs/backup-and-restore.md describes.',
+    fix: 'The service continues. If the copy lacks recent commits, reconcile them as docs/operate/backup-and-restore.md describes.',
   })
   context.onTelemetry({
     type: 'error',

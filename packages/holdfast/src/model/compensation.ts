@@ -1,5 +1,5 @@
 /**
- * Declares that one command of a contract undoes another (docs/compensation.md).
+ * Declares that one command of a contract undoes another (docs/build/compensation.md).
  *
  * Invariants:
  *   C3. A compensation names a command of the same contract that has an idempotency key and is not

@@ -5,7 +5,7 @@ import { type Duration, durationMs } from '../base/time/index.ts'
 import { HTTP_TOKEN } from './http-route.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 
-/** The settings of a system's public HTTP API. See `docs/http-api.md`. */
+/** The settings of a system's public HTTP API. See `docs/build/http-api.md`. */
 export interface HttpApiOptions {
   /**
    * A prefix for every public route, such as `'/api/v1'`. `/livez` and `/readyz` do not get it.

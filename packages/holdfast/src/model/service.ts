@@ -86,7 +86,7 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
   /** The comparisons between owners that this service runs, declared with `reconcile`. */
   readonly reconciliations?: readonly Reconciliation[]
   /**
-   * The service level objectives of commands and queries (`docs/slos.md`).
+   * The service level objectives of commands and queries (`docs/operate/slos.md`).
    *
    * @example
    * service(orders, database, {
@@ -100,7 +100,7 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
 /** Requires shard keys if the database is sharded. */
 export type ShardByOption<C extends Contract, IsSharded> = [IsSharded] extends [true]
   ? {
-      /** Chooses the bucket that each command and query runs on (docs/sharding.md). */
+      /** Chooses the bucket that each command and query runs on (docs/build/sharding.md). */
       readonly shardBy: ShardKeys<C>
       readonly subscriptions?: readonly SubscriptionNeedsShardBy[]
     }

@@ -97,7 +97,7 @@ export interface SubscriptionOptions {
    */
   readonly contentMode?: ContentMode
   /**
-   * The service level objective of the subscription (`docs/slos.md`). It requires end-to-end
+   * The service level objective of the subscription (`docs/operate/slos.md`). It requires end-to-end
    * acknowledgement, because lag is measured in the producer's outbox.
    *
    * @example
@@ -108,7 +108,7 @@ export interface SubscriptionOptions {
 
 /** The option that a subscription of a sharded service needs. */
 export interface SubscriptionShardKey<C, E, Key> {
-  /** Returns the shard key of an event (docs/sharding.md). */
+  /** Returns the shard key of an event (docs/build/sharding.md). */
   readonly shardBy?: EventShardKey<C, E, Key>
 }
 

@@ -32,7 +32,7 @@ const SOURCES = {
       (error) => console.log(error.code, error.message, error.fix))`,
 }
 
-/** Bundles as docs/migrations.md describes. The folder has no node_modules. */
+/** Bundles as docs/build/migrations.md describes. The folder has no node_modules. */
 async function bundle(t: TestContext): Promise<Project> {
   const files = await project(t, SOURCES)
   const { metafile, warnings } = await build({

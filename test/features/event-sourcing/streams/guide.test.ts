@@ -10,7 +10,7 @@ import { postgres } from '../../../support/databases.ts'
 import { open, account } from './accounts.ts'
 import { StreamRig } from './rig.ts'
 
-const guide = readFileSync('docs/event-sourcing.md', 'utf8')
+const guide = readFileSync('docs/build/event-sourcing.md', 'utf8')
 
 /** Imports the guide's code, with this folder's stream and batches of two. */
 async function importRecipe() {

@@ -168,7 +168,7 @@ export class RunningStubs {
 function throwMissingStub(name: string): never {
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the scenario has no stub for the external service '${name}'`,
-    fix: `Declare one with \`external(${name}, { stub: url })\`, or pass it as \`stubs: { ${name}: … }\` (docs/stubs.md).`,
+    fix: `Declare one with \`external(${name}, { stub: url })\`, or pass it as \`stubs: { ${name}: … }\` (docs/test/stubs.md).`,
   })
 }
 

@@ -1,5 +1,5 @@
 /**
- * Checks the history of one saga against the guarantees of docs/sagas.md.
+ * Checks the history of one saga against the guarantees of docs/build/sagas.md.
  *
  * Effects are taken from the responses that callees send, including those that never arrive, so the
  * checks do not rely on what the saga believes.

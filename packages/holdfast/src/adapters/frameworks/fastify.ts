@@ -1,6 +1,6 @@
 /**
  * `holdfast/fastify` serves the public routes of a mounted system in a Fastify application
- * (docs/mounting.md).
+ * (docs/build/mounting.md).
  */
 import type { FastifyPluginAsync, FastifyReply, FastifyRequest } from 'fastify'
 import { publicRoutes } from '../../host/index.ts'

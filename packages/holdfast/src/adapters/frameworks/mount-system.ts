@@ -42,7 +42,7 @@ export interface MountedSystem extends Omit<RunningSystem, 'origin' | 'drain'> {
 
 /**
  * Like `serve`, but opens no public port. Pass the result to `holdfast/express`, `holdfast/fastify`
- * or `holdfast/hono` (docs/mounting.md).
+ * or `holdfast/hono` (docs/build/mounting.md).
  *
  * @throws the errors of `serve`.
  * @example

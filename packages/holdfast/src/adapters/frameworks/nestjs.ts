@@ -1,5 +1,5 @@
 /**
- * `holdfast/nestjs` runs a system inside a NestJS application (docs/nestjs.md).
+ * `holdfast/nestjs` runs a system inside a NestJS application (docs/build/nestjs.md).
  *
  * Invariants:
  *   N1. The system starts after the providers that it injects have been initialized.

@@ -35,7 +35,7 @@ export async function ensureDatabase(
     if (sqlStateOf(error) === '42501') {
       throw new HoldfastError('HF_CONFIG_INVALID', {
         detail: `the role may not create ${describeDatabase(url, name)}. With DATABASE_URL, each service gets a database of its own`,
-        fix: 'Have an administrator create it. To run all services in one database, give each a schema and set DATABASE_URL_<SERVICE>, as docs/postgres.md describes.',
+        fix: 'Have an administrator create it. To run all services in one database, give each a schema and set DATABASE_URL_<SERVICE>, as docs/operate/postgres.md describes.',
       })
     }
     // These codes mean that another process created it first: duplicate_database and

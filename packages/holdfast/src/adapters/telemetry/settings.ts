@@ -67,7 +67,7 @@ export function readTelemetrySettings(
   if (problems.length === 0) return settings
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Correct the variables. For another sampler, exporter or protocol, register your own OpenTelemetry SDK first (docs/observability.md).',
+    fix: 'Correct the variables. For another sampler, exporter or protocol, register your own OpenTelemetry SDK first (docs/operate/observability.md).',
   })
 }
 

@@ -1,6 +1,6 @@
 /**
  * The `holdfast doctor` command, which checks a deployment against its declarations. It changes
- * nothing, and each check has a time limit (docs/doctor.md).
+ * nothing, and each check has a time limit (docs/operate/doctor.md).
  */
 import { inspectCertificate } from '../../adapters/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'

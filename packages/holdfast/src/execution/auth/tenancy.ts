@@ -92,7 +92,7 @@ export async function verifyTenancy({ name, tenancy }: Service, database: Databa
   if (problem === undefined) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${name}': the tenant role '${tenancy.role}' ${problem}`,
-    fix: 'Set up the role and the policies in a migration, as docs/multi-tenancy.md describes.',
+    fix: 'Set up the role and the policies in a migration, as docs/build/multi-tenancy.md describes.',
   })
 }
 

@@ -76,7 +76,7 @@ export interface ServiceContext {
  */
 export type AccessMode = 'enforce' | 'audit'
 
-/** Configures how a service handles public requests. See `docs/public-port.md`. */
+/** Configures how a service handles public requests. See `docs/operate/public-port.md`. */
 export interface PublicOptions {
   /**
    * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are trusted, such as

@@ -1,6 +1,6 @@
 /**
  * The declaration of a sharded service: its tables, and the shard key of each entry point
- * (docs/sharding.md, ADR 0060).
+ * (docs/build/sharding.md, ADR 0060).
  */
 import type { Contract, HandlerInput, OfKind, ReceivedPayload } from '../contract.ts'
 import type { Callable } from '../edge.ts'

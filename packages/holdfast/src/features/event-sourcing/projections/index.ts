@@ -2,10 +2,10 @@
  * Projections: their checkpoints, inline and background application, and the operator's actions.
  */
 export { combineProjectionStatuses } from './combine-statuses.ts'
-export { projectAppended } from './inline.ts'
+export { onAppended, projectAppended } from './inline.ts'
 export { forgetProjection, rebuildProjection, retryProjection } from './operations.ts'
 export { Projector } from './projector.ts'
 export { createProjectionReader } from './reader.ts'
-export { advanceStreamEpoch } from './registration.ts'
+export { advanceStreamEpoch, registerProjection } from './registration.ts'
 export { listProjections, type ProjectionStatus } from './status.ts'
 export { createProjectionWorker } from './worker.ts'

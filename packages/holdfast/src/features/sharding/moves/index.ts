@@ -1,5 +1,5 @@
 /**
- * Live moves of buckets between shards (docs/shard-moves.md).
+ * Live moves of buckets between shards (docs/operate/shard-moves.md).
  *
  * Start with `steps.ts`. `ownership-transfer.ts` has the cut-over, and `participant.ts` its fence.
  */

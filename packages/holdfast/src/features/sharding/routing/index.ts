@@ -1,5 +1,5 @@
 /**
- * Sharding: buckets, their owners, the directory and the router (docs/sharding.md).
+ * Sharding: buckets, their owners, the directory and the router (docs/build/sharding.md).
  */
 export { type BucketScheme, bucketOf, bucketSql } from './bucket.ts'
 export { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from './bucket-tables.ts'
