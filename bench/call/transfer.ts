@@ -1,12 +1,12 @@
 /** The money transfer as a Holdfast command with an idempotency key, over HTTP and on PostgreSQL. */
 import { z } from 'zod'
 import {
+  assembleHost,
   connectPostgres,
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   command,
   client,
@@ -34,7 +34,7 @@ export async function startTransferServer(url: string): Promise<number> {
     },
   })
   const world = nodeWorld(httpNetwork())
-  const host = createServiceHost({
+  const host = assembleHost({
     service: bankService,
     system: system('bench', {
       services: [bankService],

@@ -1,11 +1,12 @@
 /** Helpers for running Holdfast services inside a benchmark process. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
+  assembleHost,
   connectPostgres,
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   client,
   type Contract,
@@ -68,7 +69,7 @@ export function createServiceStarter({
     if (event.type === 'error' || event.type === 'event.delivery_failed') console.error(event)
   }
   return async (service, url, schema) => {
-    const host = createServiceHost({
+    const host = assembleHost({
       service,
       system,
       world,

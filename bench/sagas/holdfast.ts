@@ -1,11 +1,11 @@
 /** The sagas in Holdfast. A command starts each one, without a network, because the peers have no network hop either. */
 import { z } from 'zod'
 import {
+  assembleHost,
   connectPostgres,
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   command,
   compensation,
@@ -90,7 +90,7 @@ const providerService = service(provider, noMigrations, {
 /** Starts the service, and one saga that sleeps for a day. */
 export async function startHoldfast(options: EngineOptions): Promise<Engine> {
   const onCompleted = new Map<string, () => void>()
-  const host = createServiceHost({
+  const host = assembleHost({
     service: ordersService,
     system: system('bench', {
       services: [ordersService, providerService],

@@ -2,11 +2,11 @@
 import { randomInt, randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
+  assembleHost,
   connectPostgres,
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import { system } from '../../packages/holdfast/src/model/index.ts'
 import { serve } from '../method/child.ts'
 import { benchClient, post } from '../method/services.ts'
@@ -20,7 +20,7 @@ const [, , keys, first = '', second] = process.argv
 const KEY_HEADERS = keys === 'generated' ? { 'holdfast-key-generated': 'true' } : {}
 const service = second === undefined ? unshardedService : shardedService
 const connections = connectPostgres({ url: first, poolSize: CALLERS })
-const host = createServiceHost({
+const host = assembleHost({
   service,
   system: system('bench', { services: [service], clients: [benchClient(carts)] }),
   world: nodeWorld(httpNetwork()),

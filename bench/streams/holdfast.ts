@@ -1,11 +1,11 @@
 /** Load-and-append as a Holdfast command, without a network, because the peer has no network hop either. */
 import { z } from 'zod'
 import {
+  assembleHost,
   connectPostgres,
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   command,
   contract,
@@ -48,7 +48,7 @@ export const startHoldfast: StartStore = async ({ databaseUrl, poolSize }) => {
       },
     },
   })
-  const host = createServiceHost({
+  const host = assembleHost({
     service: bankService,
     system: system('bench', { services: [bankService], clients: [benchClient(bank)] }),
     world: nodeWorld(httpNetwork()),

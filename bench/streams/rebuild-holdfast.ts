@@ -1,11 +1,12 @@
 /** A projection rebuild in Holdfast. */
 import { z } from 'zod'
 import {
+  assembleHost,
   connectPostgres,
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { createServiceHost, serviceContextOf } from '../../packages/holdfast/src/host/host.ts'
+import { serviceContextOf } from '../../packages/holdfast/src/host/host.ts'
 import {
   command,
   contract,
@@ -67,7 +68,7 @@ function declareBalances(isBatched: boolean) {
 /** Like the peer's, this rebuild is run by the caller, so it does not wait for a worker's poll. */
 export function startHoldfast(isBatched: boolean): StartRebuildStore {
   return async ({ databaseUrl }) => {
-    const host = createServiceHost({
+    const host = assembleHost({
       service: bankService,
       system: system('bench', { services: [bankService], clients: [benchClient(bank)] }),
       world: nodeWorld(httpNetwork()),

@@ -41,8 +41,6 @@ export function importsFollowLayers(layers: Layers): Rule {
       const target = resolve(source, specifier)
       const from = folderOf(source.path) ?? ''
       if (target === undefined || folderOf(target) === from) return undefined
-      // The next commits attach the features through an interface, and remove this line.
-      if (folderOf(target) === `${RUNTIME}/features`) return undefined
       const [own, other] = [layers.get(from), layers.get(folderOf(target) ?? '')]
       const isAllowed = own !== undefined && other !== undefined && other < own
       return isAllowed ? undefined : `ARCHITECTURE.md does not list it before ${from}`

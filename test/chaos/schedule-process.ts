@@ -8,7 +8,7 @@ import { contract, schedule, service, system } from 'holdfast'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { createServiceCallFactory } from '../../packages/holdfast/src/rpc/index.ts'
-import { createScheduler } from '../../packages/holdfast/src/features/schedules/index.ts'
+import { createScheduler } from '../../packages/holdfast/src/features/schedules/scheduler.ts'
 import { db, INSERT_RUN } from '../features/schedules/jobs/system.ts'
 
 const [url = '', name = ''] = process.argv.slice(2)

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
   type Database,
@@ -172,7 +172,7 @@ if (engines.includes(postgres)) {
     await migrate(openDatabase(fresh, world), [first, second])
     const service = paymentsService()
     const telemetryEvents: TelemetryEvent[] = []
-    const host = createServiceHost({
+    const host = assembleHost({
       service,
       system: paymentsSystem(service),
       world: { ...world, network: new ManualNetwork() },

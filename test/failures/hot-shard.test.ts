@@ -8,12 +8,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import {
-  createServiceHost,
   readMigrations,
+  databasesOf,
   serviceContextOf,
   type ServiceHost,
-  shardOperatorOf,
 } from '../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import { readGauges } from '../../packages/holdfast/src/host/metrics/index.ts'
 import {
   applyPlan,
@@ -24,6 +24,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/b
 import { database, tenants, usageService } from '../features/sharding/rebalancing/tenants/system.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
+import { ShardedDatabases } from '../../packages/holdfast/src/features/sharding/sharded-databases.ts'
 
 const HOT_TENANT = 'acme'
 const COMMANDS = 400
@@ -83,7 +84,7 @@ async function startCluster(engine: DatabaseEngine) {
   }
   await (await start(2)).drain()
   const hosts = [await start(3), await start(3)] as const
-  const operator = shardOperatorOf(hosts[0])
+  const operator = shardsOf(hosts[0]).operator
   const shards = serviceContextOf(hosts[0]).shards?.all
   assert.ok(operator !== undefined && shards !== undefined)
   const resources = stack.move()
@@ -103,7 +104,7 @@ async function startCluster(engine: DatabaseEngine) {
         await hit(hosts[0], `${round}-tenant-${index}`, `${round}-${index}`)
         await hit(hosts[1], HOT_TENANT, `${round}-${index + 1}`)
       }
-      for (const host of hosts) await serviceContextOf(host).shards?.load.flush()
+      for (const host of hosts) await shardsOf(host).router.load.flush()
       const counts = shards.map(async ({ context }) =>
         context.database.query('select from hits where id like $1', [`${round}-%`]),
       )
@@ -121,7 +122,7 @@ async function startHost(
   assert.ok(connections !== undefined)
   // The clock is frozen, so that the host does not shed load on a slow machine.
   const clock = { monotonicMs: () => 0, wallMs: () => nodeClock.wallMs() }
-  const host = createServiceHost({
+  const host = assembleHost({
     service: usageService,
     system: tenants,
     world: { clock, timers: nodeTimers, random: nodeRandom, network: new ManualNetwork() },
@@ -145,4 +146,10 @@ async function hit(host: ServiceHost, tenant: string, id: string): Promise<void>
     signal: new AbortController().signal,
   })
   assert.ok(status < 300, new TextDecoder().decode(body))
+}
+
+function shardsOf(host: ServiceHost): ShardedDatabases {
+  const databases = databasesOf(host)
+  assert.ok(databases instanceof ShardedDatabases)
+  return databases
 }

@@ -6,7 +6,8 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import {
   contract,
   event,
@@ -113,7 +114,7 @@ export class Deployment implements AsyncDisposable {
   async start(name: Name, version: System, url = this.urls[name]): Promise<ServiceHost> {
     const declared = version.services.find((each) => each.name === name)
     assert.ok(declared)
-    const host = createServiceHost({
+    const host = assembleHost({
       service: declared,
       system: version,
       world: this.#world,

@@ -3,6 +3,7 @@
  * it changes without notice, which is why the two packages must have the same version.
  */
 export {
+  assembleHost as createServiceHost,
   getArrayRowParser,
   guardPgPools,
   natsGuarantees,
@@ -25,7 +26,6 @@ export {
   DURATION_BUCKET_RATIO,
   eventSeries,
   type InstanceIdentity,
-  type MethodResults,
   Parameters,
   type PollResult,
   type Tally,
@@ -88,7 +88,6 @@ export {
   type Config,
   type HostStats,
   checkOverrides,
-  createServiceHost,
   publicRoutes,
   readConfig,
   readMigrations,
@@ -264,7 +263,7 @@ export { httpNetwork, nodeWorld, toLineFields } from './adapters/index.ts'
 export { parseAddressRange } from './policy/index.ts'
 export { connectionsPerInstance, userName } from './cli/index.ts'
 export { parseTimestamp } from './base/world/index.ts'
-export { SAGA_STATUSES } from './host/admin/index.ts'
+export { type MethodResults, SAGA_STATUSES } from './features/index.ts'
 export { type Projection, projectionLabel, projectionOperation } from './model/index.ts'
 export { isHeldSql } from './db/index.ts'
 export type { Sharding } from './model/index.ts'

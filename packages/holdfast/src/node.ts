@@ -57,7 +57,8 @@ export {
 } from './execution/index.ts'
 export { createServiceHost } from './adapters/index.ts'
 export type { AccessMode, PublicOptions } from './execution/context/index.ts'
-export { type EtcdOptions, fence } from './db/leases/index.ts'
+export { fence } from './db/leases/index.ts'
+export type { EtcdOptions } from './host/index.ts'
 export { readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
 export type {
   CredentialsContext,

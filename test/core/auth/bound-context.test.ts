@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { apiKey, command, contract, edge, event, query, service, withPrepare } from 'holdfast'
 import { z } from 'zod'
-import type { SagaAccess } from '../../../packages/holdfast/src/execution/context/index.ts'
 import { insideTransaction } from '../../../packages/holdfast/src/db/transaction-context.ts'
 import { createClient, wrapFunctions } from '../../../packages/holdfast/src/rpc/index.ts'
 import {
@@ -17,6 +16,7 @@ import {
 import { Deadline } from '../../../packages/holdfast/src/base/time/index.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
+import { sagaHooks } from '../../../packages/holdfast/src/features/sagas/hooks.ts'
 import { bearer, startHarness } from './harness.ts'
 
 const principal = z.object({ id: z.string() })
@@ -32,11 +32,11 @@ const observe = (): string => currentPrincipal()?.id ?? 'anonymous'
 
 /** Each function returns the user for whom the saga runtime would act, instead of its result. */
 const report = async (): Promise<never> => observe() as never
-const sagas: SagaAccess = {
+const sagas = sagaHooks({
   inTransaction: () => ({ get: report, start: report, cancel: report }),
   outsideTransaction: () => ({ get: report, wait: report }),
   signal: report,
-}
+})
 // The functions above ignore their arguments.
 const ANY = undefined as never
 
@@ -94,7 +94,10 @@ test('every function of a command and of a query acts for its own user', async (
       show: async (context) => inQueue(world, async () => context.sagas.get(ANY, '')),
     },
   })
-  const { send } = await startHarness(world, [frontService, backService], { sagas, database })
+  const { send } = await startHarness(world, [frontService, backService], {
+    hooks: [sagas],
+    database,
+  })
 
   const saved = await send('POST /save', bearer('ada'))
 

@@ -40,7 +40,7 @@ export async function startHarness(
   world: ManualWorld,
   services: readonly [Service, ...Service[]],
   options: Partial<
-    Pick<ServiceContext, 'database' | 'environment' | 'public' | 'sagas' | 'access'>
+    Pick<ServiceContext, 'database' | 'environment' | 'public' | 'hooks' | 'access'>
   > & {
     readonly external?: readonly ExternalService[]
     readonly clients?: System['clients']

@@ -9,6 +9,7 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { engines, postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
+import { measureSagas } from '../../../packages/holdfast/src/features/sagas/measure.ts'
 import { notebook, notesService } from './notes.ts'
 
 const world = {
@@ -68,7 +69,8 @@ for (const engine of engines) {
       `insert into hf.lease values ('leader:a', 7, 'me', now() + interval '1 h'), ('leader:b', 1, 'me', '-infinity')`,
     )
 
-    const { outbox, sagas, leases } = await measureDatabase(
+    const { sagas } = await measureSagas(database, notesService, SLOW.timeoutMs)
+    const { outbox, leases } = await measureDatabase(
       database,
       notebook,
       notesService,
@@ -112,12 +114,8 @@ if (engines.includes(postgres)) {
       })
 
     const counting = { queryAll } as Database // Measuring uses only `queryAll`.
-    const { outbox, sagas } = await measureDatabase(
-      counting,
-      notebook,
-      notesService,
-      SLOW.timeoutMs,
-    )
+    const { sagas } = await measureSagas(counting, notesService, SLOW.timeoutMs)
+    const { outbox } = await measureDatabase(counting, notebook, notesService, SLOW.timeoutMs)
 
     assert.equal(outbox[0]?.overdue?.events, 5)
     assert.equal(sagas[0]?.running, 10_000)

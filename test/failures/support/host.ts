@@ -2,7 +2,8 @@
  * Hosts the payments service, as in production, on a real PostgreSQL database that a test can
  * switch between read-only and writable.
  */
-import { createServiceHost, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
 import type { ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
 import {
   nodeClock,
@@ -47,7 +48,7 @@ export async function openHost(): Promise<TestHost> {
     random: nodeRandom,
     network: new ManualNetwork(),
   }
-  const host = createServiceHost({
+  const host = assembleHost({
     service,
     system: paymentsSystem(service),
     world,

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { Election, type Term } from '../../../packages/holdfast/src/db/leases/index.ts'
+import { Election, type Term } from '../../../packages/holdfast/src/features/leaders/election.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { engines } from '../../support/databases.ts'
 import { clear, eventDatabase, manualWorld, until } from '../../support/event-world.ts'
@@ -27,7 +27,7 @@ function startElection(database: Database) {
     world,
     database: { ...database, query },
     ttlMs: TTL_MS,
-    etcd: undefined,
+    externalLeases: undefined,
     scope: [],
     async work(term) {
       const finish = Promise.withResolvers<void>()

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
 import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import { createServiceHost, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
   command,
   compensation,
@@ -130,7 +131,7 @@ class Deployment implements AsyncDisposable {
     this.#buy = buy
     for (const index of [0, 1] as const) {
       const pool = this.#pools[index]
-      const host = createServiceHost({
+      const host = assembleHost({
         service: services[index],
         system: system('store', { services }),
         world: this.#world,

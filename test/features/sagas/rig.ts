@@ -6,7 +6,8 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
-import { createServiceHost, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
   type Connection,
   type ConnectionPool,
@@ -226,7 +227,7 @@ export class SagaRig implements AsyncDisposable {
     { world, wrap = (connection) => connection }: InstanceOptions = {},
   ): Promise<ServiceHost> {
     const acquire = async (ms: number): Promise<Connection> => wrap(await pool.acquire(ms))
-    const host = createServiceHost({
+    const host = assembleHost({
       service: declared,
       system: system('travel', { services }),
       world: { ...this.#world, ...world },

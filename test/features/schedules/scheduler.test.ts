@@ -16,10 +16,10 @@ import {
 } from '../../../packages/holdfast/src/model/index.ts'
 import { createServiceCallFactory } from '../../../packages/holdfast/src/rpc/index.ts'
 import {
-  createScheduler,
   listSchedules,
   triggerSchedule,
 } from '../../../packages/holdfast/src/features/schedules/index.ts'
+import { createScheduler } from '../../../packages/holdfast/src/features/schedules/scheduler.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
 import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
 import {

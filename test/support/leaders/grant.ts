@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { LeaderLease } from 'holdfast'
 import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
-import { leaderStores } from '../../../packages/holdfast/src/db/leases/leader-store.ts'
+import { leaderStores } from '../../../packages/holdfast/src/features/leaders/leader-store.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { write } from './rig.ts'
 
@@ -14,7 +14,14 @@ export async function grant(url: string, holder: string): Promise<LeaderLease> {
   const database = openDatabase(connectPostgres({ url }), world)
   try {
     await migrate(database, [])
-    const options = { world, database, ttlMs: TTL_MS, etcd: undefined, scope: [], onRestore() {} }
+    const options = {
+      world,
+      database,
+      ttlMs: TTL_MS,
+      externalLeases: undefined,
+      scope: [],
+      onRestore() {},
+    }
     const [lease] = await leaderStores(options)(holder).acquire(['leader:job'])
     assert.ok(lease, `${holder} acquires the lease`)
     return { name: 'job', token: lease.token, holder, ttlMs: TTL_MS }

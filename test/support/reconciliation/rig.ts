@@ -1,7 +1,7 @@
 /** Runs the system in `system.ts` on PostgreSQL. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
-import type { ReconciliationStatus } from '../../../packages/holdfast/src/features/reconciliation/index.ts'
+import type { ReconciliationStatus } from '../../../packages/holdfast/src/model/index.ts'
 import { freshPostgresUrl } from '../databases.ts'
 import { waitFor } from '../leaders/wait-for.ts'
 import { queryOnce } from '../postgres-cluster.ts'

@@ -10,6 +10,7 @@ import type { AdminConfig, Config } from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../base/world/index.ts'
+import { ADMIN_METHODS } from '../features/index.ts'
 import { listen } from './http/server.ts'
 
 const RELOAD_MS = 10_000
@@ -23,7 +24,15 @@ export function createAdminApi(
   if (admin === undefined) return undefined
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const { release, tokens } = admin
-  return new AdminApi({ world, system, services, release, tokens, onTelemetry })
+  return new AdminApi({
+    world,
+    system,
+    services,
+    release,
+    tokens,
+    onTelemetry,
+    methods: ADMIN_METHODS,
+  })
 }
 
 /**

@@ -1,7 +1,8 @@
 /**
  * Leader election for an application that does not declare a service.
  */
-import { describeEtcdProblem, Election, type EtcdOptions } from '../db/leases/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from '../host/index.ts'
+import { Election } from '../features/leaders/index.ts'
 import { type ConnectionPool, migrate, openDatabase } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import { assertKnownOptions, type LeaderLease, resolveLeaderTtlMs } from '../model/index.ts'
@@ -10,6 +11,7 @@ import { httpNetwork } from './http/network.ts'
 import { nodeWorld } from './node.ts'
 import { borrowConnection, type PgPoolLike } from './postgres/borrowed-connection.ts'
 import { connectPostgres } from './postgres/pool.ts'
+import { etcdLeases } from './etcd/lease-store.ts'
 
 /** Options for `campaign`. */
 export interface CampaignOptions {
@@ -83,7 +85,7 @@ export async function campaign(
     world,
     database,
     ttlMs,
-    etcd,
+    externalLeases: etcd && etcdLeases(etcd),
     scope: [],
     work: ({ lease, signal }) => work({ lease, signal }),
     onChange: () => {},

@@ -4,14 +4,14 @@
  */
 import type { AccessMode } from '../execution/context/index.ts'
 import type { BrokerFactory } from '../events/index.ts'
-import type { EtcdOptions } from '../db/leases/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import {
   assertPortsAreProtected,
   type Config,
+  type EtcdOptions,
   readConfig,
-  runSystem,
   type RunningSystem,
+  runSystem,
   type SystemOptions,
 } from '../host/index.ts'
 import type { ExternalCredentials, Override, System } from '../model/index.ts'
@@ -30,6 +30,7 @@ import { openServiceNetworks } from './service-networks.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
 import { networkWrapperOf } from './wrap-network.ts'
+import { assembleHost } from './assemble-host.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions extends InstrumentListeners {
@@ -161,6 +162,7 @@ async function start(
     const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
     const adminOrigin = await openAdminPort(admin, config, networks)
     const running = await runSystem({
+      createHost: assembleHost,
       system,
       world,
       networks: await openServiceNetworks(config, networks, onTelemetry, wrapNetwork),

@@ -5,16 +5,12 @@
  * mounted, so it applies the same rule to each request whose caller the transport has not verified.
  */
 import { HoldfastError } from '../base/errors/index.ts'
-import {
-  allowsPlaintext,
-  createServiceHost as createHost,
-  type HostOptions,
-  type ServiceHost,
-} from '../host/index.ts'
+import { allowsPlaintext, type HostOptions, type ServiceHost } from '../host/index.ts'
 import { problemReply } from '../rpc/index.ts'
 import type { WireHandler } from '../base/world/index.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
+import { assembleHost } from './assemble-host.ts'
 
 const REPORT_INTERVAL_MS = 60_000
 
@@ -49,7 +45,7 @@ export function createServiceHost(
   const tracer = instruments.tracerFor(service.name)
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   const nodeEnv = read('NODE_ENV')
-  const inner = createHost({ nodeEnv, ...options, onTelemetry, logs, tracer })
+  const inner = assembleHost({ nodeEnv, ...options, onTelemetry, logs, tracer })
   const host: ServiceHost = {
     ...inner,
     async start() {

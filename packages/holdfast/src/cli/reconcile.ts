@@ -3,11 +3,10 @@
  */
 import type { Database } from '../db/index.ts'
 import { escapeText, HoldfastError } from '../base/errors/index.ts'
-import { DIFFERENCES_MAX, isDriftLimit } from '../model/index.ts'
+import { DIFFERENCES_MAX, isDriftLimit, type ReconciliationStatus } from '../model/index.ts'
 import {
   readDifferences,
   readReconciliations,
-  type ReconciliationStatus,
   requestComparison,
   type StoredDifference,
 } from '../features/reconciliation/index.ts'

@@ -43,3 +43,4 @@ export { BUCKET_LOCK_SPACE, IN_CURRENT_BUCKET, isHeldSql, isOwnedSql } from './b
 export { SERVICE_BUCKET, UNASSIGNED_BUCKET } from './tables/sharding.ts'
 export { IS_MOVING_SQL, JOIN_MOVE_LOCK } from './tables/sharded-streams.ts'
 export { queryByIndex, queryWithRelaySettings } from './planner-settings.ts'
+export { readLinearizably, verifyLinearizable } from './quorum/linearizable.ts'

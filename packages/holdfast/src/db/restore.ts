@@ -5,7 +5,7 @@
  * issued twice. Only projections use transaction IDs, and they start a new epoch after a restore
  * (`features/event-sourcing/projections/registration.ts`). What remains is `hf.seq`,
  * which logical replication does not copy, and the fencing tokens. Leaders raise theirs in
- * `db/leases/token-epoch.ts`, which also covers physical restores.
+ * `features/leaders/token-epoch.ts`, which also covers physical restores.
  *
  * Invariants:
  *   T1. A service does not start on a restored database that lacks the constraints of Holdfast's

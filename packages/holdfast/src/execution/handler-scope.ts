@@ -8,40 +8,22 @@ import {
   createLogger,
   currentPrincipal,
 } from '../telemetry/index.ts'
-import { NO_SAGAS, type ServiceContext, useOf } from './context/index.ts'
+import { type ServiceContext, useOf, type WriteScope } from './context/index.ts'
 import type { Transaction } from '../db/index.ts'
-import type {
-  Logger,
-  Principal,
-  ProjectionReader,
-  SagaWriter,
-  StreamWriter,
-  Use,
-} from '../model/index.ts'
+import type { Logger, Principal, Use } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createEmitter, type Emitter, type OutboxChange } from './outbox/index.ts'
-import {
-  createProjectionReader,
-  projectAppended,
-} from '../features/event-sourcing/projections/index.ts'
-import {
-  bindStreamWriter,
-  NO_STREAMS,
-  reportSavepoints,
-  type StreamMethods,
-  StreamTransactionWriter,
-} from '../features/event-sourcing/streams/index.ts'
 
 /** The state of one handler invocation in one transaction. */
 export interface HandlerScope {
-  /** The run-time form of `TransactionContext`. Spread it into the context of the handler. */
+  /**
+   * The run-time form of `TransactionContext`, which also has the members that features add. Spread
+   * it into the context of the handler.
+   */
   readonly context: {
     readonly tx: unknown
     readonly emit: Emitter['emit']
     readonly principal: Principal | undefined
-    readonly sagas: SagaWriter
-    readonly streams: StreamMethods<StreamWriter>
-    readonly projections: ProjectionReader
     readonly use: Use
     readonly log: Logger
   }
@@ -57,15 +39,8 @@ export interface HandlerScope {
  * act for the current operation, wherever they are called.
  */
 export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction): HandlerScope {
-  const { service } = serviceContext
-  const bind = captureContext()
+  const { service, hooks = [] } = serviceContext
   const pending = new PendingOperations()
-  const writer = serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS
-  const sagas: SagaWriter = {
-    get: bind((saga, id) => pending.track(writer.get(saga, id))),
-    start: bind((saga, state) => pending.track(writer.start(saga, state))),
-    cancel: bind((saga, id) => pending.track(writer.cancel(saga, id))),
-  }
   const emitter = createEmitter(
     service.contract,
     {
@@ -73,28 +48,30 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
     },
     service.streams,
   )
-  const streams =
-    service.streams.length === 0
-      ? undefined
-      : new StreamTransactionWriter(serviceContext, tx, emitter)
+  const scope: WriteScope = {
+    tx,
+    addEvents: (events) => emitter.addAll(events),
+    track: (operation) => pending.track(operation),
+  }
+  const parts = hooks.flatMap((each) => each.openWriteScope?.(serviceContext, scope) ?? [])
   const principal = currentPrincipal()
-  const executor = confineToTenant(service, tx, principal)
+  const executor = parts.reduce(
+    (inner, part) => part.wrapExecutor?.(inner) ?? inner,
+    confineToTenant(service, tx, principal),
+  )
+  const context = {
+    tx: service.db.wrapExecutor(executor),
+    emit: bindEmit(captureContext(), emitter.emit),
+    principal,
+    use: useOf(serviceContext),
+    log: createLogger(serviceContext),
+  }
+  for (const { members } of parts) Object.assign(context, members)
   return {
-    context: {
-      tx: service.db.wrapExecutor(streams ? reportSavepoints(executor, streams) : executor),
-      emit: bindEmit(bind, emitter.emit),
-      principal,
-      sagas,
-      streams: streams ? bindStreamWriter(streams, (each) => pending.track(each)) : NO_STREAMS,
-      projections: createProjectionReader(service, tx, 'read-write'),
-      use: useOf(serviceContext),
-      log: createLogger(serviceContext),
-    },
-    collect: async ({ isDiscarded } = { isDiscarded: false }) => {
+    context,
+    collect: async (options = { isDiscarded: false }) => {
       await pending.settle()
-      if (streams !== undefined) await streams.close({ isDiscarded })
-      if (service.projections.length > 0 && !isDiscarded)
-        await projectAppended(serviceContext, tx, streams?.appended ?? [])
+      for (const part of parts) if (part.close !== undefined) await part.close(options)
       return emitter.collect()
     },
   }

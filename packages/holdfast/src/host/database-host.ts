@@ -3,83 +3,91 @@
  * service has one database per shard.
  */
 import { verifyTenancy } from '../execution/auth/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
+import type { ServiceContext, ServiceHooks } from '../execution/context/index.ts'
 import type { BackgroundWorker } from '../execution/background/index.ts'
 import { expireAllLeases } from '../db/leases/index.ts'
 import {
   claimSchema,
-  type ConnectionPool,
+  openDurableDatabase,
   explainStandbyWait,
   migrate,
   type MigrateResult,
   verifyDurability,
+  verifyLinearizable,
 } from '../db/index.ts'
 import { type Broker, createRelay, type Relay } from '../events/index.ts'
-import { Inspector } from './metrics/index.ts'
+import { type DatabaseSnapshot, Inspector, measureDatabase } from './metrics/index.ts'
 import { activateSubscriptions } from '../execution/outbox/index.ts'
-import { verifyLinearizable } from '../features/replicas/index.ts'
 import { type CallFactory, verifyKeyScopes } from '../rpc/index.ts'
-import { SagaRuntime } from '../features/sagas/index.ts'
-import { verifyShardTables, verifyUnsharded } from '../features/sharding/routing/index.ts'
 import { guardListener } from '../telemetry/index.ts'
 import type { HostOptions } from './host-options.ts'
 import { checkForRestore } from './restore-check.ts'
-import { openServiceDatabase } from './service-database.ts'
-import { createWorkers } from './workers.ts'
+import type { Feature, FeatureInstance } from './feature.ts'
+import type { DatabaseHost } from './service-databases.ts'
 
 /** The parts of a context that the host provides. */
-export type SharedContext = Pick<ServiceContext, 'shards' | 'shard'> &
+export type SharedContext = Pick<ServiceContext, 'shards' | 'shard' | 'externalLeases'> &
   Required<Pick<ServiceContext, 'use'>>
 
 /** One database of a running service. */
-export class DatabaseHost {
+export class RunningDatabase implements DatabaseHost {
   readonly context: ServiceContext
   readonly inspector: Inspector
   readonly #options: HostOptions
+  readonly #features: readonly FeatureInstance[]
   #relay: Relay | undefined
   #workers: readonly BackgroundWorker[] = []
 
-  constructor(options: HostOptions, connections: ConnectionPool, shared: SharedContext) {
+  /** `options.connections` is the pool of this database. */
+  constructor(options: HostOptions, features: readonly Feature[], shared: SharedContext) {
     const { service, system, world, resolve } = options
-    const { database, replicas } = openServiceDatabase({ ...options, connections }, (event) =>
-      onTelemetry(event),
+    const [replicas] = features.flatMap(
+      (each) => each.openReplicas?.(options, (event) => onTelemetry(event)) ?? [],
+    )
+    const database = openDurableDatabase(
+      replicas?.primary ?? options.connections,
+      world,
+      service.db,
     )
     this.#options = options
-    const hasDirectory = shared.shards !== undefined && connections === options.connections
-    this.inspector = new Inspector({ ...options, connections, hasDirectory }, database, replicas)
+    this.inspector = new Inspector(
+      options,
+      (timeoutMs) => this.#measure(timeoutMs),
+      replicas?.router,
+    )
     const onTelemetry = guardListener(this.inspector.tap(options.onTelemetry), service.name)
+    const hooks: ServiceHooks[] = []
     this.context = {
       ...shared,
       service,
       system,
       world,
       database,
-      replicas,
+      replicas: replicas?.router,
       resolve,
       ...(options.onUnreachable === undefined ? {} : { unreachable: options.onUnreachable }),
       credentials: options.credentials,
       environment: options.environment,
       public: options.public,
       access: options.access,
-      sagas: new SagaRuntime({ service, database, world, onTelemetry }),
-      etcd: options.etcd,
+      hooks,
       onTelemetry,
       onEmitted: options.onEmitted,
       tracer: options.tracer,
       logs: options.logs,
       wake: (edges) => this.#relay?.wake(edges),
     }
+    this.#features = features.flatMap((each) => each.attach?.(this.context) ?? [])
+    hooks.push(...this.#features.flatMap((each) => each.hooks ?? []))
   }
 
-  /** Creates the workers and the relay, which use parts that all databases of the service share. */
   attach(calls: CallFactory, broker: Broker): void {
-    this.#workers = createWorkers(this.context, calls)
+    this.#workers = this.#createWorkers(calls)
     this.#relay = createRelay(this.context, broker)
   }
 
   readonly relayHealth: Relay['health'] = () => this.#relay?.health()
 
-  /** Checks and migrates the database. */
   async migrate(): Promise<MigrateResult> {
     const { service, database } = this.context
     return this.#explained(async () => {
@@ -89,16 +97,13 @@ export class DatabaseHost {
       const migrated = await migrate(database, this.#options.migrations)
       await checkForRestore(this.context)
       await verifyTenancy(service, database)
-      const hasNewerMigrations = migrated.newer.length > 0
-      if (service.db.sharding === undefined) await verifyUnsharded(service, database)
-      else await verifyShardTables(service, database, { hasNewerMigrations })
+      for (const each of this.#features) await each.afterMigrations?.(migrated)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
       return migrated
     })
   }
 
-  /** Refuses a release that cannot continue the work of earlier ones, and otherwise registers it. */
   async activate(): Promise<void> {
     await this.#explained(async () => {
       for (const worker of this.#workers) await worker.verify?.()
@@ -119,6 +124,30 @@ export class DatabaseHost {
 
   async stopRelay(): Promise<void> {
     await this.#relay?.stop()
+  }
+
+  async close(): Promise<void> {
+    await this.context.replicas?.close()
+    await this.context.database.close()
+  }
+
+  #createWorkers(calls: CallFactory): readonly BackgroundWorker[] {
+    const { shards, shard } = this.context
+    const workers = this.#features.flatMap((each) => each.createWorker?.(calls) ?? [])
+    if (shard !== shards?.all[0]?.name) return workers
+    const context = shards?.unsharded ?? this.context
+    const once = this.#features.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])
+    return [...workers, ...once]
+  }
+
+  async #measure(timeoutMs: number): Promise<DatabaseSnapshot> {
+    const { database, system, service } = this.context
+    const [core, ...parts] = await Promise.all([
+      measureDatabase(database, system, service, timeoutMs),
+      ...this.#features.flatMap((each) => each.measure?.(timeoutMs) ?? []),
+    ])
+    for (const part of parts) Object.assign(core, part)
+    return core
   }
 
   async #explained<T>(work: () => Promise<T>): Promise<T> {

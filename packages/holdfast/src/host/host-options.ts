@@ -8,6 +8,7 @@ import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { World } from '../base/world/index.ts'
 import type { DependencySources } from './dependencies.ts'
+import type { EtcdOptions } from './config/etcd-config.ts'
 
 /** The dependencies of a service host. */
 export interface HostOptions extends DependencySources {
@@ -47,7 +48,7 @@ export interface HostOptions extends DependencySources {
   /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
-  readonly etcd?: ServiceContext['etcd']
+  readonly etcd?: EtcdOptions | undefined
   /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
   readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener

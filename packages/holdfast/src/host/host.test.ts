@@ -16,11 +16,11 @@ import { ManualWorld } from '../../../../test/support/manual-world.ts'
 import { authorize, charge } from '../../../../test/support/payments-shop.ts'
 import { paymentsService, paymentsSystem } from '../../../../test/support/payments.ts'
 import { z } from 'zod'
-import { createServiceHost } from './host.ts'
+import { assembleHost } from '../adapters/index.ts'
 
 test('H1: no internal or public request is served before the migrations are applied', async () => {
   const service = paymentsService()
-  const host = createServiceHost({
+  const host = assembleHost({
     service,
     system: paymentsSystem(service),
     world: new ManualWorld(),
@@ -54,7 +54,7 @@ test("a GET on the events path reports whether the consumer's database accepts w
   }
   const world = new ManualWorld()
   const service = paymentsService()
-  const host = createServiceHost({
+  const host = assembleHost({
     service,
     system: paymentsSystem(service),
     world,
@@ -98,7 +98,7 @@ test('a service prepares the HTTP client at startup only if it makes calls over 
     }
     const world = new ManualWorld()
     Object.assign(world.network, { prepare })
-    const host = createServiceHost({
+    const host = assembleHost({
       service: shop,
       system: system('street', {
         services: isExternal ? [shop] : [shop, bankService],

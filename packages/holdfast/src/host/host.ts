@@ -16,16 +16,20 @@ import { httpPush, withSendSpans } from '../events/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
-import type { ShardOperations } from '../features/sharding/rebalancing/index.ts'
 import { checkOverrides, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
-import { edgeOperations } from '../model/index.ts'
+import { edgeOperations, type Use } from '../model/index.ts'
 import type { MigrateResult } from '../db/index.ts'
 import type { IncomingRequest, WireHandler } from '../base/world/index.ts'
-import { checkDatabase, createHealth, type Health, type Phase, serveHealth } from './health.ts'
+import type { Health, Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
-import { ServiceDatabases } from './service-databases.ts'
-import { combineShardHealth } from './shard-health.ts'
+import { RunningDatabase } from './database-host.ts'
+import type { Feature } from './feature.ts'
+import {
+  type CreateDatabaseHost,
+  openSingleDatabase,
+  type ServiceDatabases,
+} from './service-databases.ts'
 
 export type { HostOptions } from './host-options.ts'
 
@@ -71,23 +75,36 @@ export interface HostStats {
 /** The databases by `ServiceHost.health`, which keeps them out of the public interface. */
 const internals = new WeakMap<Health, ServiceDatabases>()
 
-/** Returns the context of a host that `createServiceHost` has created. */
-export function serviceContextOf({ health }: ServiceHost): ServiceContext {
-  const context = internals.get(health)?.first.context
-  assert(context !== undefined, 'a host must come from createServiceHost')
-  return context
+/** Returns the databases of a host that `createServiceHost` has created. */
+export function databasesOf({ health }: ServiceHost): ServiceDatabases {
+  const databases = internals.get(health)
+  assert(databases !== undefined, 'a host must come from createServiceHost')
+  return databases
 }
 
-/** Returns the operations on the shards of a host's service, if it is sharded. */
-export function shardOperatorOf({ health }: ServiceHost): ShardOperations | undefined {
-  return internals.get(health)?.operator
+/** Returns the context of a host's only database, or of its first shard. */
+export function serviceContextOf(host: ServiceHost): ServiceContext {
+  return databasesOf(host).first.context
+}
+
+/** What a host gets from the layers above the core. */
+export interface HostParts extends Pick<ServiceContext, 'externalLeases'> {
+  readonly features: readonly Feature[]
+}
+
+function openDatabases(options: HostOptions, parts: HostParts, use: Use): ServiceDatabases {
+  const { features, externalLeases } = parts
+  const createHost: CreateDatabaseHost = (connections, shard) =>
+    new RunningDatabase({ ...options, connections }, features, { ...shard, use, externalLeases })
+  const [several] = features.flatMap((each) => each.openDatabases?.(options, createHost) ?? [])
+  return several ?? openSingleDatabase(options, createHost)
 }
 
 /** Creates the host of a service. It does nothing until `start` is called. */
-export function createServiceHost(options: HostOptions): ServiceHost {
+export function createServiceHost(options: HostOptions, parts: HostParts): ServiceHost {
   const { service, system, world, migrations } = options
   const dependencies = new ServiceDependencies(service, world.timers, options)
-  const databases = new ServiceDatabases(options, dependencies.use)
+  const databases = openDatabases(options, parts, dependencies.use)
   const serviceContext = databases.first.context
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -99,7 +116,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   const broker = (options.broker ?? httpPush)(serviceContext)
   for (const each of databases.all)
     each.attach(rpcServer.calls, withSendSpans(broker, options.tracer))
-  const serviceHealth = createServiceHealth(databases, () => phase)
+  const serviceHealth = databases.createHealth(() => phase)
   internals.set(serviceHealth, databases)
   const drain = async (): Promise<void> => {
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
@@ -135,19 +152,6 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     },
     drain: () => (drainPromise ??= drain()),
   }
-}
-
-function createServiceHealth(databases: ServiceDatabases, phase: () => Phase): Health {
-  const { context, relayHealth } = databases.first
-  if (context.shards === undefined)
-    return createHealth(context.database, context.world, phase, relayHealth)
-  const checks = databases.all.map((each) => {
-    const { shard = '', database, world } = each.context
-    const ownPhase = (): Phase =>
-      databases.isPrepared(each) || phase() !== 'ready' ? phase() : 'starting'
-    return [shard, checkDatabase(database, world, ownPhase, each.relayHealth)] as const
-  })
-  return serveHealth(combineShardHealth(new Map(checks)), phase)
 }
 
 type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>

@@ -27,5 +27,16 @@ export {
   type MeshConfig,
 } from './config/security-config.ts'
 export { isLoopback } from './config/security-config.ts'
-export { serviceContextOf, shardOperatorOf } from './host.ts'
+export { databasesOf, serviceContextOf } from './host.ts'
 export { serviceCreating } from './dependencies.ts'
+export { describeEtcdProblem, type EtcdOptions } from './config/etcd-config.ts'
+export type { Feature, FeatureInstance } from './feature.ts'
+export {
+  checkDatabase,
+  type Health,
+  type HealthChecks,
+  type Phase,
+  type Readiness,
+  serveHealth,
+} from './health.ts'
+export type { CreateDatabaseHost, DatabaseHost, ServiceDatabases } from './service-databases.ts'

@@ -4,7 +4,6 @@
 import type { ServiceContext } from '../execution/context/index.ts'
 import { recoverFromRestore } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
-import { advanceStreamEpoch } from '../features/event-sourcing/projections/index.ts'
 
 /**
  * Checks a migrated database on a PostgreSQL server. Other databases are never restored from a dump.
@@ -14,7 +13,6 @@ import { advanceStreamEpoch } from '../features/event-sourcing/projections/index
 export async function checkForRestore(context: ServiceContext): Promise<void> {
   if (context.database.isServer !== true) return
   const isRestored = await recoverFromRestore(context.database)
-  if (context.service.streams.length > 0) await advanceStreamEpoch(context.database)
   if (!isRestored) return
   const error = new HoldfastError('HF_DB_RESTORED', {
     detail: 'the database was restored from a dump or moved to another cluster',

@@ -25,13 +25,15 @@ import type { Address, Listener, Network, WireHandler, World } from '../base/wor
 import { type Config, toEnvName } from './config/config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
-import { createServiceHost, type HostOptions, type ServiceHost } from './host.ts'
+import type { HostOptions, ServiceHost } from './host.ts'
 import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
 import type { EndpointConfig } from './config/endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
 export interface SystemOptions extends DependencySources {
+  /** Creates the host of one service, with its features. */
+  readonly createHost: (options: HostOptions) => ServiceHost
   readonly system: System
   readonly world: World
   /** The network of each service that has an identity. @defaultValue `world.network` for all */
@@ -231,6 +233,7 @@ async function startAll(
     world,
     networks,
     config,
+    createHost,
     connect,
     connectReplicas,
     replicationUrlOf,
@@ -249,7 +252,7 @@ async function startAll(
     const replicas = connectReplicas?.(service)
     const databases = await openDatabases(service, config, connect)
     const network = networks?.get(service.name)
-    const host = createServiceHost({
+    const host = createHost({
       service,
       system,
       world: network === undefined ? world : { ...world, network },

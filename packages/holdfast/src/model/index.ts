@@ -355,3 +355,7 @@ export type {
   IssuedCredentials,
 } from './external-credentials.ts'
 export type { OutputOf } from './schema.ts'
+export type { ReplicaSnapshot } from './replicas/replica-snapshot.ts'
+export type { ReconciliationStatus } from './reconciliation/reconciliation-status.ts'
+export type { ShardRate } from './sharding/shard-rate.ts'
+export type { ProjectionStatus } from './event-sourcing/projection-status.ts'

@@ -31,6 +31,7 @@ import {
   type TestRequest,
 } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 
 const vouchers = contract('vouchers', {
   issue: command({
@@ -173,6 +174,7 @@ test('HOST exposes the public port only, and that port applies HOLDFAST_TRUSTED_
   const { clock, timers, random } = new ManualWorld()
   const network = httpNetwork()
   const running = await runSystem({
+    createHost: assembleHost,
     system: shop,
     world: { clock, timers, random, network },
     config: readConfig(environment, shop),

@@ -7,11 +7,8 @@ import { connectPostgres } from '../../../../packages/holdfast/src/adapters/post
 import type { ServiceContext } from '../../../../packages/holdfast/src/execution/context/index.ts'
 import type { Database } from '../../../../packages/holdfast/src/db/index.ts'
 import { executeTransaction } from '../../../../packages/holdfast/src/execution/index.ts'
-import {
-  createServiceHost,
-  type ServiceHost,
-  serviceContextOf,
-} from '../../../../packages/holdfast/src/host/host.ts'
+import { type ServiceHost, serviceContextOf } from '../../../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { readMigrations } from '../../../../packages/holdfast/src/host/index.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
 import { listProjections } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
@@ -110,7 +107,7 @@ export class Rig implements AsyncDisposable {
   async start(system: System): Promise<Instance> {
     const [service] = system.services
     assert.ok(service)
-    const host = createServiceHost({
+    const host = assembleHost({
       service,
       system,
       world: { ...timing, network: { send: unused, listen: unused } },

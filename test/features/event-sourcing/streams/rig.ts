@@ -14,10 +14,8 @@ import {
 } from 'holdfast'
 import { encodePrincipal } from '../../../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import {
-  createServiceHost,
-  type ServiceHost,
-} from '../../../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import type { TelemetryEvent } from '../../../../packages/holdfast/src/telemetry/index.ts'
 import {
   nodeClock,
@@ -102,7 +100,7 @@ export class StreamRig implements AsyncDisposable {
       bank: this.#declareOwner(release),
       reports: service(reports, readerDatabase, { uses: [toBank], followers, handlers: {} }),
     }
-    const host = createServiceHost({
+    const host = assembleHost({
       service: services[name],
       system: system('banking', { services: Object.values(services) }),
       world: this.#world,

@@ -11,10 +11,8 @@ import {
   openDatabase,
 } from '../../../../packages/holdfast/src/db/index.ts'
 import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
-import {
-  createServiceHost,
-  type ServiceHost,
-} from '../../../../packages/holdfast/src/host/index.ts'
+import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { header } from '../../../../packages/holdfast/src/rpc/protocol/headers.ts'
 import {
   createMover,
@@ -126,7 +124,7 @@ export class MoveRig implements AsyncDisposable {
     const shards = new Map(pools.map(([shard, pool]) => [shard, borrow(pool)]))
     const [connections] = shards.values()
     assert.ok(connections)
-    const host = createServiceHost({
+    const host = assembleHost({
       service: this.declared[name],
       system: this.declared.system,
       world: this.world,

@@ -27,6 +27,7 @@ import {
 } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { cartsService, database, shop } from './carts/system.ts'
 
 /** A running instance of the service. */
@@ -83,6 +84,7 @@ export class Rig implements AsyncDisposable {
     const list = service.db.sharding && Object.keys(shards).join(',')
     const hosts: ServiceHost[] = []
     const running = await runSystem({
+      createHost: assembleHost,
       system,
       world: this.#world,
       config: readConfig({ PORT: '0', HOLDFAST_SHARDS_CARTS: list }, system),

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { SERVICE_METHODS } from '../../../../packages/holdfast/src/host/admin/service-methods.ts'
+import { ADMIN_METHODS } from '../../../../packages/holdfast/src/features/service-methods.ts'
 import { Parameters } from '../../../../packages/holdfast/src/host/admin/parameters.ts'
-import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
+import { databasesOf, serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
@@ -136,10 +136,11 @@ describe('a sharded service', () => {
     await rig.waitForNotes('a', customerIn(2), ['later', 'reserved'])
     const run = {
       context: serviceContextOf(host),
+      databases: databasesOf(host),
       operator: { actor: 'test' },
       canReadPayloads: true,
     }
-    const listed = await SERVICE_METHODS['sagas.list'].run({
+    const listed = await ADMIN_METHODS['sagas.list'].run({
       ...run,
       parameters: new Parameters({}, []),
     })

@@ -13,6 +13,8 @@ export interface CatalogEntry {
   readonly status: number
   readonly title: string
   readonly fix: string
+  /** True if the caller receives this code when a handler throws it, and not HF_HANDLER_FAILED. */
+  readonly passesThroughHandler?: true
 }
 
 /**

@@ -5,7 +5,8 @@
  * linearizable read succeeds only if the leader reaches a majority, and changes nothing.
  */
 import { httpNetwork } from '../../adapters/index.ts'
-import { EtcdClient, type EtcdOptions, fieldOf } from '../../db/leases/index.ts'
+import type { EtcdOptions } from '../../host/index.ts'
+import { EtcdClient, fieldOf } from '../../adapters/index.ts'
 import { nodeTimers } from '../../base/world/index.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, type Verdict } from './check.ts'
 

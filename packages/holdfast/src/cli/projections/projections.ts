@@ -3,12 +3,11 @@
  */
 import type { Database } from '../../db/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { projectionLabel, type Service } from '../../model/index.ts'
+import { projectionLabel, type ProjectionStatus, type Service } from '../../model/index.ts'
 import {
   combineProjectionStatuses,
   forgetProjection,
   listProjections,
-  type ProjectionStatus,
   rebuildProjection,
   retryProjection,
 } from '../../features/event-sourcing/projections/index.ts'

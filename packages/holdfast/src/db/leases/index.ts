@@ -1,8 +1,13 @@
 /**
- * Leases with fencing tokens, their stores, and leader election.
+ * Leases with fencing tokens, and their store in the database.
  */
-export { Election, isCausedByAbort, leaseLostError, type Term } from './election.ts'
-export { describeEtcdProblem, EtcdClient, type EtcdOptions, fieldOf } from './etcd/client.ts'
-export { acceptToken, fence, fenceStatement } from './fence.ts'
-export { HeldLeases } from './held-leases.ts'
-export { createLeaseStore, type Lease, type LeaseStore, expireAllLeases } from './lease.ts'
+export { acceptToken, fence, fenceStatement, leaseNameOf } from './fence.ts'
+export { HeldLeases, type LeaseChange, RENEWALS_PER_TTL } from './held-leases.ts'
+export {
+  createLeaseStore,
+  type ExternalLeases,
+  type Lease,
+  localDeadline,
+  type LeaseStore,
+  expireAllLeases,
+} from './lease.ts'

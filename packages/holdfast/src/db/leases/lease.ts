@@ -34,7 +34,7 @@
 import { Deadline } from '../../base/time/index.ts'
 import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import type { Clock, World } from '../../base/world/index.ts'
 
 /** Grants the exclusive right to the named work until `deadline`. */
 export interface Lease {
@@ -196,3 +196,13 @@ const RELEASE = `
   update hf.lease set expires_at = '-infinity'
   from unnest($1::text[], $2::bigint[]) as mine(name, token)
   where lease.name = mine.name and lease.token = mine.token and lease.holder = $3`
+
+/**
+ * A system other than the database that grants the leases of leaders. It is opened once per leader,
+ * and then returns a store for each holder. `scope` has the parts of a key before the lease's name.
+ */
+export type ExternalLeases = (options: {
+  readonly world: World
+  readonly ttlMs: number
+  readonly scope: readonly string[]
+}) => (holder: string) => LeaseStore

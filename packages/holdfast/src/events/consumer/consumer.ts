@@ -20,7 +20,7 @@
 import { Deadline, getHybridClock, formatHlc } from '../../base/time/index.ts'
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { receivePrincipal } from '../../execution/auth/index.ts'
-import { describeIssues, type Principal, type Subscription } from '../../model/index.ts'
+import { type Call, describeIssues, type Principal, type Subscription } from '../../model/index.ts'
 import {
   childTrace,
   runInContext,
@@ -48,7 +48,6 @@ import {
   publicClientId,
   EVENTS_PATH,
 } from '../../rpc/index.ts'
-import { applyDelivered, withCatchUp } from '../../features/event-sourcing/followers/index.ts'
 import { validate } from '../../model/serialization/index.ts'
 import type { Placement, ServiceContext } from '../../execution/context/index.ts'
 import type { OutboxChange } from '../../execution/outbox/index.ts'
@@ -305,7 +304,13 @@ async function consume(
         return runHandler(serviceContext, tx, newEvents, prepared)
       },
     )
-  return first.subscription.follower === undefined ? transact() : withCatchUp(delivery, transact)
+  const bindCall = (): Call => delivery.dependencies.bind(delivery.signal)
+  const subject = { subscription: first.subscription, deadline, bindCall }
+  const wrapped = (serviceContext.hooks ?? []).reduceRight(
+    (next, hooks) => () => hooks.aroundDelivery?.(subject, next) ?? next(),
+    transact,
+  )
+  return wrapped()
 }
 
 /** Calls the handler once: with the only event, or with all of them for a batch subscription. */
@@ -330,37 +335,13 @@ async function runHandler(
   const principal = maxBatchSize === undefined ? first.context.principal : undefined
   return runInContext({ ...first.context, principal }, async () => {
     const scope = openHandlerScope(serviceContext, tx)
-    const follower = serviceContext.service.followers.find(
-      ({ name }) => name === first.subscription.follower,
-    )
-    if (follower !== undefined)
-      await applyDelivered({ serviceContext, follower }, tx, first.envelope)
+    const { hooks = [] } = serviceContext
+    for (const each of hooks) await each.beforeEvents?.(serviceContext, tx, receivedEvents)
     // The cast is safe because the handler was declared for this payload, contract and database.
     await handler.run({ ...scope.context, ...received } as never)
-    if (first.subscription.isAwaitedBySaga === true)
-      await signalSagas(serviceContext, tx, receivedEvents)
+    for (const each of hooks) await each.afterEvents?.(serviceContext, tx, receivedEvents)
     return scope.collect()
   })
-}
-
-/** Stores the events for the sagas that wait for them. */
-async function signalSagas(
-  { sagas }: ServiceContext,
-  tx: Transaction,
-  receivedEvents: readonly ReceivedEvent[],
-): Promise<void> {
-  assert(sagas !== undefined, 'a service with sagas runs in a host')
-  for (const { subscription, event, envelope, context } of receivedEvents) {
-    const { id: eventId, version = 1, payload = null } = envelope
-    await sagas.signal(tx, {
-      declared: subscription.event,
-      parsed: event,
-      tenant: context.principal?.tenant,
-      eventId,
-      version,
-      payload,
-    })
-  }
 }
 
 async function validatePayload(

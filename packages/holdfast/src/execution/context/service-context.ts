@@ -6,11 +6,11 @@
  */
 import type { Environment, ExternalCredentials, Service, System, Use } from '../../model/index.ts'
 import type { LogSink, TelemetryListener, Tracer } from '../../telemetry/index.ts'
-import type { EtcdOptions } from '../../db/leases/index.ts'
 import type { Database } from '../../db/index.ts'
-import type { ReplicaRouter } from '../../features/replicas/index.ts'
+import type { ExternalLeases } from '../../db/leases/index.ts'
 import type { World } from '../../base/world/index.ts'
-import type { SagaAccess } from './saga-access.ts'
+import type { HandlerHooks } from './handler-hooks.ts'
+import type { ReplicaRouter } from './replicas.ts'
 import type { ShardRouter } from './shards.ts'
 
 /** Holds the declarations and runtime dependencies of one running service. */
@@ -44,16 +44,16 @@ export interface ServiceContext {
   readonly public?: PublicOptions | undefined
   /** @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
-  /** The service's sagas. @defaultValue none, so that starting a saga fails */
-  readonly sagas?: SagaAccess
+  /** What the features add to handlers. @defaultValue none */
+  readonly hooks?: readonly ServiceHooks[]
   /** Present in a sharded service, whose contexts share it. */
   readonly shards?: ShardRouter<ServiceContext> | undefined
   /** The name of the shard that `database` is, in a sharded service. */
   readonly shard?: string | undefined
   /** Present in a context from `shards.contextFor`. */
   readonly bucket?: number | undefined
-  /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
-  readonly etcd?: EtcdOptions | undefined
+  /** The system that grants the leases of leaders. @defaultValue the database grants them */
+  readonly externalLeases?: ExternalLeases | undefined
   readonly onTelemetry: TelemetryListener
   /** Receives each committed event with its JSON payload, for tests. It must not throw. */
   readonly onEmitted?:
@@ -69,6 +69,9 @@ export interface ServiceContext {
    */
   readonly wake: (edges?: readonly string[]) => void
 }
+
+/** The hooks of one feature in one running service. */
+export type ServiceHooks = HandlerHooks<ServiceContext>
 
 /**
  * What a service does with an internal request that no declared edge allows. Both modes report it

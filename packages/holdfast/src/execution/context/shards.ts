@@ -1,10 +1,9 @@
 /**
- * The interface through which a sharded service reaches its shards. The `sharding` folder
+ * The interface through which a sharded service reaches its shards. `features/sharding`
  * implements it.
  */
 import type { Transaction, TransactionOptions } from '../../db/index.ts'
 import type { Sharding, ShardKeyContext, ShardKeyFunction } from '../../model/index.ts'
-import type { LoadMeter } from '../../features/sharding/load/index.ts'
 
 /** A shard key in its canonical spelling, and its bucket. */
 export interface Placement {
@@ -29,8 +28,6 @@ export interface Shard<Context> {
 /** Routes work to the shards of a service. `Context` is `ServiceContext`. */
 export interface ShardRouter<Context = unknown> {
   readonly sharding: Sharding
-  /** Counts this instance's routed transactions. */
-  readonly load: LoadMeter
   /** The configured shards. The first has the directory and what exists once per service. */
   readonly all: readonly Shard<Context>[]
   /** The context for work without a shard key. It is the first shard's, without the sharded tables. */

@@ -13,7 +13,7 @@ import {
   type SqlExecutor,
   type Stream,
 } from '../../model/index.ts'
-import { currentContext, currentPrincipal, type Trace } from '../../telemetry/index.ts'
+import { currentContext, currentPrincipal } from '../../telemetry/index.ts'
 import { encodePrincipal, qualifyId } from '../auth/index.ts'
 import {
   unstorable,
@@ -21,42 +21,8 @@ import {
   type Serialization,
   serialize,
 } from '../../model/serialization/index.ts'
+import type { BufferedEvent, DeliveryTime, PendingEvent } from '../context/index.ts'
 import { cancelStored } from './cancellation.ts'
-
-/** A validated event that has not been written to the outbox yet. */
-export interface PendingEvent {
-  /** The name of the event in its contract. */
-  readonly event: string
-  /** The ordering key, or an empty string if the event declares none. */
-  readonly key: string
-  /** JSON data that was captured when the event was emitted. */
-  readonly payload: unknown
-  /** When to deliver the event. If absent, it is delivered immediately. */
-  readonly due?: DeliveryTime | undefined
-  /**
-   * The trace of the operation that emitted the event. Defaults to the trace that is current when
-   * the row is written.
-   */
-  readonly trace?: Trace | undefined
-  /** The encoded principal of the operation that emitted the event, if it has one. */
-  readonly principal?: string
-  /** Present if the event is also stored in a stream. Its message must agree with the stream. */
-  readonly stored?: {
-    readonly id: string
-    readonly hlc: string
-    readonly atMs: number
-    readonly position: string
-  }
-}
-
-/**
- * The time of a delayed delivery: milliseconds after the row is written, or milliseconds since the
- * Unix epoch.
- */
-export type DeliveryTime = ({ readonly afterMs: number } | { readonly atMs: number }) & {
-  /** The ID by which the event can be canceled until it is delivered. */
-  readonly cancelId?: string
-}
 
 /** The outbox rows that a cancellation has deleted, as the edge of each row. */
 export interface RemovedRows {
@@ -70,13 +36,6 @@ export type OutboxChange = PendingEvent | RemovedRows
 interface EmitFunction {
   (payload: unknown, options?: EmitOptions): void
   cancel(cancelId: string): Promise<number>
-}
-
-/** An event that was emitted in this transaction. Its validation may still be in progress. */
-export interface BufferedEvent {
-  readonly name: string
-  readonly cancelId?: string | undefined
-  readonly resolve: () => PendingEvent | Promise<PendingEvent>
 }
 
 /** The `emit` object of one handler invocation, together with its buffer. */

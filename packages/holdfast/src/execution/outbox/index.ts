@@ -7,7 +7,6 @@ export { purgeCancelable } from './cancellation.ts'
 export {
   type Emitter,
   type OutboxChange,
-  type PendingEvent,
   createEmitter,
   prepareEvent,
   UnstorableEventError,

@@ -3,11 +3,10 @@
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { BackgroundWorker } from '../../execution/background/index.ts'
-import { Election, type Term } from '../../db/leases/index.ts'
+import { Election, type Term } from './election.ts'
 import { pause } from '../../base/async/index.ts'
 import { isHoldfastError } from '../../base/errors/index.ts'
 import type { Leader } from '../../model/index.ts'
-import { withReconciliationHandler } from '../reconciliation/index.ts'
 import type { CallFactory } from '../../rpc/index.ts'
 import { type RoundDependencies, runRound } from './round.ts'
 
@@ -17,16 +16,14 @@ const FAILURES_MAX = 5
 /** The wait after a failed round, which doubles with each further failure. */
 const BACKOFF_MS = 500
 
-/** Creates the worker, or returns `undefined` if the service has no leaders. */
+/** Creates the worker, or returns `undefined` if there are no leaders. */
 export function createLeaderWorker(
   serviceContext: ServiceContext,
   calls: CallFactory,
+  leaders: readonly Leader[],
 ): BackgroundWorker | undefined {
-  const { leaders } = serviceContext.service
   if (leaders.length === 0) return undefined
-  const workers = leaders.map((leader) =>
-    createWorker(serviceContext, calls, withReconciliationHandler(leader, serviceContext)),
-  )
+  const workers = leaders.map((leader) => createWorker(serviceContext, calls, leader))
   return {
     start() {
       for (const worker of workers) worker.start()
@@ -42,7 +39,7 @@ function createWorker(
   calls: CallFactory,
   leader: Leader,
 ): BackgroundWorker {
-  const { service, system, world, database, etcd, onTelemetry } = serviceContext
+  const { service, system, world, database, externalLeases, onTelemetry } = serviceContext
   // Renewals must not wait for a connection behind the service's requests.
   const dedicated = database.openDedicated?.()
   const election = new Election({
@@ -50,7 +47,7 @@ function createWorker(
     world,
     database: dedicated ?? database,
     ttlMs: leader.ttlMs,
-    etcd,
+    externalLeases,
     scope: [system.name, service.name],
     work: (term) => runRounds({ serviceContext, calls, leader }, term),
     onChange: (name, change) => onTelemetry({ type: 'lease', service: service.name, name, change }),

@@ -1,7 +1,7 @@
 /**
  * Holds a leader's calls to its declaration, so that its list of effects is complete and true.
  */
-import { leaseLostError, type Term } from '../../db/leases/index.ts'
+import { leaseLostError, type Term } from './election.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Call, EdgeOperation, Leader } from '../../model/index.ts'
 

@@ -9,12 +9,8 @@
  *   D3. Every attempt at a round number generates the same idempotency keys, in any instance.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import {
-  fenceStatement,
-  isCausedByAbort,
-  leaseLostError,
-  type Term,
-} from '../../db/leases/index.ts'
+import { fenceStatement } from '../../db/leases/index.ts'
+import { isCausedByAbort, leaseLostError, type Term } from './election.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'

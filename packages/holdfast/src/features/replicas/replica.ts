@@ -3,6 +3,7 @@
  */
 import { type ConnectionPool, databaseError } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
+import type { ReplicaSnapshot } from '../../model/index.ts'
 import type { Primary } from './primary.ts'
 import type { ReplicaResult } from './replica-read.ts'
 import {
@@ -15,24 +16,6 @@ import {
 import { readStateBetween, type ServerState, type StateParts } from './server-state.ts'
 import { coalesce } from './coalesce.ts'
 import type { WalPosition } from '../../db/positions/index.ts'
-
-/** The state of a replica, as one instance sees it. */
-export interface ReplicaSnapshot {
-  /** Such as `10.0.0.7:5432/shop`. */
-  readonly name: string
-  /**
-   * `behind` means that it lags by more than a minute, or has not replayed a heartbeat that this
-   * instance wrote on the primary's current timeline. `mismatch` means that it is not a replica of
-   * the service's database.
-   */
-  readonly state: 'ready' | 'behind' | 'unreachable' | 'mismatch'
-  /** How long the oldest heartbeat that it lacks has been waiting. Unset if that is not known. */
-  readonly lagMs?: number
-  /** The WAL that it has not replayed. Unset if that is not known. */
-  readonly lagBytes?: number
-  /** What is wrong, or what limits its use. */
-  readonly detail?: string
-}
 
 /** A replica that lags by more serves only queries that declare a bound, or whose token it has. */
 export const LAG_MS_MAX = 60_000

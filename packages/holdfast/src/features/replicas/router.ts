@@ -14,29 +14,24 @@
  * Based on Terry et al., Session Guarantees for Weakly Consistent Replicated Data (1994). The
  * rejected alternatives are in ADR 0055.
  */
-import type { ConnectionPool, Transaction, WalState } from '../../db/index.ts'
+import type { ConnectionPool, WalState } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import {
   type Freshness,
   freshnessesOf,
   levelOf,
+  type ReplicaSnapshot,
   type Service,
   stalenessBoundMs,
 } from '../../model/index.ts'
 import type { ReadReason, TelemetryListener } from '../../telemetry/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
+import type { ReadRequest, ReplicaRouter } from '../../execution/context/index.ts'
 import { type Choice, chooseReplica, type Requirement } from './choose-replica.ts'
 import { type Commits, recordCommits } from './commit-positions.ts'
 import { FallbackLimiter } from './fallback-limiter.ts'
 import { ReplicaMonitor } from './monitor.ts'
 import { Primary, primaryPositionOf } from './primary.ts'
-import {
-  LAG_MS_MAX,
-  provenPositionOf,
-  Replica,
-  type ReplicaSnapshot,
-  shownPositionOf,
-} from './replica.ts'
+import { LAG_MS_MAX, provenPositionOf, Replica, shownPositionOf } from './replica.ts'
 import { readOnReplica, type ReplicaResult } from './replica-read.ts'
 import type { ReplicaWorld } from './server-probe.ts'
 import type { ServerState } from './server-state.ts'
@@ -57,26 +52,12 @@ export interface RouterOptions {
   readonly onTelemetry: TelemetryListener
 }
 
-/** One execution of a query. */
-export interface ReadRequest<T> {
-  /** Such as `orders.get`. */
-  readonly operation: string
-  readonly freshness: Freshness
-  readonly session: PositionSession
-  readonly deadline: Deadline
-  readonly traceId: string
-  /** Runs the handler in a transaction on a replica. The primary may run it again afterward. */
-  readonly run: (tx: Transaction) => Promise<T>
-  /** Runs the handler on the primary. */
-  readonly runOnPrimary: () => Promise<T>
-}
-
 const INTERVAL_MS = { min: 50, max: 1_000 }
 const POOL_SIZE_DEFAULT = 10
 const LATEST: Position = { kind: 'latest' }
 
 /** Decides where each query of one service runs. */
-export class ReplicaRouter {
+export class ReplicaSet implements ReplicaRouter {
   readonly #options: RouterOptions
   readonly #primary: Primary
   readonly #replicas: readonly Replica[]

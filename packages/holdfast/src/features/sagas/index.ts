@@ -10,8 +10,7 @@ export type { CallOutcome } from './outcomes.ts'
 export { definitionOf, findIncompatibilities } from './releases.ts'
 export { describeFailingStep, isCompensating, ON_COMPENSATED } from './progress.ts'
 export { WAKE_SQL } from './store.ts'
-export { SagaRuntime } from './runtime.ts'
-export { createSagaWorker } from './worker.ts'
+export { sagasFeature } from './feature.ts'
 export {
   cancelSagaAsOperator,
   listRecentSagas,

@@ -2,14 +2,8 @@
  * Gives the handlers of a running service access to its sagas, and connects them to its worker.
  */
 import { qualifyId } from '../../execution/auth/index.ts'
-import type {
-  BucketScope,
-  SagaAccess,
-  SagaEvent,
-  ServiceContext,
-} from '../../execution/context/index.ts'
+import type { DeliveredEvent, ServiceContext } from '../../execution/context/index.ts'
 import type { Database, Executor, Transaction } from '../../db/index.ts'
-import { assert } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   flattenSteps,
@@ -35,14 +29,8 @@ const WAIT_POLL_MS_FIRST = 50
 /** The part of a request's remaining time that a wait may use. The handler needs the rest. */
 const WAIT_DEADLINE_RATIO = 0.8
 
-/** Returns the runtime that the host has put into a service context. */
-export function sagaRuntimeOf({ sagas }: ServiceContext): SagaRuntime {
-  assert(sagas instanceof SagaRuntime, 'the host creates the saga runtime')
-  return sagas
-}
-
-/** Implements `SagaAccess` for one running service. */
-export class SagaRuntime implements SagaAccess {
+/** The sagas of one database of a running service. */
+export class SagaRuntime {
   /** Called after a commit that made a saga with this name ready. The worker sets it. */
   onReady: (name: string) => void = () => {}
   readonly #context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>
@@ -53,22 +41,14 @@ export class SagaRuntime implements SagaAccess {
     this.#context = context
   }
 
-  forBucket(scope: BucketScope): SagaAccess {
-    return {
-      inTransaction: (tx) => this.inTransaction(tx, scope),
-      outsideTransaction: (abort) => this.outsideTransaction(abort, scope.database),
-      signal: (tx, event) => this.signal(tx, event),
-    }
-  }
-
-  inTransaction(tx: Transaction, scope?: BucketScope): SagaWriter {
+  inTransaction(context: ServiceContext, tx: Transaction): SagaWriter {
     const executor = frameworkExecutor(tx)
     return {
       get: async (reference, id) => getSaga(executor, this.#declared(reference), id),
       start: async (reference, state) => {
         const saga = this.#declared(reference)
         const started = await insertSaga(executor, saga, state, {
-          check: (parsed) => assertInBucket(saga, parsed, scope),
+          check: (parsed) => assertInBucket(saga, parsed, context),
         })
         if (started.isNew) tx.afterCommit(this.#announce(saga, toStoredId(started.id), 'started'))
         return started
@@ -82,10 +62,7 @@ export class SagaRuntime implements SagaAccess {
     }
   }
 
-  outsideTransaction(
-    abort: { readonly aborted: boolean },
-    database: Database = this.#context.database,
-  ): SagaWaiter {
+  outsideTransaction(abort: { readonly aborted: boolean }, database: Database): SagaWaiter {
     return {
       get: async (reference, id) => getSaga(database, this.#declared(reference), id),
       wait: async (reference, id, options = {}) => {
@@ -98,8 +75,12 @@ export class SagaRuntime implements SagaAccess {
     }
   }
 
-  async signal(tx: Transaction, { declared, parsed, tenant, ...signal }: SagaEvent): Promise<void> {
-    const event = `${declared.contract}.${declared.name}`
+  /** Stores an event for the sagas that wait for it. */
+  async signal(tx: Transaction, delivered: DeliveredEvent): Promise<void> {
+    const { subscription, event: parsed, context, envelope } = delivered
+    const { id: eventId, version = 1, payload = null } = envelope
+    const tenant = context.principal?.tenant
+    const event = `${subscription.event.contract}.${subscription.event.name}`
     for (const saga of this.#context.service.sagas) {
       const addressees = flattenSteps(saga.steps).flatMap((step) =>
         (step.kind === 'wait' ? step.signals : [])
@@ -108,7 +89,13 @@ export class SagaRuntime implements SagaAccess {
           .map((id) => ({ id, wait: step.name })),
       )
       for (const [id, selecting] of Map.groupBy(addressees, (each) => each.id)) {
-        const stored = { ...signal, event, waits: selecting.map(({ wait }) => wait) }
+        const stored = {
+          eventId,
+          version,
+          payload,
+          event,
+          waits: selecting.map(({ wait }) => wait),
+        }
         const result = await signalSaga(frameworkExecutor(tx), saga, id, stored)
         tx.afterCommit(this.#announce(saga, id, ...describeSignal(stored, result)))
       }
@@ -174,11 +161,11 @@ export class SagaRuntime implements SagaAccess {
 function assertInBucket(
   { name, shardBy }: Saga,
   state: unknown,
-  scope: BucketScope | undefined,
+  { shards, bucket }: ServiceContext,
 ): void {
-  if (shardBy === undefined || scope === undefined) return
+  if (shardBy === undefined || bucket === undefined) return
   const context = { state, principal: currentPrincipal() }
-  if (scope.shards.place(shardBy, context, `saga '${name}'`).bucket === scope.bucket) return
+  if (shards?.place(shardBy, context, `saga '${name}'`).bucket === bucket) return
   throw invalidValue(`'${name}' must have the same shard key as the handler that starts it`)
 }
 

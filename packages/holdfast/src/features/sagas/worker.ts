@@ -21,7 +21,7 @@ import { CheckpointWriter } from './checkpoint-writer.ts'
 import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
-import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
+import type { SagaRuntime } from './runtime.ts'
 import {
   BATCH_ROWS,
   claim,
@@ -61,14 +61,6 @@ interface Queue {
   lastKey: string | undefined
 }
 
-/** Creates the worker. Without sagas it only checks that the database holds no unfinished ones. */
-export function createSagaWorker(
-  serviceContext: ServiceContext,
-  calls: CallFactory,
-): BackgroundWorker {
-  return new SagaWorker(serviceContext, calls)
-}
-
 /** A saga from before sharding has no bucket. Nothing moves until it has one, so it needs no fence. */
 function contextOf(serviceContext: ServiceContext, { bucket }: ClaimedSaga): ServiceContext {
   return (bucket >= 0 && serviceContext.shards?.contextFor({ bucket })) || serviceContext
@@ -83,7 +75,8 @@ function isSlotWanted({ saga, running, isFull, mayHaveReady, hadReady }: Queue):
   return (running >= SLOTS || isFull) && (mayHaveReady || hadReady)
 }
 
-class SagaWorker implements BackgroundWorker {
+/** Without sagas, the worker only checks that the database holds no unfinished ones. */
+export class SagaWorker implements BackgroundWorker {
   readonly #serviceContext: ServiceContext
   readonly #calls: CallFactory
   readonly #runtime: SagaRuntime
@@ -100,11 +93,11 @@ class SagaWorker implements BackgroundWorker {
   #nextPoll: Deadline
   #nextPurge: Deadline
 
-  constructor(serviceContext: ServiceContext, calls: CallFactory) {
+  constructor(serviceContext: ServiceContext, calls: CallFactory, runtime: SagaRuntime) {
     const { service, database, world } = serviceContext
     this.#serviceContext = serviceContext
     this.#calls = calls
-    this.#runtime = sagaRuntimeOf(serviceContext)
+    this.#runtime = runtime
     this.#idle = new IdleBackoff(serviceContext)
     this.#release = new Release(database, service.sagas)
     this.#monitor = new StrandedSagaMonitor(serviceContext, this.#release, (error) =>

@@ -2,4 +2,4 @@
  * Runs a service's cron schedules. `transitions.ts` has the rules, and `scheduler.ts` applies them.
  */
 export { listSchedules, type ScheduleStatus, type Trigger, triggerSchedule } from './operations.ts'
-export { createScheduler } from './scheduler.ts'
+export { schedulesFeature } from './feature.ts'

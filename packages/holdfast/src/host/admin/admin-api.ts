@@ -14,7 +14,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { type Code, escapeText, isHoldfastError } from '../../base/errors/index.ts'
-import { type AdminToken, type ServiceHost, serviceContextOf, shardOperatorOf } from '../index.ts'
+import { type AdminToken, databasesOf, type ServiceHost, serviceContextOf } from '../index.ts'
 import type { System } from '../../model/index.ts'
 import type { TelemetryListener } from '../../telemetry/index.ts'
 import {
@@ -27,15 +27,7 @@ import {
 } from '../../base/world/index.ts'
 import { Parameters } from './parameters.ts'
 import { type Batches, Recorder } from './recorder.ts'
-import {
-  type Method,
-  type MethodResults as ServiceMethodResults,
-  SERVICE_METHODS,
-} from './service-methods.ts'
-import { SHARD_METHODS, type ShardMethodResults } from './shard-methods.ts'
-
-/** The result of each method that concerns one service. */
-export type MethodResults = ServiceMethodResults & ShardMethodResults
+import type { Method } from './method.ts'
 
 /** Identifies one run of one process. */
 export interface InstanceIdentity {
@@ -61,14 +53,12 @@ export interface AdminApiOptions extends Pick<InstanceIdentity, 'release' | 'ser
   readonly system: System
   readonly world: Omit<World, 'network'>
   readonly tokens: readonly AdminToken[]
+  readonly methods: Readonly<Record<string, Method<unknown>>>
   /** Receives unexpected errors. */
   readonly onTelemetry: TelemetryListener
 }
 
 const BUFFERS = ['spans', 'logs', 'changes', 'failures', 'counts'] as const
-const METHODS = new Map<string, Method<unknown>>(
-  Object.entries({ ...SERVICE_METHODS, ...SHARD_METHODS }),
-)
 const REJECTIONS: ReadonlySet<Code> = new Set([
   'HF_USAGE',
   'HF_BODY_TOO_LARGE',
@@ -115,7 +105,8 @@ export class AdminApi {
     if (request.headers['origin'] !== undefined)
       return failure(403, 'The admin API does not accept requests from browsers.')
     const name = request.method === 'POST' ? /^\/v1\/([\w.]+)$/.exec(request.path)?.[1] : undefined
-    const method = METHODS.get(name ?? '')
+    const { methods } = this.#options
+    const method = name !== undefined && Object.hasOwn(methods, name) ? methods[name] : undefined
     try {
       if (name === 'poll') return respond(200, this.#poll(await readJson(request), token))
       if (name === 'inspect')
@@ -182,7 +173,7 @@ export class AdminApi {
         return failure(503, 'Too many admin requests are in progress. Try again.')
       const context = serviceContextOf(host)
       const canReadPayloads = token.canWrite
-      const call = { context, parameters, operator, canReadPayloads, shards: shardOperatorOf(host) }
+      const call = { context, parameters, operator, canReadPayloads, databases: databasesOf(host) }
       return respond(200, await method.run(call))
     } finally {
       countCall(-1)

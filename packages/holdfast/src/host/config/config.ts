@@ -8,7 +8,7 @@
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
 import type { AccessMode, Credentials, PublicOptions } from '../../execution/context/index.ts'
-import { describeEtcdProblem, type EtcdOptions } from '../../db/leases/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from './etcd-config.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../../model/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import { parseAddressRange } from '../../policy/index.ts'

@@ -3,9 +3,12 @@
  *
  * Invariant G1: a value that could not be measured is left out. Reporting 0 would look healthy.
  */
-import { projectionLabel, type System } from '../../model/index.ts'
-import type { ProjectionStatus } from '../../features/event-sourcing/projections/index.ts'
-import type { ReconciliationStatus } from '../../features/reconciliation/index.ts'
+import {
+  projectionLabel,
+  type ProjectionStatus,
+  type ReconciliationStatus,
+  type System,
+} from '../../model/index.ts'
 import type { GaugeKey, Labels } from './definitions.ts'
 import { declaredLeases, leaseLabel } from './series.ts'
 import type { DatabaseSnapshot, ServiceSnapshot } from './snapshot.ts'

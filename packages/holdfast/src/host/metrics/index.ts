@@ -2,10 +2,17 @@
  * Metrics: their definitions, the recording of telemetry events, and snapshots of a service.
  */
 export { Inspector } from './inspector.ts'
-export { COUNT_MAX } from './measure-database.ts'
+export { COUNT_MAX, measureDatabase } from './measure-database.ts'
 export { judgeEvent } from './objective-events.ts'
 export { classifyRequest } from './request-outcome.ts'
-export type { ServiceSnapshot } from './snapshot.ts'
+export type {
+  DatabaseSnapshot,
+  DirectorySnapshot,
+  FollowerSnapshot,
+  ServiceSnapshot,
+  ShardSnapshot,
+  StreamCounts,
+} from './snapshot.ts'
 export {
   BUCKETS_SECONDS,
   type Label,
@@ -21,4 +28,3 @@ export { type GaugeValue, readGauges } from './gauges.ts'
 export { MemorySink, type StoredSeries } from './memory-sink.ts'
 export { createRecorder } from './recorder.ts'
 export type { MetricSink } from './series.ts'
-export { combineShardSnapshots } from './combine-shards.ts'

@@ -6,14 +6,12 @@
  *   N2. At most one measurement runs at a time. Its result is reused for at least one second, and
  *       for longer if it was slow, so that frequent scrapes cannot overload the database.
  */
-import type { ConnectionPool, Database } from '../../db/index.ts'
+import type { ConnectionPool } from '../../db/index.ts'
 import { edgeOperations, type Objective, type Service, type System } from '../../model/index.ts'
-import type { ReplicaRouter } from '../../features/replicas/index.ts'
 import type { BreakerCounts, Server } from '../../rpc/index.ts'
 import type { TelemetryEvent, TelemetryListener } from '../../telemetry/index.ts'
 import type { World } from '../../base/world/index.ts'
-import { measureDatabase } from './measure-database.ts'
-import { measureDirectory } from './measure-directory.ts'
+import type { ReplicaRouter } from '../../execution/context/index.ts'
 import { judgeEvent, objectivesCountedBy } from './objective-events.ts'
 import type { DatabaseSnapshot, ServiceSnapshot } from './snapshot.ts'
 
@@ -23,9 +21,9 @@ export interface InspectorOptions {
   readonly system: System
   readonly world: World
   readonly connections: ConnectionPool
-  /** True for the first shard of a sharded service. */
-  readonly hasDirectory?: boolean
 }
+
+type MeasureDatabase = (timeoutMs: number) => Promise<DatabaseSnapshot>
 
 /** Well below the default scrape timeout of Prometheus, which is 10 seconds. */
 const TIMEOUT_MS = 2_000
@@ -36,7 +34,7 @@ const REUSE = { factor: 20, msMin: 1_000, msMax: 10_000 }
 /** Keeps the state that only telemetry events reveal, and combines it with measurements. */
 export class Inspector {
   readonly #options: InspectorOptions
-  readonly #database: Database
+  readonly #measureDatabase: MeasureDatabase
   readonly #replicas: ReplicaRouter | undefined
   readonly #counts: readonly { readonly objective: Objective; good: number; bad: number }[]
   readonly #heldLeases = new Set<string>()
@@ -45,10 +43,14 @@ export class Inspector {
   #measurement: Promise<DatabaseSnapshot | undefined> | undefined
   #reuseUntilMs = -Infinity
 
-  constructor(options: InspectorOptions, database: Database, replicas?: ReplicaRouter) {
+  constructor(
+    options: InspectorOptions,
+    measureDatabase: MeasureDatabase,
+    replicas?: ReplicaRouter,
+  ) {
     this.#replicas = replicas
     this.#options = options
-    this.#database = database
+    this.#measureDatabase = measureDatabase
     const objectives = objectivesCountedBy(options.system, options.service.name)
     this.#counts = objectives.map((objective) => ({ objective, good: 0, bad: 0 }))
   }
@@ -110,18 +112,12 @@ export class Inspector {
   }
 
   async #measure(): Promise<DatabaseSnapshot | undefined> {
-    const { system, service, world, hasDirectory } = this.#options
+    const { world } = this.#options
     const startedMs = world.clock.monotonicMs()
     if (startedMs < this.#reuseUntilMs) return this.#measurement
     this.#reuseUntilMs = Infinity
     // The snapshot reports a failure by having no `database`. The readiness check gives the cause.
-    this.#measurement = Promise.all([
-      measureDatabase(this.#database, system, service, TIMEOUT_MS),
-      hasDirectory === true ? measureDirectory(this.#database, TIMEOUT_MS) : undefined,
-    ]).then(
-      ([measured, directory]) => (directory === undefined ? measured : { ...measured, directory }),
-      () => undefined,
-    )
+    this.#measurement = this.#measureDatabase(TIMEOUT_MS).catch(() => undefined)
     const result = await this.#measurement
     const nowMs = world.clock.monotonicMs()
     const reuseMs = Math.max(REUSE.msMin, REUSE.factor * (nowMs - startedMs))

@@ -1,19 +1,17 @@
 /**
- * Reads the backlogs, sagas and leases of a service from its database, in one round trip.
+ * Reads the backlogs and leases of a service from its database, in one round trip. Each feature
+ * measures its own tables under the same rules.
  *
  * Invariants:
- *   M1. The number of rows read is bounded, however many events and sagas there are. A count that
+ *   M1. The number of rows read is bounded, however many events there are. A count that
  *       reaches `COUNT_MAX` is therefore a lower bound.
- *   M2. Only declared edges, events and sagas are reported, and all of them are, even without rows.
+ *   M2. Only declared edges and events are reported, and all of them are, even without rows.
  */
 import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
 import type { Rows, Service, System } from '../../model/index.ts'
 import { PARTITIONS } from '../../execution/outbox/index.ts'
-import { listProjections } from '../../features/event-sourcing/projections/index.ts'
-import { readReconciliations } from '../../features/reconciliation/index.ts'
-import { measureStreams } from './measure-streams.ts'
 import { objectivesCountedBy } from './objective-events.ts'
-import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot, SagaCounts } from './snapshot.ts'
+import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot } from './snapshot.ts'
 
 /** The most rows that one index scan reads. */
 export const COUNT_MAX = 10_000
@@ -46,31 +44,18 @@ export async function measureDatabase(
   ]
   const statements = [
     { text: OUTBOX, params: outboxParams, isPlannedOnce: true },
-    { text: SAGAS, params: [service.sagas.map(({ name }) => name)], isPlannedOnce: true },
     { text: LEASES, params: [], isPlannedOnce: true },
   ]
-  const [results, reconciliations, projections, streams] = await Promise.all([
-    queryWithRelaySettings(database, statements, { timeoutMs }),
-    readReconciliations(service, database, timeoutMs),
-    service.projections.length === 0 ? [] : listProjections(service, database, timeoutMs),
-    measureStreams(database, service, timeoutMs),
-  ])
+  const results = await queryWithRelaySettings(database, statements, { timeoutMs })
   // The statements determine the row types.
-  const [outbox, sagas, leases] = results as [
-    Rows<OutboxRow>,
-    Rows<SagaCounts>,
-    Rows<LeaseSnapshot>,
-  ]
+  const [outbox, leases] = results as [Rows<OutboxRow>, Rows<LeaseSnapshot>]
   return {
     outbox: outbox.rows.map(({ overdue: events, ...row }, index) => {
       const objective = routes[index]?.objective?.name
       return objective === undefined ? row : Object.assign(row, { overdue: { objective, events } })
     }),
-    sagas: sagas.rows,
+    sagas: [],
     leases: leases.rows,
-    ...(reconciliations.length === 0 ? {} : { reconciliations }),
-    ...(projections.length === 0 ? {} : { projections }),
-    ...streams,
   }
 }
 
@@ -104,24 +89,6 @@ const OUTBOX = `
   from route left join waiting on waiting.edge = route.edge and waiting.event = route.event
   group by route.ordinal, route.edge, route.event
   order by route.ordinal`
-
-// Each branch reads one partial index, and none of them contains finished sagas.
-const SAGAS = `
-  with found as materialized (
-    (select name, status from (select name, status, stuck_reason from hf.saga
-      where is_ready and ${isOwnedSql()} order by name, key, wake_at limit ${COUNT_MAX}) as ready where stuck_reason is null)
-    union all
-    (select name, status from (select name, status, stuck_reason from hf.saga
-      where not is_ready and wake_at is not null and ${isOwnedSql()} order by wake_at limit ${COUNT_MAX}) as timed
-      where stuck_reason is null)
-    union all
-    (select name, 'stuck' from hf.saga where stuck_reason is not null and ${isOwnedSql()} order by name limit ${COUNT_MAX}))
-  select declared.saga,
-    (count(*) filter (where status = 'running'))::int as running,
-    (count(*) filter (where status = 'compensating'))::int as compensating,
-    (count(*) filter (where status = 'stuck'))::int as stuck
-  from unnest($1::text[]) as declared(saga) left join found on found.name = declared.saga
-  group by declared.saga order by declared.saga`
 
 // The row 'beat' is written by the readiness check and is not a lease.
 const LEASES = `

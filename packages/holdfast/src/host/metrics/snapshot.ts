@@ -3,11 +3,13 @@
  * both read it.
  */
 import type { PoolUsage } from '../../db/index.ts'
-import type { ProjectionStatus } from '../../features/event-sourcing/projections/index.ts'
-import type { ReconciliationStatus } from '../../features/reconciliation/index.ts'
-import type { ReplicaSnapshot } from '../../features/replicas/index.ts'
+import type {
+  ProjectionStatus,
+  ReconciliationStatus,
+  ReplicaSnapshot,
+  ShardRate,
+} from '../../model/index.ts'
 import type { BreakerCounts } from '../../rpc/index.ts'
-import type { ShardRate } from '../../features/sharding/load/index.ts'
 
 /** What `ServiceHost.inspect` returns. */
 export interface ServiceSnapshot {

@@ -9,8 +9,8 @@
  *       and replayed.
  *   E3. An output or business error that violates the contract rolls the transaction back.
  */
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Handler, SagaWriter } from '../../model/index.ts'
+import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { Handler } from '../../model/index.ts'
 import {
   type Claim,
   type CommandResponse,
@@ -23,16 +23,14 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
-import { createProjectionReader } from '../../features/event-sourcing/projections/index.ts'
-import { bindStreamReader } from '../../features/event-sourcing/streams/index.ts'
-import { NO_SAGAS, type ServiceContext, useOf } from '../../execution/context/index.ts'
+import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { confineToTenant } from '../../execution/auth/index.ts'
-import { captureContext, createLogger, runWithPrincipal } from '../../telemetry/index.ts'
+import { createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
-import { routeQuery, trackSagaRead, trackWrite } from './positions.ts'
+import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
 import { routeRequest, scatterRows } from './shard-routing.ts'
 import { runPreparePhase } from './prepare-phase.ts'
@@ -299,11 +297,6 @@ async function runQueryHandler(
     tx: serviceContext.service.db.wrapExecutor(executor),
     '~executor': executor,
     principal: incoming.principal,
-    sagas: bindSagaReader(serviceContext.sagas?.inTransaction(tx), () =>
-      trackSagaRead(serviceContext, incoming),
-    ),
-    streams: bindStreamReader(serviceContext, tx),
-    projections: createProjectionReader(serviceContext.service, tx, 'read-only'),
     use: useOf(serviceContext),
     log: createLogger(serviceContext),
     input: copyForAttempt(incoming.input),
@@ -311,6 +304,9 @@ async function runQueryHandler(
     response: encoder.response,
     prepared: copyForAttempt(prepared),
   }
+  const onIndirectRead = (): void => trackIndirectRead(serviceContext, incoming)
+  for (const hooks of serviceContext.hooks ?? [])
+    Object.assign(context, hooks.openReadScope?.(serviceContext, tx, onIndirectRead))
   try {
     // The handler was declared for this operation and this database.
     const result = handler.run(context as never)
@@ -319,15 +315,6 @@ async function runQueryHandler(
   } catch (cause) {
     throw toRollbackError(cause)
   }
-}
-
-/** Makes a query's `sagas` act for the current operation, wherever it is called. */
-function bindSagaReader(
-  sagas: SagaWriter | undefined,
-  onRead: () => void,
-): Pick<SagaWriter, 'get'> {
-  if (sagas === undefined) return NO_SAGAS
-  return { get: captureContext()((saga, id) => sagas.get(saga, id).finally(onRead)) }
 }
 
 /**
@@ -414,13 +401,12 @@ function rejectIfLate(
 /**
  * Returns the error with which to roll back a transaction. Database errors pass through unchanged,
  * because they determine whether a retry is possible. Any other error from a handler becomes
- * HF_HANDLER_FAILED, whatever its code.
+ * HF_HANDLER_FAILED, unless the catalog says that it passes through.
  */
 function toRollbackError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEventError)
     return cause
-  if (isHoldfastError(cause) && cause.code.startsWith('HF_STREAM_')) return cause
-  if (isHoldfastError(cause) && cause.code.startsWith('HF_PROJECTION_')) return cause
+  if (isHoldfastError(cause) && catalog[cause.code].passesThroughHandler === true) return cause
   const isBadEvent = isHoldfastError(cause, 'HF_EVENT_INVALID')
   const failure = {
     detail: isBadEvent ? `${cause.code}: ${cause.detail}` : 'the handler threw',

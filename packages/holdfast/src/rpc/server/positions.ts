@@ -6,10 +6,9 @@
  * deploy, then asks the primary, and an edge cache is not used.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Transaction, TransactionOptions } from '../../db/index.ts'
+import { readLinearizably, type Transaction, type TransactionOptions } from '../../db/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { hasReadYourWrites } from '../../model/index.ts'
-import { readLinearizably } from '../../features/replicas/index.ts'
 import {
   formatToken,
   invalidTokenError,
@@ -79,8 +78,11 @@ export function trackWrite(
   return work().finally(() => positions.setLatest([service.name]))
 }
 
-/** Records that a request has learned how far a saga is, whose steps may have written to any service. */
-export function trackSagaRead(serviceContext: ServiceContext, { positions }: RequestContext): void {
+/** Records that a request has learned of work, such as a saga, that may have written to any service. */
+export function trackIndirectRead(
+  serviceContext: ServiceContext,
+  { positions }: RequestContext,
+): void {
   positions.setLatest(servicesWithPositions(serviceContext))
 }
 

@@ -1,7 +1,7 @@
 /**
  * The context passed to a handler's prepare phase.
  */
-import { NO_SAGAS, type ServiceContext, useOf } from '../../execution/context/index.ts'
+import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
 import {
   type BindToContext,
@@ -17,8 +17,8 @@ import { refuseInsideRead, runRead } from './prepare-read.ts'
 interface PrepareScope {
   readonly serviceContext: ServiceContext
   readonly deadline: Deadline
-  /** Runs when the handler has learned how far a saga is. */
-  readonly onSagaRead?: () => void
+  /** Runs when the handler has learned of work that may have written to any service. */
+  readonly onIndirectRead?: () => void
   /** Wraps each `read`, to record what it has seen. */
   readonly trackRead?: <T>(read: () => Promise<T>) => Promise<T>
 }
@@ -31,18 +31,13 @@ export function createPrepareContext<Subject extends object>(
   subject: Subject,
   call: Call,
   timed: TimedSignal,
-  { serviceContext, deadline, onSagaRead, trackRead = (read) => read() }: PrepareScope,
+  { serviceContext, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
-  const sagas = serviceContext.sagas?.outsideTransaction(timed) ?? NO_SAGAS
-  return {
+  const context: Omit<BasePrepareContext, 'sagas'> = {
     ...subject,
     principal: currentPrincipal(),
     call: bindCall(bind, refuseInsideRead(call)),
-    sagas: {
-      get: bind((saga, id) => sagas.get(saga, id).finally(onSagaRead)),
-      wait: bind((saga, id, options) => sagas.wait(saga, id, options).finally(onSagaRead)),
-    },
     use: useOf(serviceContext),
     log: createLogger(serviceContext),
     read: bind((work) => trackRead(() => runRead(serviceContext, deadline, work))),
@@ -50,6 +45,11 @@ export function createPrepareContext<Subject extends object>(
       return timed.signal
     },
   }
+  const scope = { abort: timed, onIndirectRead }
+  for (const hooks of serviceContext.hooks ?? [])
+    Object.assign(context, hooks.openPrepareScope?.(serviceContext, scope))
+  // The features have added the remaining members.
+  return context as Subject & BasePrepareContext
 }
 
 function bindCall(bind: BindToContext, call: Call): Call {

@@ -23,7 +23,7 @@ import type { Handler } from '../../model/index.ts'
 import { isPositionError } from '../../db/positions/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
-import { trackSagaRead } from './positions.ts'
+import { trackIndirectRead } from './positions.ts'
 import type { ServerContext, RequestContext } from './types.ts'
 import { createPrepareContext } from './prepare-context.ts'
 import { isReadError } from './prepare-read.ts'
@@ -51,10 +51,10 @@ export async function runPreparePhase(
     },
   }
   const call = dependencies.bind(timed, listener, claim)
-  const onSagaRead = (): void => trackSagaRead(serviceContext, incoming)
+  const onIndirectRead = (): void => trackIndirectRead(serviceContext, incoming)
   const trackRead = <T>(read: () => Promise<T>): Promise<T> =>
     serviceContext.replicas?.track(positions, read) ?? read()
-  const scope = { serviceContext, deadline, onSagaRead, trackRead }
+  const scope = { serviceContext, deadline, onIndirectRead, trackRead }
   try {
     // The handler was declared for this operation, and the input has passed its schema.
     return await handler.prepare(createPrepareContext({ input }, call, timed, scope) as never)

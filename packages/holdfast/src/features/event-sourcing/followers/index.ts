@@ -2,4 +2,4 @@
  * Followers: read models of another service's streams.
  */
 export { createBackfillWorker } from './backfill.ts'
-export { applyDelivered, withCatchUp } from './live.ts'
+export { FOLLOWER_HOOKS } from './live.ts'

@@ -7,23 +7,12 @@
 import type { Transaction } from '../../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { Call, HistoryPage, HistoryPosition, HistoryRequest } from '../../../model/index.ts'
-import type { CallFactory } from '../../../rpc/index.ts'
 import { parsePosition } from '../streams/index.ts'
 import { runWithPrincipal } from '../../../telemetry/index.ts'
 import type { Deadline } from '../../../base/time/index.ts'
 import { parseTimestamp } from '../../../base/world/index.ts'
+import type { DeliveredEvent, Delivery, ServiceHooks } from '../../../execution/context/index.ts'
 import { applyPage, applyToStream, type FollowerScope, positionOf } from './apply.ts'
-
-/** The parts of a message that a follower uses. */
-export interface DeliveredEvent {
-  readonly id: string
-  readonly event: string
-  readonly key: string
-  readonly payload: unknown
-  readonly time: string
-  readonly version?: number
-  readonly streamPosition?: string
-}
 
 /** Rolls back the transaction of an event that arrived before an earlier one of its stream. */
 class Gap extends Error {
@@ -41,11 +30,33 @@ class Gap extends Error {
   }
 }
 
+/** Passes the events of a follower's subscriptions to it. They are never batched. */
+export const FOLLOWER_HOOKS: ServiceHooks = {
+  aroundDelivery: (delivery, transact) =>
+    delivery.subscription.follower === undefined ? transact() : withCatchUp(delivery, transact),
+  async beforeEvents(serviceContext, tx, events) {
+    for (const { subscription, envelope } of events) {
+      const follower = serviceContext.service.followers.find(
+        ({ name }) => name === subscription.follower,
+      )
+      if (follower !== undefined) await applyDelivered({ serviceContext, follower }, tx, envelope)
+    }
+  },
+}
+
 /** Applies an event unless the follower has it. Call it in a transaction inside `withCatchUp`. */
-export async function applyDelivered(
+async function applyDelivered(
   scope: FollowerScope,
   tx: Transaction,
-  { id, event, key: streamId, payload, time, version = 1, streamPosition = '' }: DeliveredEvent,
+  {
+    id,
+    event,
+    key: streamId,
+    payload,
+    time,
+    version = 1,
+    streamPosition = '',
+  }: DeliveredEvent['envelope'],
 ): Promise<void> {
   const position = parsePosition(streamPosition)
   if (position === undefined) {
@@ -67,19 +78,12 @@ export async function applyDelivered(
 }
 
 /** Runs the transaction of a delivery. If it finds a gap, fills the gap and runs it again. */
-export async function withCatchUp<T>(
-  delivery: {
-    readonly deadline: Deadline
-    readonly signal: AbortSignal
-    readonly dependencies: CallFactory
-  },
-  transact: () => Promise<T>,
-): Promise<T> {
+async function withCatchUp<T>(delivery: Delivery, transact: () => Promise<T>): Promise<T> {
   try {
     return await transact()
   } catch (error) {
     if (!(error instanceof Gap)) throw error
-    const call = delivery.dependencies.bind(delivery.signal)
+    const call = delivery.bindCall()
     await runWithPrincipal(undefined, () => fill(error, call, delivery.deadline))
     return transact()
   }

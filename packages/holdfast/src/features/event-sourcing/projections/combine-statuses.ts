@@ -1,8 +1,8 @@
 /**
  * Combines the states of projections on the shards of a service.
  */
-import { projectionLabel } from '../../../model/index.ts'
-import { byNameAndVersion, type ProjectionStatus } from './status.ts'
+import { projectionLabel, type ProjectionStatus } from '../../../model/index.ts'
+import { byNameAndVersion } from './status.ts'
 
 /** A version has the first of these that it has on any shard. */
 const PRECEDENCE = ['undeclared', 'failing', 'clearing', 'building', 'new', 'live'] as const

@@ -7,5 +7,5 @@ export { forgetProjection, rebuildProjection, retryProjection } from './operatio
 export { Projector } from './projector.ts'
 export { createProjectionReader } from './reader.ts'
 export { advanceStreamEpoch, registerProjection } from './registration.ts'
-export { listProjections, type ProjectionStatus } from './status.ts'
+export { listProjections } from './status.ts'
 export { createProjectionWorker } from './worker.ts'

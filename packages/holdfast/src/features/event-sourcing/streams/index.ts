@@ -2,7 +2,7 @@
  * Event-sourced streams: their storage, snapshots and erasure.
  */
 export { decodeEvent, EVENT_COLUMNS, type EventRow, type StoredEvent } from './stored-event.ts'
-export { bindStreamReader, bindStreamWriter, NO_STREAMS, type StreamMethods } from './access.ts'
+export { bindStreamReader, bindStreamWriter, NO_STREAMS } from './access.ts'
 export { Writer as StreamTransactionWriter } from './writer.ts'
 export {
   listStreams,
@@ -16,3 +16,4 @@ export {
 export { parsePosition } from './position.ts'
 export { placeStream } from './placement.ts'
 export { reportSavepoints } from './savepoints.ts'
+export { handleListStreams, handleStreamEvents, handleStreamState } from './admin-methods.ts'

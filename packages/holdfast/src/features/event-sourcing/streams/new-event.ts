@@ -2,7 +2,8 @@
  * Validates an event that is about to be stored in a stream.
  */
 import { HoldfastError } from '../../../base/errors/index.ts'
-import { type PendingEvent, prepareEvent } from '../../../execution/outbox/index.ts'
+import { prepareEvent } from '../../../execution/outbox/index.ts'
+import type { PendingEvent } from '../../../execution/context/index.ts'
 import { invalidUse } from './arguments.ts'
 import type { StreamKey } from './stored-event.ts'
 

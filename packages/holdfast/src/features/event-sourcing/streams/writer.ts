@@ -14,11 +14,11 @@
  *   W4. Operations run one at a time, in the order of the calls.
  *   W5. A transaction does not commit if a rollback to the handler's own savepoint undid an append.
  */
-import type { ServiceContext } from '../../../execution/context/index.ts'
+import type { ServiceContext, WriteScope } from '../../../execution/context/index.ts'
 import { findDatabaseError, type Statement, type Transaction } from '../../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { Stream, StreamState, VersionConflict } from '../../../model/index.ts'
-import { createEventId, type Emitter } from '../../../execution/outbox/index.ts'
+import { createEventId } from '../../../execution/outbox/index.ts'
 import { currentContext } from '../../../telemetry/index.ts'
 import { checkInteger, checkOptions, invalidUse, keyOf } from './arguments.ts'
 import { redactStream } from './erase.ts'
@@ -51,7 +51,7 @@ interface Locked {
 export class Writer {
   readonly #context: ServiceContext
   readonly #tx: Transaction
-  readonly #emitter: Emitter
+  readonly #addEvents: WriteScope['addEvents']
   readonly #reader: Reader
   readonly #locked = new Map<string, Locked>()
   /** The events of this transaction by ID. An erasure replaces them. */
@@ -60,10 +60,10 @@ export class Writer {
   #queue: Promise<unknown> = Promise.resolve()
   #isOpen = true
 
-  constructor(context: ServiceContext, tx: Transaction, emitter: Emitter) {
+  constructor(context: ServiceContext, tx: Transaction, addEvents: WriteScope['addEvents']) {
     this.#context = context
     this.#tx = tx
-    this.#emitter = emitter
+    this.#addEvents = addEvents
     this.#reader = new Reader(context, tx)
   }
 
@@ -268,7 +268,7 @@ export class Writer {
       return { row, name: type, resolve }
     })
     // This throws if the transaction has too many events, so nothing is changed before it (W3).
-    this.#emitter.addAll(added)
+    this.#addEvents(added)
     const rows = added.map(({ row }) => row)
     for (const row of rows) this.#appended.set(row.id, row)
     this.#unsent.push({ statement: appendStatement(locked.key, rows), locked })

@@ -11,6 +11,7 @@
  */
 import type { Database } from '../../../db/index.ts'
 import type { World } from '../../../base/world/index.ts'
+import type { ShardRate } from '../../../model/index.ts'
 import { FrequentKeys } from './frequent-keys.ts'
 import { deleteExpiredLoad, LOAD_RETENTION_MS, SAMPLE_MS, writeLoad } from './load-store.ts'
 
@@ -21,13 +22,6 @@ export interface Operation {
   /** Unset if only the bucket is known. */
   readonly key: string | undefined
   readonly durationMs: number
-}
-
-/** The load that one instance put on one shard during the last minute. */
-export interface ShardRate {
-  readonly operationsPerSecond: number
-  /** The average number of operations in progress. */
-  readonly concurrency: number
 }
 
 interface Counts {

@@ -68,6 +68,7 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     return link
   }
 
+  /** Counts this instance's routed transactions. */
   get load(): LoadMeter {
     return (this.#load ??= new LoadMeter(this.#first().database, this.#world))
   }
@@ -77,7 +78,7 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     return (this.#unsharded ??= {
       ...context,
       database: withoutShardedTables(context.database, this.sharding),
-      sagas: SAGAS_WITHOUT_KEY,
+      hooks: [...(context.hooks ?? []), SAGAS_WITHOUT_KEY],
     })
   }
 
@@ -102,9 +103,8 @@ export class ShardSet implements ShardRouter<ServiceContext> {
       () => owner().database,
       (options, work) => this.#runOnOwner(target, options, work),
     )
-    const sagas = base.sagas?.forBucket?.({ bucket, database, shards: this })
     const wake: ServiceContext['wake'] = (edges) => owner().wake(edges)
-    return { ...base, bucket, database, wake, ...(sagas === undefined ? {} : { sagas }) }
+    return { ...base, bucket, database, wake }
   }
 
   async scatter<T>(options: TransactionOptions, work: ScatterWork<T>): Promise<readonly T[]> {

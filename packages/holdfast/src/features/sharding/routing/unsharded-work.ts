@@ -7,7 +7,7 @@
  * The reverse holds too: work that has a shard key may not write to a table that has none, because
  * the write would reach one shard's copy and stay behind in a move.
  */
-import type { SagaAccess } from '../../../execution/context/index.ts'
+import type { ServiceHooks } from '../../../execution/context/index.ts'
 import {
   type Database,
   SERVICE_BUCKET,
@@ -42,10 +42,13 @@ const reject = (): Promise<never> =>
   )
 
 /** Sagas belong to buckets, like the rows of sharded tables. */
-export const SAGAS_WITHOUT_KEY: SagaAccess = {
-  inTransaction: () => ({ get: reject, start: reject, cancel: reject }),
-  outsideTransaction: () => ({ get: reject, wait: reject }),
-  signal: reject,
+export const SAGAS_WITHOUT_KEY: ServiceHooks = {
+  openWriteScope: (_, { track }) => {
+    const tracked = (): Promise<never> => track(reject())
+    return { members: { sagas: { get: tracked, start: tracked, cancel: tracked } } }
+  },
+  openReadScope: () => ({ sagas: { get: reject } }),
+  openPrepareScope: () => ({ sagas: { get: reject, wait: reject } }),
 }
 
 /** Wraps the first shard's database. Only transactions can run the application's statements. */

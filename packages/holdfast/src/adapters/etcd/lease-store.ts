@@ -9,10 +9,16 @@
  * it starts again when the cluster is rebuilt.
  */
 import { Buffer } from 'node:buffer'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Clock } from '../../../base/world/index.ts'
-import { type Lease, type LeaseStore, localDeadline } from '../lease.ts'
-import { type EtcdClient, fieldOf } from './client.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { Clock } from '../../base/world/index.ts'
+import {
+  type ExternalLeases,
+  type Lease,
+  type LeaseStore,
+  localDeadline,
+} from '../../db/leases/index.ts'
+import type { EtcdOptions } from '../../host/index.ts'
+import { EtcdClient, fieldOf } from './client.ts'
 
 /** Configures a lease store in etcd. */
 export interface EtcdLeaseStoreOptions {
@@ -130,4 +136,16 @@ function encode(text: string): string {
 
 function decode(base64: unknown): string | undefined {
   return typeof base64 === 'string' ? Buffer.from(base64, 'base64').toString() : undefined
+}
+
+/** A renewal has time to try a second endpoint if the first one hangs. */
+const TIMEOUT_RATIO = 0.2
+
+/** Lets an etcd cluster grant the leases of leaders. */
+export function etcdLeases({ endpoints, prefix = 'holdfast' }: EtcdOptions): ExternalLeases {
+  return ({ world, ttlMs, scope }) => {
+    const client = new EtcdClient(world, endpoints, ttlMs * TIMEOUT_RATIO)
+    const shared = { client, clock: world.clock, prefix: [prefix, ...scope].join('/'), ttlMs }
+    return (holder) => new EtcdLeaseStore({ ...shared, holder })
+  }
 }

@@ -1,10 +1,10 @@
 /**
  * Lets the admin methods treat the shards of a service as one database.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Database } from '../../db/index.ts'
-import type { FailureCause } from '../../events/index.ts'
-import { databaseOfSaga } from '../../features/sharding/routing/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
+import type { Database } from '../db/index.ts'
+import type { FailureCause } from '../events/index.ts'
+import { databaseOfSaga } from './sharding/routing/index.ts'
 
 /** Runs `work` on each database of the service. It fails if one of them does. */
 export async function onEachShard<T>(

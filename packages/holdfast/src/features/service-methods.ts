@@ -1,7 +1,7 @@
 /**
  * The methods of the admin API that read or change one service's database.
  */
-import type { Operator, ServiceContext } from '../../execution/context/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
 import {
   type DeadLetterFilter,
   listBlockingEvents,
@@ -9,37 +9,18 @@ import {
   previewDeadLetters,
   redrive,
   skip,
-} from '../../events/index.ts'
-import type { ShardOperations } from '../../features/sharding/rebalancing/index.ts'
-import {
-  cancelSagaAsOperator,
-  listRecentSagas,
-  retrySaga,
-  showSaga,
-} from '../../features/sagas/index.ts'
-import { listSchedules, triggerSchedule } from '../../features/schedules/index.ts'
+} from '../events/index.ts'
+import { change, type Method, type Parameters, read, readAudit } from '../host/admin/index.ts'
+import { cancelSagaAsOperator, listRecentSagas, retrySaga, showSaga } from './sagas/index.ts'
+import { listSchedules, triggerSchedule } from './schedules/index.ts'
 import { mergeCauses, onEachShard, sagaDatabase } from './across-shards.ts'
-import { readAudit } from './audit.ts'
-import type { Parameters } from './parameters.ts'
-import { handleCompare, handleDifferences } from './reconciliation-methods.ts'
-import { handleListStreams, handleStreamEvents, handleStreamState } from './stream-methods.ts'
-
-/** An authenticated request for one service. */
-export interface MethodCall {
-  readonly context: ServiceContext
-  readonly parameters: Parameters
-  readonly operator: Operator
-  readonly canReadPayloads: boolean
-  /** Unset if the service is not sharded. */
-  readonly shards?: ShardOperations | undefined
-}
-
-/** One method. Every method also takes the parameter `service`, and a change takes `reason`. */
-export interface Method<Result> {
-  readonly isChange: boolean
-  readonly parameters: readonly string[]
-  readonly run: (call: MethodCall) => Promise<Result>
-}
+import { handleCompare, handleDifferences } from './reconciliation/index.ts'
+import {
+  handleListStreams,
+  handleStreamEvents,
+  handleStreamState,
+} from './event-sourcing/streams/index.ts'
+import { SHARD_METHODS, type ShardMethodResults } from './sharding/index.ts'
 
 /** The lease and progress of a leader that has been elected at least once. */
 export interface LeaderRow {
@@ -51,7 +32,7 @@ export interface LeaderRow {
 }
 
 /** The result of each method. */
-export interface MethodResults {
+export interface MethodResults extends ShardMethodResults {
   'sagas.list': Awaited<ReturnType<typeof listRecentSagas>>
   'sagas.show': Awaited<ReturnType<typeof showSaga>>
   'sagas.retry': Awaited<ReturnType<typeof retrySaga>>
@@ -92,7 +73,8 @@ const SELECT_LEADERS = `
   where lease.name like 'leader:%'`
 
 /** The methods by name. */
-export const SERVICE_METHODS: { [Name in keyof MethodResults]: Method<MethodResults[Name]> } = {
+export const ADMIN_METHODS: { [Name in keyof MethodResults]: Method<MethodResults[Name]> } = {
+  ...SHARD_METHODS,
   'sagas.list': read(
     ['name', 'id', 'status', 'limit', 'beforeMs', 'beforeName', 'beforeId'],
     async ({ context, parameters, canReadPayloads }) => {
@@ -210,22 +192,6 @@ type Listed = MethodResults['sagas.list'][number]
 
 function byRecency(a: Listed, b: Listed): number {
   return b.startedAtMs - a.startedAtMs || b.name.localeCompare(a.name) || b.id.localeCompare(a.id)
-}
-
-/** Defines a method that changes nothing. */
-export function read<Result>(
-  parameters: readonly string[],
-  run: Method<Result>['run'],
-): Method<Result> {
-  return { isChange: false, parameters: ['service', ...parameters], run }
-}
-
-/** Defines a method that needs a read-write token. */
-export function change<Result>(
-  parameters: readonly string[],
-  run: Method<Result>['run'],
-): Method<Result> {
-  return { isChange: true, parameters: ['service', 'actor', 'reason', ...parameters], run }
 }
 
 /** Ordering and concurrency keys are derived from payloads, and can be an email address. */

@@ -1,29 +1,39 @@
 /**
- * Reads the sizes of a service's streams and the progress of its followers. A service without them
- * runs no statement.
+ * Reads the sizes of a service's streams and the progress of its followers.
  */
 import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
-import type { Rows, Service } from '../../model/index.ts'
-import type { DatabaseSnapshot, FollowerSnapshot, StreamCounts } from './snapshot.ts'
+import type { DatabaseSnapshot, FollowerSnapshot, StreamCounts } from '../../host/metrics/index.ts'
+import type { Service } from '../../model/index.ts'
 
 /** The most streams of one kind that are counted. */
 const STREAMS_MAX = 10_000
 
-/** @throws HF_DB_* (effect none) after at most `timeoutMs`. */
-export async function measureStreams(
+/** A service with neither runs no statement. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
+export async function measureStreamsAndFollowers(
   database: Database,
   { streams, followers }: Service,
   timeoutMs: number,
 ): Promise<Pick<DatabaseSnapshot, 'streams' | 'followers'>> {
   if (streams.length + followers.length === 0) return {}
-  const statements = [
-    { text: STREAMS, params: [streams.map(({ name }) => name)] },
-    { text: FOLLOWERS, params: [followers.map(({ name }) => name), followers.map((f) => f.scan)] },
-  ]
-  const results = await queryWithRelaySettings(database, statements, { timeoutMs })
-  // The statements determine the row types.
-  const [counts, progress] = results as [Rows<StreamCounts>, Rows<FollowerSnapshot>]
-  return { streams: counts.rows, followers: progress.rows }
+  const select = async <Row>(text: string, names: readonly string[], ...more: unknown[]) => {
+    if (names.length === 0) return []
+    const statement = { text, params: [names, ...more] }
+    const [result] = await queryWithRelaySettings(database, [statement], { timeoutMs })
+    // The statement determines the row type.
+    return result?.rows as readonly Row[]
+  }
+  const [counts, progress] = await Promise.all([
+    select<StreamCounts>(
+      STREAMS,
+      streams.map(({ name }) => name),
+    ),
+    select<FollowerSnapshot>(
+      FOLLOWERS,
+      followers.map(({ name }) => name),
+      followers.map(({ scan }) => scan),
+    ),
+  ])
+  return { streams: counts, followers: progress }
 }
 
 const STREAMS = `

@@ -4,44 +4,10 @@
  * It uses the gateway instead of a gRPC library so that its requests go through `World`. A request
  * that fails may still have taken effect, and is sent again to the next endpoint.
  */
-import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import { describeUnknownOption } from '../../../model/index.ts'
-import { type World, withDeadline } from '../../../base/world/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { type World, withDeadline } from '../../base/world/index.ts'
 
-/** The location of an etcd cluster that grants the leases of leaders. */
-export interface EtcdOptions {
-  /**
-   * The client URLs of 1 to 9 members, such as `https://etcd-1:2379`. If etcd requires
-   * authentication, include `user:password@` in each.
-   */
-  readonly endpoints: readonly string[]
-  /**
-   * The prefix of all keys. Deployments that share a cluster need different prefixes.
-   *
-   * @defaultValue 'holdfast'
-   */
-  readonly prefix?: string | undefined
-}
-
-const ENDPOINTS_MAX = 9
 const RESPONSE_BYTES_MAX = 65_536
-
-/** Describes what is wrong with the options, without their values, or returns `undefined`. */
-export function describeEtcdProblem(options: EtcdOptions): string | undefined {
-  const { endpoints, prefix } = options
-  const unknown = describeUnknownOption(options, ['endpoints', 'prefix'])
-  if (unknown !== undefined) return unknown
-  if (prefix === '') return 'the prefix must not be empty'
-  const count = Array.isArray(endpoints) ? endpoints.length : 0
-  if (count >= 1 && count <= ENDPOINTS_MAX && endpoints.every(isEndpoint)) return undefined
-  return `expected 1 to ${ENDPOINTS_MAX} URLs such as http://host:2379, without a path (the values are not shown)`
-}
-
-function isEndpoint(text: string): boolean {
-  const url = URL.parse(text)
-  if (url === null || /%(?![\da-f]{2})/i.test(text)) return false
-  return /^https?:$/.test(url.protocol) && `${url.pathname}${url.search}${url.hash}` === '/'
-}
 
 /** Reads a nested field of a response. The gateway omits fields that are 0, false or empty. */
 export function fieldOf(json: unknown, ...path: readonly (string | number)[]): unknown {

@@ -2,9 +2,9 @@
  * Reads how many buckets each shard of a service owns, and which moves are unfinished.
  */
 import type { Database } from '../../db/index.ts'
-import { isUnfinished } from '../../features/sharding/rebalancing/index.ts'
-import { listMoves, type Move } from '../../features/sharding/moves/index.ts'
-import type { DirectorySnapshot } from './snapshot.ts'
+import { isUnfinished } from './rebalancing/index.ts'
+import { listMoves, type Move } from './moves/index.ts'
+import type { DirectorySnapshot } from '../../host/metrics/index.ts'
 
 const SELECT_BUCKETS = 'select shard, count(*)::int as buckets from hf.shard_route group by shard'
 

@@ -5,7 +5,7 @@
  * cannot commit, though, because its synchronous standbys now follow the new primary. So the query's
  * own transaction ends with a quorum commit, which also proves that everything it saw is replicated.
  */
-import type { Database, Transaction, TransactionOptions } from '../../db/index.ts'
+import type { Database, Transaction, TransactionOptions } from '../database.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Service } from '../../model/index.ts'
 

@@ -2,8 +2,8 @@
  * Combines the snapshots of a service's shards into one snapshot of the service.
  */
 import { assert } from '../../base/errors/index.ts'
-import { combineProjectionStatuses } from '../../features/event-sourcing/projections/index.ts'
-import type { DatabaseSnapshot, ServiceSnapshot, ShardSnapshot } from './snapshot.ts'
+import { combineProjectionStatuses } from '../event-sourcing/projections/index.ts'
+import type { DatabaseSnapshot, ServiceSnapshot, ShardSnapshot } from '../../host/metrics/index.ts'
 
 /** The totals have no `database` unless every shard was measured, because they would be too low. */
 export function combineShardSnapshots(

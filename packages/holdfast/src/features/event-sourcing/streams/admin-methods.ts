@@ -2,7 +2,7 @@
  * The methods of the admin API that read streams. A read-only token receives no payloads or states,
  * and cannot list streams, because an ID can be an email address.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../../base/errors/index.ts'
 import {
   listStreams,
   showEvents,
@@ -11,9 +11,9 @@ import {
   type StreamEvents,
   type StreamStateView,
   type StreamSummary,
-} from '../../features/event-sourcing/streams/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Parameters } from './parameters.ts'
+} from './operations.ts'
+import type { ServiceContext } from '../../../execution/context/index.ts'
+import type { Parameters } from '../../../host/admin/index.ts'
 
 interface Call {
   readonly context: ServiceContext

@@ -9,10 +9,16 @@ import {
   type MoveOptions,
   type PlanRequest,
   type ShardOperations,
-} from '../../features/sharding/rebalancing/index.ts'
-import { LOAD_RETENTION_MS } from '../../features/sharding/load/index.ts'
-import type { Parameters } from './parameters.ts'
-import { change, type Method, type MethodCall, read } from './service-methods.ts'
+} from './rebalancing/index.ts'
+import { LOAD_RETENTION_MS } from './load/index.ts'
+import {
+  change,
+  type Method,
+  type MethodCall,
+  type Parameters,
+  read,
+} from '../../host/admin/index.ts'
+import { ShardedDatabases } from './sharded-databases.ts'
 
 /** The result of each method. */
 export type ShardMethodResults = {
@@ -58,8 +64,8 @@ export const SHARD_METHODS: {
   ),
 }
 
-function shardsOf({ shards, context }: MethodCall): ShardOperations {
-  if (shards !== undefined) return shards
+function shardsOf({ databases, context }: MethodCall): ShardOperations {
+  if (databases instanceof ShardedDatabases) return databases.operator
   throw new HoldfastError('HF_USAGE', { detail: `'${context.service.name}' is not sharded` })
 }
 

@@ -9,12 +9,15 @@
  *   E2. While instances with different stores run side by side, neither kind takes over an
  *       unexpired lease of the other.
  */
-import type { Database } from '../index.ts'
+import type { Database } from '../../db/index.ts'
 import type { World } from '../../base/world/index.ts'
-import { EtcdClient, type EtcdOptions } from './etcd/client.ts'
-import { EtcdLeaseStore } from './etcd/lease-store.ts'
-import { RENEWALS_PER_TTL } from './held-leases.ts'
-import { createLeaseStore, type Lease, type LeaseStore } from './lease.ts'
+import {
+  createLeaseStore,
+  type ExternalLeases,
+  type Lease,
+  type LeaseStore,
+  RENEWALS_PER_TTL,
+} from '../../db/leases/index.ts'
 import { TokenEpoch } from './token-epoch.ts'
 
 /** Configures the lease stores of one leader. */
@@ -23,7 +26,7 @@ export interface LeaderStoreOptions {
   readonly database: Database
   readonly ttlMs: number
   /** If `undefined`, the database grants the leases. */
-  readonly etcd: EtcdOptions | undefined
+  readonly externalLeases: ExternalLeases | undefined
   /** The parts of an etcd key between the prefix and the name of the lease. */
   readonly scope: readonly string[]
   readonly onRestore: () => void
@@ -36,21 +39,17 @@ export interface LeaderStore extends LeaseStore {
 
 const ETCD_HOLDER_PREFIX = 'etcd:'
 
-/** A renewal has time to try a second endpoint if the first one hangs. */
-const ETCD_TIMEOUT_RATIO = 0.2
-
 /** Returns a function that creates the store for a holder ID. Each store handles one name. */
 export function leaderStores(options: LeaderStoreOptions): (id: string) => LeaderStore {
-  const { world, database, ttlMs, etcd, scope, onRestore } = options
+  const { world, database, ttlMs, externalLeases, scope, onRestore } = options
   const { clock } = world
   const timeoutMs = ttlMs / RENEWALS_PER_TTL
   const epoch = new TokenEpoch(database, timeoutMs, onRestore)
-  const client = etcd && new EtcdClient(world, etcd.endpoints, ttlMs * ETCD_TIMEOUT_RATIO)
-  const prefix = [etcd?.prefix ?? 'holdfast', ...scope].join('/')
+  const openExternal = externalLeases?.({ world, ttlMs, scope })
   return (id) => {
-    const holder = client === undefined ? id : `${ETCD_HOLDER_PREFIX}${id}`
+    const holder = openExternal === undefined ? id : `${ETCD_HOLDER_PREFIX}${id}`
     const rows = createLeaseStore({ database, clock, holder, ttlMs, timeoutMs })
-    const keys = client && new EtcdLeaseStore({ client, clock, prefix, holder, ttlMs })
+    const keys = openExternal?.(holder)
     const record = async ({ name, token }: Lease): Promise<boolean> => {
       const params = [name, String(token), holder, ttlMs]
       const run = async (text: string): Promise<boolean> =>

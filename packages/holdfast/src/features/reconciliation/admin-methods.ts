@@ -3,13 +3,9 @@
  */
 import type { Operator, ServiceContext } from '../../execution/context/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  readDifferences,
-  requestComparison,
-  type StoredDifference,
-} from '../../features/reconciliation/index.ts'
-import { RECONCILIATION_PREFIX } from './audit.ts'
-import type { Parameters } from './parameters.ts'
+import { type Parameters, RECONCILIATION_PREFIX } from '../../host/admin/index.ts'
+import { requestComparison } from './status.ts'
+import { readDifferences, type StoredDifference } from './store.ts'
 
 interface Call {
   readonly context: ServiceContext

@@ -15,8 +15,7 @@ import { pause } from '../../base/async/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { LeaderLease } from '../../model/index.ts'
 import { uuid, type World } from '../../base/world/index.ts'
-import { leaseNameOf } from './fence.ts'
-import { HeldLeases, type LeaseChange } from './held-leases.ts'
+import { HeldLeases, type LeaseChange, leaseNameOf } from '../../db/leases/index.ts'
 import { type LeaderStore, leaderStores, type LeaderStoreOptions } from './leader-store.ts'
 
 /** One period of leadership. */

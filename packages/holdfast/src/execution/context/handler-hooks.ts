@@ -1,0 +1,81 @@
+/**
+ * The points at which a feature takes part in running a handler.
+ *
+ * A feature adds members such as `sagas` or `streams` to the handler's context. Their public types
+ * are declared in `model`, and are checked where a handler is declared.
+ */
+import type { Transaction } from '../../db/index.ts'
+import type { Deadline } from '../../base/time/index.ts'
+import type { Call, Principal, SqlExecutor, Subscription } from '../../model/index.ts'
+import type { BufferedEvent } from './pending-event.ts'
+
+/**
+ * The hooks of one feature. They run in the order of the features, and a later member of a handler's
+ * context replaces an earlier one. `Context` is the `ServiceContext` of the handler, which in a
+ * sharded service belongs to the handler's bucket.
+ */
+export interface HandlerHooks<Context> {
+  /** Called for each attempt of a handler in a read-write transaction. */
+  openWriteScope?(context: Context, scope: WriteScope): WriteScopePart
+  /** Returns the members that it adds to the context of a query. */
+  openReadScope?(context: Context, tx: Transaction, onIndirectRead: () => void): object
+  /** Returns the members that it adds to the context of a prepare phase. */
+  openPrepareScope?(context: Context, scope: PrepareScope): object
+  /** Wraps the transaction of a delivery. It may call `transact` again after a failure. */
+  aroundDelivery?<T>(delivery: Delivery, transact: () => Promise<T>): Promise<T>
+  /** Runs in the transaction of a subscription, before its handler. */
+  beforeEvents?(context: Context, tx: Transaction, events: readonly DeliveredEvent[]): Promise<void>
+  /** Runs in the transaction of a subscription, after its handler. */
+  afterEvents?(context: Context, tx: Transaction, events: readonly DeliveredEvent[]): Promise<void>
+}
+
+/** One attempt of a handler in a read-write transaction. */
+export interface WriteScope {
+  readonly tx: Transaction
+  /** Emits all of these events, or none. @throws HF_EVENT_INVALID if there would be too many. */
+  readonly addEvents: (events: readonly BufferedEvent[]) => void
+  /** Makes the transaction wait for an operation, even if the handler does not. */
+  readonly track: <T>(operation: Promise<T>) => Promise<T>
+}
+
+/** What one feature contributes to a `WriteScope`. */
+export interface WriteScopePart {
+  readonly members: object
+  /** Wraps the executor of the handler's own statements. */
+  wrapExecutor?(executor: SqlExecutor): SqlExecutor
+  /** Runs after the handler has returned, and before its events are collected. */
+  close?(options: { readonly isDiscarded: boolean }): Promise<void>
+}
+
+/** One run of a prepare phase. */
+export interface PrepareScope {
+  readonly abort: { readonly aborted: boolean }
+  /** Call it when the handler has learned of work that may have written to any service. */
+  readonly onIndirectRead: (() => void) | undefined
+}
+
+/** The delivery of one or more events to a subscription. */
+export interface Delivery {
+  readonly subscription: Subscription
+  readonly deadline: Deadline
+  /** Returns a `call` function that is canceled together with the delivery. */
+  readonly bindCall: () => Call
+}
+
+/** A validated event that is not a duplicate. */
+export interface DeliveredEvent {
+  readonly subscription: Subscription
+  /** The payload as parsed by the subscriber's schema. */
+  readonly event: unknown
+  readonly context: { readonly principal?: Principal | undefined }
+  /** The message as it was delivered. */
+  readonly envelope: {
+    readonly id: string
+    readonly event: string
+    readonly key: string
+    readonly payload: unknown
+    readonly time: string
+    readonly version?: number
+    readonly streamPosition?: string
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Attaches streams, projections and followers to the core.
+ */
+import type { Feature } from '../../host/index.ts'
+import type { ServiceHooks } from '../../execution/context/index.ts'
+import { createBackfillWorker, FOLLOWER_HOOKS } from './followers/index.ts'
+import { measureStreamsAndFollowers } from './measure.ts'
+import {
+  advanceStreamEpoch,
+  createProjectionReader,
+  createProjectionWorker,
+  listProjections,
+  projectAppended,
+} from './projections/index.ts'
+import {
+  bindStreamReader,
+  bindStreamWriter,
+  NO_STREAMS,
+  reportSavepoints,
+  StreamTransactionWriter,
+} from './streams/index.ts'
+
+/** Adds `streams` and `projections`. Inline projections run after the streams have been closed. */
+const STREAM_HOOKS: ServiceHooks = {
+  openWriteScope(context, { tx, addEvents, track }) {
+    const { service } = context
+    const projections = createProjectionReader(service, tx, 'read-write')
+    if (service.streams.length === 0) return { members: { streams: NO_STREAMS, projections } }
+    const writer = new StreamTransactionWriter(context, tx, addEvents)
+    return {
+      members: { streams: bindStreamWriter(writer, track), projections },
+      wrapExecutor: (executor) => reportSavepoints(executor, writer),
+      async close({ isDiscarded }) {
+        await writer.close({ isDiscarded })
+        if (service.projections.length > 0 && !isDiscarded)
+          await projectAppended(context, tx, writer.appended)
+      },
+    }
+  },
+  openReadScope: (context, tx) => ({
+    streams: bindStreamReader(context, tx),
+    projections: createProjectionReader(context.service, tx, 'read-only'),
+  }),
+}
+
+/** Event-sourced streams. */
+export const streamsFeature: Feature = {
+  name: 'streams',
+  attach: ({ service, database }) => ({
+    hooks: STREAM_HOOKS,
+    async afterMigrations() {
+      // Only a database on a server is ever restored from a dump.
+      if (database.isServer === true && service.streams.length > 0)
+        await advanceStreamEpoch(database)
+    },
+    measure: (timeoutMs) => measureStreamsAndFollowers(database, service, timeoutMs),
+  }),
+}
+
+/** Read models of a service's own streams. */
+export const projectionsFeature: Feature = {
+  name: 'projections',
+  attach: (context) => ({
+    createWorker: () => createProjectionWorker(context),
+    async measure(timeoutMs) {
+      const { service, database } = context
+      if (service.projections.length === 0) return {}
+      return { projections: await listProjections(service, database, timeoutMs) }
+    },
+  }),
+}
+
+/** Read models of other services' streams. */
+export const followersFeature: Feature = {
+  name: 'followers',
+  attach: ({ service }) =>
+    service.followers.length === 0
+      ? {}
+      : { hooks: FOLLOWER_HOOKS, createServiceWorker: createBackfillWorker },
+}

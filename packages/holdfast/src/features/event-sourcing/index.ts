@@ -1,0 +1,4 @@
+/**
+ * Event sourcing: streams, the projections of a service's own streams, and followers of other services'.
+ */
+export { followersFeature, projectionsFeature, streamsFeature } from './features.ts'

@@ -1,0 +1,24 @@
+/**
+ * Attaches reconciliations to the core.
+ */
+import type { Feature } from '../../host/index.ts'
+import { createLeaderWorker } from '../leaders/index.ts'
+import { withReconciliationHandler } from './run.ts'
+import { readReconciliations } from './status.ts'
+
+/** Reconciliations. Each one runs as a leader. */
+export const reconciliationFeature: Feature = {
+  name: 'reconciliation',
+  attach: ({ service, database }) => ({
+    createServiceWorker(context, calls) {
+      const leaders = service.leaders
+        .filter((each) => each.reconciliation !== undefined)
+        .map((each) => withReconciliationHandler(each, context))
+      return createLeaderWorker(context, calls, leaders)
+    },
+    async measure(timeoutMs) {
+      const reconciliations = await readReconciliations(service, database, timeoutMs)
+      return reconciliations.length === 0 ? {} : { reconciliations }
+    },
+  }),
+}

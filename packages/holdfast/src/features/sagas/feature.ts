@@ -1,0 +1,21 @@
+/**
+ * Attaches sagas to the core.
+ */
+import type { Feature } from '../../host/index.ts'
+import { sagaHooks } from './hooks.ts'
+import { measureSagas } from './measure.ts'
+import { SagaRuntime } from './runtime.ts'
+import { SagaWorker } from './worker.ts'
+
+/** Durable sagas. */
+export const sagasFeature: Feature = {
+  name: 'sagas',
+  attach(context) {
+    const runtime = new SagaRuntime(context)
+    return {
+      hooks: sagaHooks(runtime),
+      createWorker: (calls) => new SagaWorker(context, calls, runtime),
+      measure: (timeoutMs) => measureSagas(context.database, context.service, timeoutMs),
+    }
+  },
+}

@@ -1,0 +1,26 @@
+/**
+ * Attaches sharding to the core.
+ */
+import type { Feature } from '../../host/index.ts'
+import { measureDirectory } from './measure-directory.ts'
+import { verifyShardTables, verifyUnsharded } from './routing/index.ts'
+import { ShardedDatabases } from './sharded-databases.ts'
+
+/** Shards, and moves of buckets between them. */
+export const shardingFeature: Feature = {
+  name: 'sharding',
+  openDatabases(options, createHost) {
+    const { sharding } = options.service.db
+    return sharding && new ShardedDatabases(options, sharding, createHost)
+  },
+  attach: ({ service, database, shards, shard }) => ({
+    afterMigrations: ({ newer }) =>
+      shards === undefined
+        ? verifyUnsharded(service, database)
+        : verifyShardTables(service, database, { hasNewerMigrations: newer.length > 0 }),
+    async measure(timeoutMs) {
+      const hasDirectory = shards !== undefined && shard === shards.all[0]?.name
+      return hasDirectory ? { directory: await measureDirectory(database, timeoutMs) } : {}
+    },
+  }),
+}

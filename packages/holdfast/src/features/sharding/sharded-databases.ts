@@ -1,0 +1,211 @@
+/**
+ * The databases of a running sharded service, one per shard.
+ *
+ * Invariants:
+ *   D1. A shard serves nothing before it has been migrated and verified (H1 in `host/host.ts`).
+ *   D2. A service starts if at least one shard can be used. The unreachable ones are tried again in
+ *       the background. Any other failure of a shard prevents the start.
+ */
+import { Wakeup } from '../../base/async/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { MigrateResult } from '../../db/index.ts'
+import {
+  checkDatabase,
+  type CreateDatabaseHost,
+  type DatabaseHost,
+  type Health,
+  type HostOptions,
+  type Phase,
+  serveHealth,
+  type ServiceDatabases,
+} from '../../host/index.ts'
+import type { ServiceSnapshot } from '../../host/metrics/index.ts'
+import { findShardNamesProblem, type Sharding } from '../../model/index.ts'
+import type { Server } from '../../rpc/index.ts'
+import { combineShardSnapshots } from './combine-shards.ts'
+import { createCutOverRecovery } from './moves/index.ts'
+import { ShardOperator } from './rebalancing/index.ts'
+import { joinShards, type ShardLink, ShardSet } from './routing/index.ts'
+import { combineShardHealth } from './shard-health.ts'
+
+const RETRY_MS = 1_000
+
+/** The failures of a shard that do not prevent the start (D2). */
+const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|NO_QUORUM|COMMIT_UNKNOWN)$/
+
+interface Member {
+  readonly host: DatabaseHost
+  readonly link: ShardLink
+  migrated?: MigrateResult
+}
+
+/** Prepares, starts and inspects the shards of one service. */
+export class ShardedDatabases implements ServiceDatabases {
+  readonly all: readonly DatabaseHost[]
+  readonly first: DatabaseHost
+  readonly router: ShardSet
+  readonly #options: HostOptions
+  readonly #members: readonly Member[]
+  readonly #stopped = new Wakeup()
+  #operator: ShardOperator | undefined
+  #isStopping = false
+  #retrying: Promise<void> | undefined
+
+  /** @throws HF_CONFIG_INVALID (effect none) if `shards` does not fit the service. */
+  constructor(options: HostOptions, sharding: Sharding, createHost: CreateDatabaseHost) {
+    const { world, connections } = options
+    assertShardPools(options)
+    const shards = new ShardSet(sharding, world)
+    const pools = options.shards ?? new Map([[sharding.shards[0] ?? '', connections]])
+    shards.onLongWait = createCutOverRecovery(shards.all, world, (error) => this.#report(error))
+    this.#options = options
+    this.router = shards
+    this.#members = [...pools].map(([shard, pool]) => {
+      const host = createHost(pool, { shards, shard })
+      return { host, link: shards.add(shard, host.context) }
+    })
+    this.all = this.#members.map(({ host }) => host)
+    assert(this.all[0] !== undefined, 'a service has a database')
+    this.first = this.all[0]
+  }
+
+  /** Runs the moves that are requested through the admin API. */
+  get operator(): ShardOperator {
+    const { router } = this
+    const { service, world, replicationUrlOf } = this.#options
+    return (this.#operator ??= new ShardOperator({
+      service,
+      world,
+      shards: router.all.map(({ name, database }) => ({
+        name,
+        database,
+        replicationUrl: replicationUrlOf?.(name),
+      })),
+      onMoved: async () => router.refresh(),
+    }))
+  }
+
+  createHealth(phase: () => Phase): Health {
+    const checks = this.#members.map(({ host, link }) => {
+      const { database, world } = host.context
+      const ownPhase = (): Phase => (link.isReady || phase() !== 'ready' ? phase() : 'starting')
+      return [link.name, checkDatabase(database, world, ownPhase, host.relayHealth)] as const
+    })
+    return serveHealth(combineShardHealth(new Map(checks)), phase)
+  }
+
+  async prepare(): Promise<MigrateResult> {
+    const outages = await this.#prepareShards()
+    const migrated = this.#members.find(({ link }) => link.isReady)?.migrated
+    if (migrated === undefined) throw outages[0]
+    for (const error of outages) this.#report(error)
+    return migrated
+  }
+
+  start(): void {
+    for (const { host, link } of this.#members) if (link.isReady) host.start()
+    this.#retrying = this.#retry()
+  }
+
+  async stopWorkers(): Promise<void> {
+    this.#isStopping = true
+    this.#stopped.signal()
+    await Promise.all([this.#retrying, this.operator.stop()])
+    await Promise.all(this.all.map((each) => each.stopWorkers()))
+  }
+
+  async close(): Promise<void> {
+    await this.router.load.stop()
+    for (const { link } of this.#members) link.stop()
+    await Promise.all(this.all.map((each) => each.close()))
+  }
+
+  async inspect(server: Server): Promise<ServiceSnapshot> {
+    const { load } = this.router
+    const inspected = this.#members.map(async ({ host, link }) => ({
+      name: link.name,
+      load: load.rateOf(link.name),
+      snapshot: await host.inspector.inspect(server),
+    }))
+    return combineShardSnapshots(await Promise.all(inspected))
+  }
+
+  async #retry(): Promise<void> {
+    while (this.#members.some(({ link }) => !link.isReady)) {
+      await this.#stopped.wait(this.#options.world.timers, RETRY_MS)
+      if (this.#isStopping) return
+      const waiting = this.#members.filter(({ link }) => !link.isReady)
+      await this.#prepareShards().catch((error: unknown) => this.#report(error))
+      for (const { host, link } of waiting) if (link.isReady && !this.#isStopping) host.start()
+    }
+  }
+
+  /** Makes the reachable shards ready, and returns the errors of the others. */
+  async #prepareShards(): Promise<readonly unknown[]> {
+    const shards = this.router
+    const { service, world } = this.#options
+    const outages: unknown[] = []
+    const migrations = this.#members.map(async (member) => {
+      if (member.link.isReady) return member.link.isAvailable ? [member] : []
+      try {
+        member.migrated = await member.host.migrate()
+        return [member]
+      } catch (error) {
+        if (!isHoldfastError(error) || !OUTAGE.test(error.code)) throw error
+        outages.push(inShard(member.link.name, error))
+        return []
+      }
+    })
+    await Promise.allSettled(migrations)
+    const reachable = (await Promise.all(migrations)).flat()
+    if (reachable.every(({ link }) => link.isReady)) return outages
+    const names = shards.all.map(({ name }) => name)
+    const setup = { service: service.name, sharding: shards.sharding, names }
+    const usable = await joinShards(
+      { ...setup, reachable: reachable.map(({ link }) => link) },
+      world,
+    )
+    for (const { host, link } of reachable) {
+      if (link.isReady || !usable.includes(link.name)) continue
+      await host.activate()
+      link.isReady = true
+    }
+    await shards.loadRoutes()
+    return outages
+  }
+
+  #report(error: unknown): void {
+    const { service, onTelemetry } = this.first.context
+    const code = isHoldfastError(error) ? error.code : undefined
+    onTelemetry({
+      type: 'error',
+      service: service.name,
+      operation: 'shards',
+      code,
+      error,
+      traceId: undefined,
+    })
+  }
+}
+
+function inShard(name: string, cause: HoldfastError): HoldfastError {
+  return new HoldfastError(cause.code, { detail: `shard '${name}': ${cause.detail}`, cause })
+}
+
+function assertShardPools(options: HostOptions): void {
+  const problem = findPoolProblem(options)
+  if (problem === undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `service '${options.service.name}': ${problem}`,
+  })
+}
+
+function findPoolProblem({ shards, connections, replicas }: HostOptions): string | undefined {
+  if ((replicas?.size ?? 0) > 0)
+    return 'a sharded service reads only from its primaries. Remove its replicas'
+  if (shards === undefined) return undefined
+  const pools = [...shards.values()]
+  if (pools[0] !== connections) return 'the first pool in `shards` must be `connections`'
+  if (new Set(pools).size < pools.length) return 'each shard needs its own database'
+  return findShardNamesProblem([...shards.keys()])
+}
