@@ -12,6 +12,7 @@ import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { yearly } from '../features/schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { ALL_FEATURES } from '../support/all-features.ts'
 
 test(
   'each slot commits once although processes are killed and paused during runs',
@@ -21,7 +22,8 @@ test(
     const time = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
     const database = openDatabase(connectPostgres({ url }), time)
     t.after(() => database.close())
-    for (const each of yearly.services) await migrate(database, await readMigrations(each))
+    for (const each of yearly.services)
+      await migrate(database, await readMigrations(each), ALL_FEATURES)
     const start = (name: string) => {
       const args = ['--conditions=holdfast-src', 'test/chaos/schedule-process.ts', url, name]
       const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] })

@@ -14,7 +14,7 @@ import {
   migrationStatus,
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
-import { FRAMEWORK_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
+import { CORE_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
@@ -23,7 +23,7 @@ import { paymentsService, paymentsSystem } from '../support/payments.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const first: Migration = { number: 1, name: 'orders', sql: 'create table orders (id text);\n' }
 const second: Migration = { number: 2, name: 'cents', sql: 'alter table orders add cents int' }
-const HF = FRAMEWORK_MIGRATIONS.map(({ number, name }) => ({
+const HF = CORE_MIGRATIONS.map(({ number, name }) => ({
   scope: 'hf',
   fileName: `${String(number).padStart(4, '0')}_${name}.sql`,
 }))
@@ -64,45 +64,16 @@ testOnEachEngine(
       'hf.accepted_token',
       'hf.active_subscription',
       'hf.cancelable_event',
-      'hf.difference',
-      'hf.follower',
-      'hf.follower_position',
-      'hf.heartbeat',
       'hf.idempotency_scope',
       'hf.inbox',
-      'hf.leader',
       'hf.lease',
       'hf.migration',
       'hf.migration_progress',
-      'hf.move',
-      'hf.move_cancelable_event',
-      'hf.move_marker',
-      'hf.move_outbox',
-      'hf.move_part',
       'hf.outbox',
-      'hf.projection',
-      'hf.projection_position',
       'hf.quota',
-      'hf.reconciliation',
       'hf.restore',
-      'hf.saga',
-      'hf.saga_audit',
-      'hf.saga_control',
-      'hf.saga_definition',
-      'hf.schedule',
-      'hf.schedule_audit',
-      'hf.shard',
       'hf.shard_bucket',
-      'hf.shard_identity',
-      'hf.shard_isolation',
-      'hf.shard_load',
-      'hf.shard_route',
-      'hf.stream',
-      'hf.stream_epoch',
-      'hf.stream_event',
-      'hf.stream_snapshot',
       'hf.subscription',
-      'hf.token_epoch',
       'public.orders',
     ])
   },

@@ -4,7 +4,7 @@
 import type { Patch } from './bug.ts'
 
 const LEASE = 'packages/holdfast/src/db/leases/lease.ts'
-const FENCE = 'packages/holdfast/src/db/tables/leader.ts'
+const FENCE = 'packages/holdfast/src/db/tables/leases.ts'
 const SUITE = 'test/conformance/lease-store.test.ts'
 
 const TAKEOVER_WAITS = {
@@ -31,7 +31,7 @@ export const leaseMutants = [
     description: '`(name, token)` is not a unique key',
     patches: [
       patch(
-        'packages/holdfast/src/db/schema.ts',
+        'packages/holdfast/src/db/tables/leases.ts',
         'lease_fence unique (name, token)',
         'lease_fence check (true)',
       ),
@@ -103,7 +103,7 @@ export const leaseMutants = [
     description: 'the lease table is unlogged',
     patches: [
       patch(
-        'packages/holdfast/src/db/schema.ts',
+        'packages/holdfast/src/db/tables/leases.ts',
         'create table hf.lease (',
         'create unlogged table hf.lease (',
       ),

@@ -9,7 +9,7 @@ function patch(file: string, original: string, replacement: string): Patch {
 }
 
 function patchFence(original: string, replacement: string): Patch {
-  return { file: 'packages/holdfast/src/db/tables/sharding.ts', original, replacement }
+  return { file: 'packages/holdfast/src/db/tables/buckets.ts', original, replacement }
 }
 
 const FENCE = {

@@ -123,7 +123,7 @@ function totalBytes(`,
     description: 'the sequence caches 50 values per connection',
     patches: [
       {
-        file: 'packages/holdfast/src/db/schema.ts',
+        file: 'packages/holdfast/src/db/tables/outbox.ts',
         original: 'create sequence hf.seq cache 1;',
         replacement: 'create sequence hf.seq cache 50;',
       },

@@ -30,7 +30,7 @@ export const replicaMutants = [
     description: 'positions are compared without their timelines',
     patches: [
       {
-        file: `${FOLDER}/token.ts`,
+        file: 'packages/holdfast/src/db/positions/token.ts',
         original: ' && one.timeline === other.timeline',
         replacement: '',
       },

@@ -64,6 +64,7 @@ export {
   type Connection,
   type ConnectionPool,
   currentTransaction,
+  type FeatureTables,
   INSPECT_QUORUM,
   migrate,
   type Migration,
@@ -88,6 +89,7 @@ export {
   type Config,
   type HostStats,
   checkOverrides,
+  featureTablesFor,
   publicRoutes,
   readConfig,
   readMigrations,
@@ -263,7 +265,7 @@ export { httpNetwork, nodeWorld, toLineFields } from './adapters/index.ts'
 export { parseAddressRange } from './policy/index.ts'
 export { connectionsPerInstance, userName } from './cli/index.ts'
 export { parseTimestamp } from './base/world/index.ts'
-export { type MethodResults, SAGA_STATUSES } from './features/index.ts'
+export { FEATURES, type MethodResults, SAGA_STATUSES } from './features/index.ts'
 export { type Projection, projectionLabel, projectionOperation } from './model/index.ts'
 export { isHeldSql } from './db/index.ts'
 export type { Sharding } from './model/index.ts'

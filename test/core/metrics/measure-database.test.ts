@@ -10,6 +10,7 @@ import {
 import { engines, postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { measureSagas } from '../../../packages/holdfast/src/features/sagas/measure.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { notebook, notesService } from './notes.ts'
 
 const world = {
@@ -52,7 +53,7 @@ for (const engine of engines) {
   test(`${engine.name}: events, sagas and leases are counted by state`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
-    await migrate(database, [])
+    await migrate(database, [], ALL_FEATURES)
     await insertEvents(database, 1, { age: '-1 h' })
     await insertEvents(database, 2, { age: '1 h' })
     await insertEvents(database, 4, { age: '9 h', due: `(now() + interval '1 h')` })
@@ -94,7 +95,7 @@ if (engines.includes(postgres)) {
   test('M1: the rows read are bounded, and delayed events do not hide a stall', async () => {
     await using fresh = await postgres.fresh()
     const database = openDatabase(fresh, world)
-    await migrate(database, [])
+    await migrate(database, [], ALL_FEATURES)
     await insertEvents(database, 60_000, { due: `(now() + interval '1 h')` })
     await insertEvents(database, 5, { age: '1 h' })
     await insertSagas(database, 30_000, 'running', { wake_at: 'now()' })

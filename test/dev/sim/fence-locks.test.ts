@@ -5,13 +5,11 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { TransactionState } from '../../../packages/dev/src/sim/database/transaction-state.ts'
-import { LEADER_TABLES } from '../../../packages/holdfast/src/db/tables/leader.ts'
+import { LEASE_TABLES } from '../../../packages/holdfast/src/db/tables/leases.ts'
 import { attemptAndCommit, InterleaverFixture, query, READ, script } from './interleaver-fixture.ts'
 
 const SETUP = `
-  create table hf.lease (name text primary key, token bigint, holder text, expires_at timestamptz,
-    unique (name, token));
-  ${LEADER_TABLES}
+  ${LEASE_TABLES}
   insert into hf.lease values ('import', 1, 'old', 'infinity');
   insert into hf.accepted_token values ('import', 1)`
 

@@ -28,6 +28,7 @@ import {
   nodeTimers,
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { database as declaration, defaults, Gate, trips } from './rig.ts'
 
 /** The number of sleeping sagas, and also of finished ones. A tenth as many are ready. */
@@ -57,7 +58,7 @@ const checkpoint = checkpointWith('saved')
 async function open(poolSize: number): Promise<Database & AsyncDisposable> {
   const pool = connectPostgres({ url: await freshPostgresUrl(), poolSize })
   const database = openDatabase(pool, { clock: nodeClock, timers: nodeTimers, random: nodeRandom })
-  await migrate(database, [])
+  await migrate(database, [], ALL_FEATURES)
   await database.query('alter table hf.saga set (autovacuum_enabled = false)')
   return Object.assign(database, { [Symbol.asyncDispose]: () => database.close() })
 }

@@ -30,6 +30,7 @@ import {
 import { runCli } from '../../support/command-line.ts'
 import { engines, postgres } from '../../support/databases.ts'
 import { createTestContext, type ManualWorld, manualWorld } from '../../support/event-world.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { db, INSERT_RUN, yearly } from './jobs/system.ts'
 
 /** The schedule's options, and code that runs in each of its phases. */
@@ -46,7 +47,7 @@ for (const engine of engines) {
   const connections = await engine.fresh()
   const time = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const database = openDatabase(connections, time)
-  await migrate(database, await readMigrations(jobsService))
+  await migrate(database, await readMigrations(jobsService), ALL_FEATURES)
   after(() => database.close())
   const instances: { readonly worker: BackgroundWorker; readonly world: ManualWorld }[] = []
   let telemetry: TelemetryEvent[] = []

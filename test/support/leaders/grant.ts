@@ -4,6 +4,7 @@ import type { LeaderLease } from 'holdfast'
 import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
 import { leaderStores } from '../../../packages/holdfast/src/features/leaders/leader-store.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { ALL_FEATURES } from '../all-features.ts'
 import { write } from './rig.ts'
 
 const TTL_MS = 60_000
@@ -13,7 +14,7 @@ export async function grant(url: string, holder: string): Promise<LeaderLease> {
   const world = nodeWorld(httpNetwork())
   const database = openDatabase(connectPostgres({ url }), world)
   try {
-    await migrate(database, [])
+    await migrate(database, [], ALL_FEATURES)
     const options = {
       world,
       database,

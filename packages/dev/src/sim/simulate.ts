@@ -159,11 +159,12 @@ export async function resetDatabases(
   pool: InstancePool,
   plans: readonly DatabasePlan[],
 ): Promise<readonly PreparedDatabase[]> {
-  const forShards = plans.flatMap(({ shardNames = [], migrations }) =>
-    shardNames.map(() => ({ migrations, isForService: true })),
+  const forShards = plans.flatMap(({ shardNames = [], migrations, features }) =>
+    shardNames.map(() => ({ migrations, features, isForService: true })),
   )
-  const own = plans.map(({ migrations, users }) => ({
+  const own = plans.map(({ migrations, features, users }) => ({
     migrations,
+    features,
     isForService: users.some((user) => 'service' in user),
   }))
   const all = await pool.resetDatabases([...own, ...forShards])

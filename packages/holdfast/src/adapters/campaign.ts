@@ -2,7 +2,7 @@
  * Leader election for an application that does not declare a service.
  */
 import { describeEtcdProblem, type EtcdOptions } from '../host/index.ts'
-import { Election } from '../features/leaders/index.ts'
+import { Election, leadersFeature } from '../features/leaders/index.ts'
 import { type ConnectionPool, migrate, openDatabase } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import { assertKnownOptions, type LeaderLease, resolveLeaderTtlMs } from '../model/index.ts'
@@ -75,7 +75,7 @@ export async function campaign(
     await Promise.all([database.close(), network.close()])
   }
   try {
-    await migrate(database, [])
+    await migrate(database, [], { features: [{ ...leadersFeature, isUsed: true }] })
   } catch (error) {
     await close()
     throw error

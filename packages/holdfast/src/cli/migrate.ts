@@ -3,7 +3,12 @@
  * service.
  */
 import { HoldfastError } from '../base/errors/index.ts'
-import { assertSeparateFolders, migrationsFor, serviceMigrationStatus } from '../host/index.ts'
+import {
+  assertSeparateFolders,
+  migrationsFor,
+  readConfig,
+  serviceMigrationStatus,
+} from '../host/index.ts'
 import type { Service, System } from '../model/index.ts'
 import { type Database, migrate } from '../db/index.ts'
 import { joinShards } from '../features/sharding/routing/index.ts'
@@ -11,6 +16,7 @@ import { nodeClock, nodeRandom } from '../base/world/index.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
 import { paint, print, printJson } from './output.ts'
+import { featureTablesOf } from './project/features.ts'
 
 interface Result {
   readonly service: string
@@ -46,9 +52,13 @@ export async function migrateAll(folder: string, options: Options): Promise<void
     shard?: string,
   ): Promise<Result> => {
     assertSeparateFolders(system, [service])
+    const features = featureTablesOf(service, readConfig(process.env, system))
     const { applied, adopted } = options.dryRun
-      ? { applied: (await serviceMigrationStatus(service, database)).pending, adopted: [] }
-      : await migrate(database, await migrationsFor(service, database), { baseline })
+      ? {
+          applied: (await serviceMigrationStatus(service, database, features)).pending,
+          adopted: [],
+        }
+      : await migrate(database, await migrationsFor(service, database), { baseline, features })
     const filesOf = (scope: 'hf' | 'service'): string[] =>
       applied.filter((each) => each.scope === scope).map(({ fileName }) => fileName)
     return {

@@ -2,8 +2,16 @@
  * The `holdfast restored` command, which an operator runs after restoring a database
  * (docs/operate/backup-and-restore.md).
  */
-import { migrate, repairRestore, type RestoreStatus, restoreStatus } from '../db/index.ts'
+import {
+  type Database,
+  listInstalledFeatures,
+  migrate,
+  repairRestore,
+  type RestoreStatus,
+  restoreStatus,
+} from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
+import { FEATURES } from '../features/index.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
@@ -22,9 +30,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   const services = await withEachDatabase(
     system,
     async ({ name }, database, shard) => {
-      // The backup may be older than the table that records restores.
-      if (options.yes) await migrate(database, [])
-      const sequences = options.yes ? await repairRestore(database, { skipIds }) : []
+      const sequences = options.yes ? await repair(database, skipIds) : []
       return { service: name, shard, ...(await restoreStatus(database)), sequences }
     },
     selectService(system, options.service),
@@ -38,6 +44,19 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       print(`  ${name} continues after ${lastValue}`)
   }
   if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
+}
+
+async function repair(
+  database: Database,
+  skipIds: number | undefined,
+): ReturnType<typeof repairRestore> {
+  // The backup may be older than the latest migration of Holdfast's tables.
+  await migrate(database, [], { features: FEATURES.map((each) => ({ ...each, isUsed: false })) })
+  const installed = await listInstalledFeatures(database)
+  const statements = FEATURES.filter(({ name }) => installed.has(name)).flatMap(
+    (each) => each.afterRestoreSql ?? [],
+  )
+  return repairRestore(database, { skipIds, statements })
 }
 
 function parseSkipIds({ skipIds }: Options): number | undefined {

@@ -35,12 +35,23 @@ export {
   isStalePreparedStatement,
 } from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
-export { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'
+export { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 export type { PoolUsage } from './connection.ts'
 export type { WalState } from './wal-state.ts'
 export { PooledConnection, runSequentially } from './pooled-connection.ts'
 export { BUCKET_LOCK_SPACE, IN_CURRENT_BUCKET, isHeldSql, isOwnedSql } from './bucket-fence.ts'
-export { SERVICE_BUCKET, UNASSIGNED_BUCKET } from './tables/sharding.ts'
-export { IS_MOVING_SQL, JOIN_MOVE_LOCK } from './tables/sharded-streams.ts'
 export { queryByIndex, queryWithRelaySettings } from './planner-settings.ts'
 export { readLinearizably, verifyLinearizable } from './quorum/linearizable.ts'
+export {
+  BUCKET_COLUMN,
+  IS_MOVING_SQL,
+  JOIN_MOVE_LOCK,
+  SERVICE_BUCKET,
+  UNASSIGNED_BUCKET,
+  WRONG_SHARD_SQLSTATE,
+} from './tables/buckets.ts'
+export {
+  featureScope,
+  type FeatureTables,
+  listInstalledFeatures,
+} from './migrations/framework-migrations.ts'

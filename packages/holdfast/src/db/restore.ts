@@ -33,6 +33,13 @@ export interface AdvancedSequence {
   readonly lastValue: string
 }
 
+/** Configures `repairRestore`. */
+export interface RepairOptions {
+  readonly skipIds?: number | undefined
+  /** The `afterRestoreSql` of the features whose tables exist. */
+  readonly statements?: readonly string[]
+}
+
 const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
 
 /** Returns the status without writing anything, even to an empty database. */
@@ -68,14 +75,14 @@ export async function recoverFromRestore(database: Database): Promise<boolean> {
  */
 export async function repairRestore(
   database: Database,
-  { skipIds = 0 }: { readonly skipIds?: number | undefined },
+  { skipIds = 0, statements = [] }: RepairOptions,
 ): Promise<readonly AdvancedSequence[]> {
   return database.transaction(TIMEOUTS, async (tx) => {
     await tx.query(LOCK)
     const status = await readStatus(tx)
     if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
     await repair(tx)
-    await tx.query(`update hf.token_epoch set identity = ''`)
+    for (const text of statements) await tx.query(text)
     return skipIds === 0 ? [] : (await tx.query<AdvancedSequence>(SKIP_IDS, [skipIds])).rows
   })
 }
@@ -96,7 +103,14 @@ async function readStatus(tx: Transaction): Promise<RestoreStatus> {
 }
 
 async function repair(tx: Transaction): Promise<void> {
-  const [behind] = (await tx.query<{ canUpdate: boolean }>(SELECT_SEQUENCE_BEHIND)).rows
+  const numbered = (await tx.query<{ name: string }>(SELECT_NUMBERED)).rows.map(
+    ({ name }) => `hf.${name}`,
+  )
+  const highest = `greatest(${numbered.map((table) => `(select max(seq) from ${table})`).join(', ')})`
+  const { rows } = await tx.query<{ canUpdate: boolean }>(`
+    select has_sequence_privilege('hf.seq', 'update') as "canUpdate" from hf.seq
+    where last_value - (not is_called)::int < ${highest}`)
+  const [behind] = rows
   if (behind?.canUpdate === false) {
     throw new HoldfastError('HF_DB_RESTORE_INCOMPLETE', {
       detail: "the outbox's sequence is behind its rows, and this role may not advance it",
@@ -105,8 +119,8 @@ async function repair(tx: Transaction): Promise<void> {
   }
   if (behind !== undefined) {
     // The lock waits for transactions that are drawing numbers, so the sequence cannot go back.
-    await tx.query('lock table hf.stream_event, hf.outbox in share row exclusive mode')
-    await tx.query(ADVANCE_SEQUENCE)
+    await tx.query(`lock table ${numbered.join(', ')} in share row exclusive mode`)
+    await tx.query(`select setval('hf.seq', greatest(last_value, ${highest})) from hf.seq`)
   }
   await tx.query(RESET_RELAY_LEASES)
   await tx.query(
@@ -122,24 +136,22 @@ const SELECT_STATE = `
   select identity <> hf.database_identity() as "isRestored", to_json(restored_at) #>> '{}' as at
   from hf.restore`
 
+const OWN_TABLES = `pg_class c where relkind = 'r'
+  and relnamespace = (select relnamespace from pg_class where oid = 'hf.restore'::regclass)`
+
+// Every table of the core and of the features has a primary key.
 const SELECT_MISSING = `
-  select 'the primary key of ' || name as name
-  from unnest(array['hf.inbox', 'hf.outbox', 'hf.lease', 'hf.saga', 'hf.subscription',
-    'hf.stream', 'hf.stream_event', 'hf.stream_snapshot', 'hf.projection', 'hf.projection_position',
-    'hf.follower', 'hf.follower_position']) as name
-  where not exists (select from pg_index where indrelid = to_regclass(name) and indisprimary)
+  (select 'the primary key of hf.' || relname as name from ${OWN_TABLES}
+    and not exists (select from pg_index where indrelid = c.oid and indisprimary) order by relname)
   union all
   select 'the trigger on hf.subscription'
   where not exists (select from pg_trigger where tgrelid = to_regclass('hf.subscription'))`
 
-const HIGHEST_SEQ = `greatest((select max(seq) from hf.outbox), (select max(seq) from hf.stream_event))`
-
-const SELECT_SEQUENCE_BEHIND = `
-  select has_sequence_privilege('hf.seq', 'update') as "canUpdate" from hf.seq
-  where last_value - (not is_called)::int < ${HIGHEST_SEQ}`
-
-const ADVANCE_SEQUENCE = `
-  select setval('hf.seq', greatest(last_value, ${HIGHEST_SEQ})) from hf.seq`
+// The tables whose column `seq` is drawn from `hf.seq`. The outbox is last, as in a handler.
+const SELECT_NUMBERED = `
+  select quote_ident(relname) as name from ${OWN_TABLES}
+    and exists (select from pg_attribute where attrelid = c.oid and attname = 'seq' and atthasdef)
+  order by relname = 'outbox', relname`
 
 // A relay notices a failover by the timeline in its token, and the new cluster's may be lower. No
 // other system sees these tokens.

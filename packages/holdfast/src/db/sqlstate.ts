@@ -14,8 +14,8 @@
  */
 import { type Code, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
-import { STALE_TOKEN_SQLSTATE } from './tables/leader.ts'
-import { WRONG_SHARD_SQLSTATE } from './tables/sharding.ts'
+import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
+import { WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
 
 /** The fields that are read from a driver's error. */
 interface DriverError {

@@ -10,19 +10,22 @@ import {
   claimSchema,
   openDurableDatabase,
   explainStandbyWait,
+  type FeatureTables,
+  listInstalledFeatures,
   migrate,
   type MigrateResult,
   verifyDurability,
   verifyLinearizable,
 } from '../db/index.ts'
 import { type Broker, createRelay, type Relay } from '../events/index.ts'
+import { assert } from '../base/errors/index.ts'
 import { type DatabaseSnapshot, Inspector, measureDatabase } from './metrics/index.ts'
 import { activateSubscriptions } from '../execution/outbox/index.ts'
 import { type CallFactory, verifyKeyScopes } from '../rpc/index.ts'
 import { guardListener } from '../telemetry/index.ts'
 import type { HostOptions } from './host-options.ts'
 import { checkForRestore } from './restore-check.ts'
-import type { Feature, FeatureInstance } from './feature.ts'
+import { type Feature, type FeatureInstance, featureTablesFor } from './feature.ts'
 import type { DatabaseHost } from './service-databases.ts'
 
 /** The parts of a context that the host provides. */
@@ -34,7 +37,12 @@ export class RunningDatabase implements DatabaseHost {
   readonly context: ServiceContext
   readonly inspector: Inspector
   readonly #options: HostOptions
-  readonly #features: readonly FeatureInstance[]
+  readonly #tables: readonly FeatureTables[]
+  readonly #instances: ReadonlyMap<string, FeatureInstance>
+  /** The features whose tables exist. They are known after the migrations. */
+  #installed: readonly FeatureInstance[] = []
+  #calls: CallFactory | undefined
+  #isStopping = false
   #relay: Relay | undefined
   #workers: readonly BackgroundWorker[] = []
 
@@ -77,12 +85,16 @@ export class RunningDatabase implements DatabaseHost {
       logs: options.logs,
       wake: (edges) => this.#relay?.wake(edges),
     }
-    this.#features = features.flatMap((each) => each.attach?.(this.context) ?? [])
-    hooks.push(...this.#features.flatMap((each) => each.hooks ?? []))
+    this.#tables = featureTablesFor(features, { service, hasReplicas: replicas !== undefined })
+    this.#instances = new Map(
+      features.map((each) => [each.name, each.attach?.(this.context) ?? {}]),
+    )
+    for (const each of this.#instances.values())
+      if (each.hooks !== undefined) hooks.push(each.hooks)
   }
 
   attach(calls: CallFactory, broker: Broker): void {
-    this.#workers = this.#createWorkers(calls)
+    this.#calls = calls
     this.#relay = createRelay(this.context, broker)
   }
 
@@ -94,10 +106,14 @@ export class RunningDatabase implements DatabaseHost {
       verifyLinearizable(service, database)
       await verifyDurability(database, service.db, this.#options.nodeEnv)
       await claimSchema(database, service.name)
-      const migrated = await migrate(database, this.#options.migrations)
+      const migrated = await migrate(database, this.#options.migrations, { features: this.#tables })
+      const names = await listInstalledFeatures(database)
+      this.#installed = [...this.#instances].flatMap(([name, each]) =>
+        names.has(name) ? each : [],
+      )
       await checkForRestore(this.context)
       await verifyTenancy(service, database)
-      for (const each of this.#features) await each.afterMigrations?.(migrated)
+      for (const each of this.#installed) await each.afterMigrations?.(migrated)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
       return migrated
@@ -106,6 +122,7 @@ export class RunningDatabase implements DatabaseHost {
 
   async activate(): Promise<void> {
     await this.#explained(async () => {
+      this.#workers = this.#createWorkers()
       for (const worker of this.#workers) await worker.verify?.()
       await verifyKeyScopes(this.context.service, this.context.database)
       await this.context.replicas?.start()
@@ -115,10 +132,11 @@ export class RunningDatabase implements DatabaseHost {
 
   start(): void {
     this.#relay?.start()
-    for (const worker of this.#workers) worker.start()
+    if (!this.#isStopping) for (const worker of this.#workers) worker.start()
   }
 
   async stopWorkers(): Promise<void> {
+    this.#isStopping = true
     await Promise.all(this.#workers.map((worker) => worker.stop()))
   }
 
@@ -131,12 +149,14 @@ export class RunningDatabase implements DatabaseHost {
     await this.context.database.close()
   }
 
-  #createWorkers(calls: CallFactory): readonly BackgroundWorker[] {
+  #createWorkers(): readonly BackgroundWorker[] {
+    const calls = this.#calls
+    assert(calls !== undefined, 'a database is attached before it is activated')
     const { shards, shard } = this.context
-    const workers = this.#features.flatMap((each) => each.createWorker?.(calls) ?? [])
+    const workers = this.#installed.flatMap((each) => each.createWorker?.(calls) ?? [])
     if (shard !== shards?.all[0]?.name) return workers
     const context = shards?.unsharded ?? this.context
-    const once = this.#features.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])
+    const once = this.#installed.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])
     return [...workers, ...once]
   }
 
@@ -144,7 +164,7 @@ export class RunningDatabase implements DatabaseHost {
     const { database, system, service } = this.context
     const [core, ...parts] = await Promise.all([
       measureDatabase(database, system, service, timeoutMs),
-      ...this.#features.flatMap((each) => each.measure?.(timeoutMs) ?? []),
+      ...this.#installed.flatMap((each) => each.measure?.(timeoutMs) ?? []),
     ])
     for (const part of parts) Object.assign(core, part)
     return core

@@ -3,18 +3,31 @@
  *
  * It is internal, and every member has a caller. `features/index.ts` lists the implementations.
  */
-import type { ConnectionPool, MigrateResult } from '../db/index.ts'
+import type { ConnectionPool, FeatureTables, MigrateResult, Migration } from '../db/index.ts'
 import type { BackgroundWorker } from '../execution/background/index.ts'
 import type { ReplicaRouter, ServiceContext, ServiceHooks } from '../execution/context/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
+import type { Service } from '../model/index.ts'
 import type { HostOptions } from './host-options.ts'
 import type { DatabaseSnapshot } from './metrics/index.ts'
 import type { CreateDatabaseHost, ServiceDatabases } from './service-databases.ts'
 
 /** An optional part of Holdfast, such as sagas or schedules. */
 export interface Feature {
+  /** Also names its rows in `hf.migration`, so it never changes. */
   readonly name: string
+  /** True if a service needs the feature's tables. */
+  isUsedBy(usage: FeatureUsage): boolean
+  /** The features whose tables it needs too. They precede it in the list. */
+  readonly requires?: readonly Feature[]
+  /**
+   * Numbered from 1. Never edit a released migration; add a new one. It must stay compatible with the
+   * previous release. Every table needs a primary key, by which a partial restore is recognized.
+   */
+  readonly migrations: readonly Migration[]
+  /** Runs when an operator announces a restore, if the feature's tables exist. */
+  readonly afterRestoreSql?: string
   /** Called once for each database of every service. It must do no I/O. */
   attach?(context: ServiceContext): FeatureInstance
   /** Returns the databases of a service, if this feature spreads it over several. */
@@ -26,7 +39,17 @@ export interface Feature {
   ): { readonly router: ReplicaRouter; readonly primary: ConnectionPool } | undefined
 }
 
-/** A feature on one database of a running service. */
+/** What decides whether a service uses a feature. */
+export interface FeatureUsage {
+  readonly service: Service
+  /** True if read replicas are configured. */
+  readonly hasReplicas: boolean
+}
+
+/**
+ * A feature on one database of a running service. Its hooks always apply. The other members are
+ * called only if its tables exist, which includes a release that no longer uses the feature.
+ */
 export interface FeatureInstance {
   readonly hooks?: ServiceHooks
   /** Runs after the migrations. An error prevents the service from starting. */
@@ -37,4 +60,19 @@ export interface FeatureInstance {
   createServiceWorker?(context: ServiceContext, calls: CallFactory): BackgroundWorker | undefined
   /** Returns its fields of the database's snapshot. @throws HF_DB_* after at most `timeoutMs`. */
   measure?(timeoutMs: number): Promise<Partial<DatabaseSnapshot>>
+}
+
+/** Says for each feature whether the service needs its tables, directly or through another feature. */
+export function featureTablesFor(
+  features: readonly Feature[],
+  usage: FeatureUsage,
+): readonly FeatureTables[] {
+  const used = new Set(features.filter((each) => each.isUsedBy(usage)))
+  // A set's iterator also visits the elements that are added along the way.
+  for (const { requires = [] } of used) for (const each of requires) used.add(each)
+  return features.map((each) => ({
+    name: each.name,
+    migrations: each.migrations,
+    isUsed: used.has(each),
+  }))
 }

@@ -9,6 +9,7 @@ import { HoldfastError } from '../base/errors/index.ts'
 import type { Service, System } from '../model/index.ts'
 import {
   type Database,
+  type FeatureTables,
   type Migration,
   type MigrationStatus,
   migrationStatus,
@@ -63,8 +64,9 @@ export async function migrationsFor(
 export async function serviceMigrationStatus(
   service: Service,
   database: Database,
+  features: readonly FeatureTables[],
 ): Promise<MigrationStatus> {
-  return migrationStatus(database, await migrationsFor(service, database))
+  return migrationStatus(database, await migrationsFor(service, database), features)
 }
 
 /**

@@ -14,6 +14,7 @@ import {
   nodeTimers,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { engines } from '../../../support/databases.ts'
+import { ALL_FEATURES } from '../../../support/all-features.ts'
 
 const WINDOW_MS = 300_000
 
@@ -62,7 +63,7 @@ for (const engine of engines) {
     await using fresh = await engine.fresh()
     const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
     const database = openDatabase(fresh, world)
-    await migrate(database, [])
+    await migrate(database, [], ALL_FEATURES)
     t.beforeEach(async () => void (await database.query('delete from hf.shard_load')))
 
     await t.test('adds up the buckets and keys of all instances', async () => {

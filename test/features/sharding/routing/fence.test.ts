@@ -16,13 +16,18 @@ import {
   writeOwnership,
 } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
+import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { Rig } from './rig.ts'
 
 const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
 
 async function openShard(rig: Rig): Promise<Database> {
   const database = rig.database('a')
-  await migrate(database, [{ number: 1, name: 'note', sql: 'create table note (text text)' }])
+  await migrate(
+    database,
+    [{ number: 1, name: 'note', sql: 'create table note (text text)' }],
+    ALL_FEATURES,
+  )
   await database.query(`insert into hf.shard_bucket values (1, 'owned', 1), (2, 'owned', 1)`)
   return database
 }

@@ -16,6 +16,7 @@ import {
   type Rows,
   type ConnectionPool,
   librariesFor,
+  type FeatureTables,
   migrate,
   type Migration,
   openDatabase,
@@ -59,6 +60,7 @@ interface Instance {
 /** What a database contains at the start of a run. */
 export interface DatabaseContents {
   readonly migrations: readonly Migration[]
+  readonly features?: readonly FeatureTables[] | undefined
   /** True for the database of a Holdfast service, in which the warm-up statements are prepared. */
   readonly isForService: boolean
 }
@@ -82,7 +84,7 @@ export class InstancePool {
   /** Returns one database for each entry, with its migrations applied and no other data. */
   async resetDatabases(contents: readonly DatabaseContents[]): Promise<readonly Postgres[]> {
     const databases: Postgres[] = []
-    for (const [index, { migrations, isForService }] of contents.entries()) {
+    for (const [index, { migrations, features = [], isForService }] of contents.entries()) {
       const statements = (isForService ? this.#statements : undefined) ?? []
       const libraries = this.#librariesOf(migrations)
       const existing = this.#instances[index]
@@ -91,7 +93,7 @@ export class InstancePool {
       const learned = isSame ? [...existing.learned, ...late] : []
       const instance = isSame && late.length === 0 ? existing : await this.#boot(libraries, learned)
       this.#instances[index] = instance
-      databases.push(await resetInstance(instance, migrations, statements))
+      databases.push(await resetInstance(instance, migrations, features, statements))
     }
     return databases
   }
@@ -146,10 +148,12 @@ function warmUp(postgres: Postgres): void {
 async function resetInstance(
   instance: Instance,
   migrations: readonly Migration[],
+  features: readonly FeatureTables[],
   statements: readonly string[],
 ): Promise<Postgres> {
   const { postgres, empty, migrated } = instance
-  const key = JSON.stringify([migrations, statements.length > 0])
+  const used = features.filter(({ isUsed }) => isUsed).map(({ name }) => name)
+  const key = JSON.stringify([migrations, used, statements.length > 0])
   const cached = migrated.get(key)
   migrated.delete(key)
   if (cached !== undefined) {
@@ -161,7 +165,7 @@ async function resetInstance(
   if (migrated.size >= SNAPSHOTS_MAX && oldest !== undefined) migrated.delete(oldest)
   await postgres.restore(empty)
   await runInBootContext(async (world) => {
-    await migrate(openDatabase(createDirectPool(postgres), world), migrations)
+    await migrate(openDatabase(createDirectPool(postgres), world), migrations, { features })
   })
   migrated.set(key, await runInBootContext(async () => takeWarmSnapshot(postgres, statements)))
   return postgres

@@ -9,6 +9,9 @@ import {
   type Service,
   type System,
   type Migration,
+  FEATURES,
+  type FeatureTables,
+  featureTablesFor,
 } from 'holdfast/internal'
 import { possibleInstanceNames, validateServiceOptions } from '../process/instances.ts'
 import type { SimulateOptions } from '../options.ts'
@@ -30,6 +33,8 @@ export interface DatabasePlan {
   /** The name of the database. */
   readonly name: string
   readonly migrations: readonly Migration[]
+  /** @defaultValue none */
+  readonly features?: readonly FeatureTables[]
   readonly users: readonly DatabaseUser[]
   /** The shards of a sharded service, beginning with this database. */
   readonly shardNames?: readonly string[]
@@ -50,7 +55,8 @@ export async function planDatabases(
     const { name } = service
     const migrations = await readMigrations(service)
     const shardNames = chooseShardNames(service, options.previousVersion)
-    return { name, migrations, users: [{ name, service }], shardNames }
+    const features = planFeatures(service, options.previousVersion)
+    return { name, migrations, features, users: [{ name, service }], shardNames }
   })
   const databases = Map.groupBy(Object.entries(programs), ([name, { database = name }]) => database)
   const shared = [...databases].map(async ([name, services]): Promise<DatabasePlan> => {
@@ -103,4 +109,12 @@ function assertUniqueNames(names: readonly string[], noun: string): void {
   const duplicate = names.find((name, index) => names.indexOf(name) !== index)
   if (duplicate === undefined) return
   throw new HoldfastError('HF_CONFIG_INVALID', { detail: `two ${noun} are named '${duplicate}'` })
+}
+
+/** A database has the tables of the features that either version of its service uses. */
+function planFeatures(service: Service, previous: System | undefined): readonly FeatureTables[] {
+  const tablesOf = (version: Service = service): readonly FeatureTables[] =>
+    featureTablesFor(FEATURES, { service: version, hasReplicas: false })
+  const earlier = tablesOf(previous?.services.find(({ name }) => name === service.name))
+  return tablesOf().map((each, index) => (each.isUsed ? each : (earlier[index] ?? each)))
 }

@@ -11,6 +11,7 @@ import { type Database, openDatabase, verifySearchPath } from '../../db/index.ts
 import type { Config } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
 import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { featureTablesOf } from '../project/features.ts'
 import {
   type CheckResult,
   fail,
@@ -144,7 +145,7 @@ async function checkServer(
     run('long-transactions', () => checkTransactions(database, transactionAgeMsMax)),
     // These come last, because a running migration can make them wait for a lock.
     run('restore', () => checkRestore(database)),
-    run('migrations', () => checkMigrations(database, service)),
+    run('migrations', () => checkMigrations(database, service, featureTablesOf(service, config))),
   ])
   const replicas = replicaOptionsOf(config, service)
   results.push(...(await checkReplicas(service.name, { primary: postgres, replicas }, clock)))

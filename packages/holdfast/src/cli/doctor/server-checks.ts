@@ -3,6 +3,7 @@
  */
 import {
   type Database,
+  type FeatureTables,
   findUnusableTables,
   inspectPrivileges,
   restoreStatus,
@@ -63,9 +64,13 @@ export async function checkPrivileges(database: Database): Promise<Verdict> {
 }
 
 /** Checks that the applied migrations are the declared ones. */
-export async function checkMigrations(database: Database, service: Service): Promise<Verdict> {
+export async function checkMigrations(
+  database: Database,
+  service: Service,
+  features: readonly FeatureTables[],
+): Promise<Verdict> {
   try {
-    const { applied, pending } = await serviceMigrationStatus(service, database)
+    const { applied, pending } = await serviceMigrationStatus(service, database, features)
     if (pending.length === 0) return pass(`${applied.length} applied, none pending`)
     const files = pending.map(({ scope, fileName }) => `${scope}/${fileName}`)
     return fail(`${files.length} pending: ${files.join(', ')}`, 'Run `holdfast migrate`.')

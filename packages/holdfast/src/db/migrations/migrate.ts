@@ -21,7 +21,7 @@
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
-import { type Migration, checksumOf, fileNameOf, sortMigrations } from './migration.ts'
+import { type Migration, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
 import { MIGRATION_ROLE_FIX, NOT_PERMITTED, sqlStateOf } from './migration-errors.ts'
 import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
@@ -34,8 +34,9 @@ import {
   StepRunner,
   type WithLock,
 } from './migration-steps.ts'
-import { incompleteRestoreError } from '../restore.ts'
-import { FRAMEWORK_MIGRATIONS, MIGRATION_TABLE, PRERELEASE_MIGRATION_NAME } from '../schema.ts'
+import { MIGRATION_TABLE } from '../schema.ts'
+import { compareFramework, type FeatureTables, migrateFramework } from './framework-migrations.ts'
+import { readApplied, readAppliedIfAny, recordApplied } from './migration-table.ts'
 
 /** Says whether a migration belongs to Holdfast's tables or to the service's. */
 export type MigrationScope = 'hf' | 'service'
@@ -72,6 +73,8 @@ export interface MigrateOptions {
   readonly timeoutMs?: number
   /** The last file that the database already contains. It and earlier ones are only recorded. */
   readonly baseline?: string | undefined
+  /** The features whose tables may be needed, in order. @defaultValue none */
+  readonly features?: readonly FeatureTables[]
 }
 
 const TIMEOUT_MS_DEFAULT = 300_000
@@ -89,7 +92,7 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
   to_regnamespace(split_part('hf.migration', '.', 1)) is not null as "hasSchema"`
 
 /**
- * Applies the pending migrations, starting with Holdfast's own.
+ * Applies the pending migrations, starting with Holdfast's own (`framework-migrations.ts`).
  *
  * @throws HF_MIGRATION_INVALID if the files conflict with each other or with the applied
  *   migrations.
@@ -99,31 +102,32 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
 export async function migrate(
   database: Database,
   migrations: readonly Migration[],
-  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline }: MigrateOptions = {},
+  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, features = [] }: MigrateOptions = {},
 ): Promise<MigrateResult> {
   const withLock: WithLock = async (work) =>
     withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
   const steps = new StepRunner(database, withLock)
-  const existing = filesUpTo(sortMigrations(migrations), baseline)
+  const available = sortMigrations(migrations)
+  const existing = filesUpTo(available, baseline)
+  const framework = await withLock(async (tx) => migrateFramework(tx, features))
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
-    applied: [],
+    applied: toSteps('hf', framework.applied),
     adopted: [],
-    newer: [],
+    newer: toSteps('hf', framework.newer),
   }
-  for (const [scope, available] of groupByScope(migrations)) {
-    for (;;) {
-      const outcome = await withLock(async (tx) =>
-        applyNext(tx, { scope, available, existing, steps }),
-      )
-      if (typeof outcome === 'function') {
-        await outcome()
-        continue
-      }
-      result[outcome.kind].push(...outcome.files.map((fileName) => ({ scope, fileName })))
-      if (outcome.kind === 'newer') break
+  for (;;) {
+    const outcome = await withLock(async (tx) => applyNext(tx, { available, existing, steps }))
+    if (typeof outcome === 'function') {
+      await outcome()
+      continue
     }
+    result[outcome.kind].push(...toSteps('service', outcome.files))
+    if (outcome.kind === 'newer') return result
   }
-  return result
+}
+
+function toSteps(scope: MigrationScope, files: readonly string[]): MigrationStep[] {
+  return files.map((fileName) => ({ scope, fileName }))
 }
 
 /** Waits for a running migration step, and holds back the next one until the transaction ends. */
@@ -151,35 +155,29 @@ function filesUpTo(files: readonly Migration[], last: string | undefined): reado
 export async function migrationStatus(
   database: Database,
   migrations: readonly Migration[],
+  features: readonly FeatureTables[] = [],
 ): Promise<MigrationStatus> {
-  const timeoutMs = 10_000
-  const statuses = await database.transaction({ timeoutMs, readOnly: true }, async (tx) => {
-    const { rows } = await tx.query<{ is: boolean }>(
-      "select to_regclass('hf.migration') is not null as is",
-    )
-    const hasTable = rows[0]?.is === true
-    const all = groupByScope(migrations).map(async ([scope, available]) => {
-      const records = hasTable ? await readApplied(tx, scope) : []
-      const { pending } = compareHistory(records, available)
-      const adoptable = scope === 'hf' ? [] : await findAdoptable(tx, available, pending)
-      return {
-        applied: [...records.map(fileNameOfRecord), ...adoptable.map(fileNameOf)],
-        pending: pending.filter((each) => !adoptable.includes(each)).map(fileNameOf),
-        scope,
-      }
-    })
-    return Promise.all(all)
+  const available = sortMigrations(migrations)
+  return database.transaction({ timeoutMs: 10_000, readOnly: true }, async (tx) => {
+    const all = await readAppliedIfAny(tx)
+    const framework = compareFramework(all, features)
+    const records = all.get('service') ?? []
+    const { pending } = compareHistory(records, available)
+    const adoptable = await findAdoptable(tx, available, pending)
+    return {
+      applied: [
+        ...toSteps('hf', framework.applied),
+        ...toSteps('service', [...records.map(fileNameOfRecord), ...adoptable.map(fileNameOf)]),
+      ],
+      pending: [
+        ...toSteps(
+          'hf',
+          framework.pending.map(({ migration }) => fileNameOf(migration)),
+        ),
+        ...toSteps('service', pending.filter((each) => !adoptable.includes(each)).map(fileNameOf)),
+      ],
+    }
   })
-  const list = (kind: keyof MigrationStatus): MigrationStep[] =>
-    statuses.flatMap((each) => each[kind].map((fileName) => ({ scope: each.scope, fileName })))
-  return { applied: list('applied'), pending: list('pending') }
-}
-
-function groupByScope(migrations: readonly Migration[]): [MigrationScope, Migration[]][] {
-  return [
-    ['hf', sortMigrations(FRAMEWORK_MIGRATIONS)],
-    ['service', sortMigrations(migrations)],
-  ]
 }
 
 /** Runs `work` in a transaction that holds the migration lock. */
@@ -215,7 +213,6 @@ function explainMissingPrivilege(error: unknown): never {
 }
 
 interface Work {
-  readonly scope: MigrationScope
   readonly available: readonly Migration[]
   /** The files up to the baseline. */
   readonly existing: readonly Migration[]
@@ -228,74 +225,37 @@ interface Outcome {
 }
 
 /**
- * Applies the next pending migration, or one step of it. If there is none, returns those that a
+ * Applies the service's next pending migration, or one step of it. If there is none, returns those that a
  * newer release applied.
  */
 async function applyNext(
   tx: Transaction,
-  { scope, available, existing, steps }: Work,
+  { available, existing, steps }: Work,
 ): Promise<Outcome | FollowUp> {
-  const records = await readApplied(tx, scope)
+  const records = (await readApplied(tx)).get('service') ?? []
   const { pending, newer } = compareHistory(records, available)
   const [next] = pending
   if (next === undefined) return { kind: 'newer', files: newer.map(fileNameOfRecord) }
-  if (scope === 'hf') {
-    if (records.length === 0) await assertNoFrameworkTables(tx)
-    await runScript(tx, next, qualify(next.sql, tx.schema))
-    return record(tx, scope, 'applied', [next])
-  }
   const declared = pending.filter((each) => existing.includes(each))
   const adoptable = declared.length > 0 ? declared : await findAdoptable(tx, available, pending)
   if (adoptable.length > 0) {
     for (const each of adoptable) await forgetProgress(tx, each)
-    return record(tx, scope, 'adopted', adoptable)
+    return record(tx, 'adopted', adoptable)
   }
   if (newer.length > 0 && pending.length === available.length) throw unrelatedFilesError(newer)
   const script = (await isPartlyApplied(tx, next)) ? undefined : atomicScriptOf(next)
   if (script !== undefined) await runScript(tx, next, script)
   const followUp = script === undefined ? await steps.advance(tx, next) : undefined
-  return followUp ?? record(tx, scope, 'applied', [next])
+  return followUp ?? record(tx, 'applied', [next])
 }
 
 async function record(
   tx: Transaction,
-  scope: MigrationScope,
   kind: Outcome['kind'],
   migrations: readonly Migration[],
 ): Promise<Outcome> {
-  for (const each of migrations) {
-    const number = each.path === undefined ? each.number : null
-    await tx.query(RECORD, [scope, number, each.path ?? each.name, checksumOf(each)])
-  }
+  for (const each of migrations) await recordApplied(tx, 'service', each)
   return { kind, files: migrations.map(fileNameOf) }
-}
-
-// Generated migrations are numbered in the order in which they were applied.
-const RECORD = `
-  insert into hf.migration (scope, number, name, checksum)
-  select $1, coalesce($2::int, max(number) + 1, 1), $3, $4 from hf.migration where scope = $1`
-
-async function assertNoFrameworkTables(tx: Transaction): Promise<void> {
-  const { rows } = await tx.query(`select where to_regclass('hf.outbox') is not null`)
-  if (rows.length > 0)
-    throw incompleteRestoreError('hf.migration is empty, although the tables exist')
-}
-
-async function readApplied(tx: Transaction, scope: MigrationScope): Promise<MigrationRecord[]> {
-  const { rows } = await tx.query<MigrationRecord>(
-    'select number, name, checksum from hf.migration where scope = $1 order by number',
-    [scope],
-  )
-  if (scope === 'hf' && rows[0]?.name === PRERELEASE_MIGRATION_NAME) throw prereleaseSchemaError()
-  return rows
-}
-
-function prereleaseSchemaError(): HoldfastError {
-  return new HoldfastError('HF_MIGRATION_CHANGED', {
-    detail:
-      'The tables in schema hf were created by a pre-release version of Holdfast and cannot be upgraded.',
-    fix: 'For a development database, delete the .holdfast directory and start again. On a PostgreSQL server, drop and recreate the database. Both delete all of its data.',
-  })
 }
 
 function unrelatedFilesError(records: readonly MigrationRecord[]): HoldfastError {

@@ -3,7 +3,18 @@
  */
 
 /** Creates the tables. */
-export const RECOVERY_TABLES = `
+export const RECOVERY_TABLES: string = `
+create function hf.database_identity() returns text language plpgsql stable as $$
+declare
+  objects text := (select oid from pg_database where datname = current_database()) || '/' || 'hf.lease'::regclass::oid;
+begin
+  if not has_function_privilege('pg_control_system()', 'execute') then return objects; end if;
+  return objects || '/' || (select system_identifier from pg_control_system());
+exception when undefined_function or feature_not_supported then
+  return objects;
+end $$;
+comment on function hf.database_identity is 'A value that replication preserves and a restore from a dump changes';
+
 create table hf.migration_progress (
   file      text primary key,
   done      int  not null,
@@ -28,7 +39,4 @@ insert into hf.restore (identity) values (hf.database_identity());
 comment on table  hf.restore             is 'Detects that the database was restored from a dump or moved to another cluster';
 comment on column hf.restore.identity    is 'hf.database_identity() when the database was last checked';
 comment on column hf.restore.restored_at is 'When the most recent restore was detected or announced';
-
-alter table hf.token_epoch add server_started_at timestamptz not null default pg_postmaster_start_time();
-comment on column hf.token_epoch.server_started_at is 'Start of the server on which token_base was last raised. Every physical restore changes it';
 `

@@ -3,20 +3,22 @@
  */
 import type { Feature } from '../../host/index.ts'
 import type { ServiceHooks } from '../../execution/context/index.ts'
-import { createBackfillWorker, FOLLOWER_HOOKS } from './followers/index.ts'
-import { measureStreamsAndFollowers } from './measure.ts'
+import { createBackfillWorker, FOLLOWER_HOOKS, FOLLOWER_MIGRATIONS } from './followers/index.ts'
+import { measureFollowers, measureStreams } from './measure.ts'
 import {
   advanceStreamEpoch,
   createProjectionReader,
   createProjectionWorker,
   listProjections,
   projectAppended,
+  PROJECTION_MIGRATIONS,
 } from './projections/index.ts'
 import {
   bindStreamReader,
   bindStreamWriter,
   NO_STREAMS,
   reportSavepoints,
+  STREAM_MIGRATIONS,
   StreamTransactionWriter,
 } from './streams/index.ts'
 
@@ -46,6 +48,8 @@ const STREAM_HOOKS: ServiceHooks = {
 /** Event-sourced streams. */
 export const streamsFeature: Feature = {
   name: 'streams',
+  isUsedBy: ({ service }) => service.streams.length > 0,
+  migrations: STREAM_MIGRATIONS,
   attach: ({ service, database }) => ({
     hooks: STREAM_HOOKS,
     async afterMigrations() {
@@ -53,13 +57,16 @@ export const streamsFeature: Feature = {
       if (database.isServer === true && service.streams.length > 0)
         await advanceStreamEpoch(database)
     },
-    measure: (timeoutMs) => measureStreamsAndFollowers(database, service, timeoutMs),
+    measure: (timeoutMs) => measureStreams(database, service, timeoutMs),
   }),
 }
 
 /** Read models of a service's own streams. */
 export const projectionsFeature: Feature = {
   name: 'projections',
+  isUsedBy: ({ service }) => service.projections.length > 0,
+  requires: [streamsFeature],
+  migrations: PROJECTION_MIGRATIONS,
   attach: (context) => ({
     createWorker: () => createProjectionWorker(context),
     async measure(timeoutMs) {
@@ -73,8 +80,14 @@ export const projectionsFeature: Feature = {
 /** Read models of other services' streams. */
 export const followersFeature: Feature = {
   name: 'followers',
-  attach: ({ service }) =>
+  isUsedBy: ({ service }) => service.followers.length > 0,
+  migrations: FOLLOWER_MIGRATIONS,
+  attach: ({ service, database }) =>
     service.followers.length === 0
       ? {}
-      : { hooks: FOLLOWER_HOOKS, createServiceWorker: createBackfillWorker },
+      : {
+          hooks: FOLLOWER_HOOKS,
+          createServiceWorker: createBackfillWorker,
+          measure: (timeoutMs) => measureFollowers(database, service, timeoutMs),
+        },
 }

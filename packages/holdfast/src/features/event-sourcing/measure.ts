@@ -8,32 +8,31 @@ import type { Service } from '../../model/index.ts'
 /** The most streams of one kind that are counted. */
 const STREAMS_MAX = 10_000
 
-/** A service with neither runs no statement. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
-export async function measureStreamsAndFollowers(
+/** @throws HF_DB_* (effect none) after at most `timeoutMs`. */
+export async function measureStreams(
   database: Database,
-  { streams, followers }: Service,
+  { streams }: Service,
   timeoutMs: number,
-): Promise<Pick<DatabaseSnapshot, 'streams' | 'followers'>> {
-  if (streams.length + followers.length === 0) return {}
-  const select = async <Row>(text: string, names: readonly string[], ...more: unknown[]) => {
-    if (names.length === 0) return []
-    const statement = { text, params: [names, ...more] }
-    const [result] = await queryWithRelaySettings(database, [statement], { timeoutMs })
-    // The statement determines the row type.
-    return result?.rows as readonly Row[]
-  }
-  const [counts, progress] = await Promise.all([
-    select<StreamCounts>(
-      STREAMS,
-      streams.map(({ name }) => name),
-    ),
-    select<FollowerSnapshot>(
-      FOLLOWERS,
-      followers.map(({ name }) => name),
-      followers.map(({ scan }) => scan),
-    ),
-  ])
-  return { streams: counts, followers: progress }
+): Promise<Pick<DatabaseSnapshot, 'streams'>> {
+  if (streams.length === 0) return {}
+  const statement = { text: STREAMS, params: [streams.map(({ name }) => name)] }
+  const [result] = await queryWithRelaySettings(database, [statement], { timeoutMs })
+  // The statement determines the row type.
+  return { streams: result?.rows as readonly StreamCounts[] }
+}
+
+/** @throws HF_DB_* (effect none) after at most `timeoutMs`. */
+export async function measureFollowers(
+  database: Database,
+  { followers }: Service,
+  timeoutMs: number,
+): Promise<Pick<DatabaseSnapshot, 'followers'>> {
+  const params = [followers.map(({ name }) => name), followers.map(({ scan }) => scan)]
+  const [result] = await queryWithRelaySettings(database, [{ text: FOLLOWERS, params }], {
+    timeoutMs,
+  })
+  // The statement determines the row type.
+  return { followers: result?.rows as readonly FollowerSnapshot[] }
 }
 
 const STREAMS = `

@@ -3,10 +3,15 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { createLeaderWorker } from './leader-worker.ts'
+import { LEADER_MIGRATIONS } from './tables.ts'
 
 /** Declared leaders. Those that stand for a reconciliation are run by that feature. */
 export const leadersFeature: Feature = {
   name: 'leaders',
+  isUsedBy: ({ service }) => service.leaders.length > 0,
+  migrations: LEADER_MIGRATIONS,
+  // The next election then begins a new epoch (`token-epoch.ts`).
+  afterRestoreSql: `update hf.token_epoch set identity = ''`,
   attach: ({ service }) => ({
     createServiceWorker(context, calls) {
       const leaders = service.leaders.filter((each) => each.reconciliation === undefined)

@@ -2,13 +2,17 @@
  * Attaches reconciliations to the core.
  */
 import type { Feature } from '../../host/index.ts'
-import { createLeaderWorker } from '../leaders/index.ts'
+import { createLeaderWorker, leadersFeature } from '../leaders/index.ts'
 import { withReconciliationHandler } from './run.ts'
 import { readReconciliations } from './status.ts'
+import { RECONCILIATION_MIGRATIONS } from './tables.ts'
 
 /** Reconciliations. Each one runs as a leader. */
 export const reconciliationFeature: Feature = {
   name: 'reconciliation',
+  isUsedBy: ({ service }) => service.leaders.some((each) => each.reconciliation !== undefined),
+  requires: [leadersFeature],
+  migrations: RECONCILIATION_MIGRATIONS,
   attach: ({ service, database }) => ({
     createServiceWorker(context, calls) {
       const leaders = service.leaders

@@ -2,12 +2,19 @@
  * Attaches read replicas to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { freshnessesOf } from '../../model/index.ts'
 import { withCommitPositions } from './commit-positions.ts'
 import { ReplicaSet } from './router.ts'
+import { REPLICA_MIGRATIONS } from './tables.ts'
 
 /** Read replicas. */
 export const replicasFeature: Feature = {
   name: 'replicas',
+  // The declaration counts too, because a job that only migrates may not be told about the replicas.
+  isUsedBy: ({ service, hasReplicas }) =>
+    hasReplicas ||
+    freshnessesOf(service.contract).some((each) => each !== 'primary' && each !== 'linearizable'),
+  migrations: REPLICA_MIGRATIONS,
   openReplicas({ service, world, connections, replicas }, onTelemetry) {
     if (replicas === undefined || replicas.size === 0) return undefined
     const router = new ReplicaSet({ service, world, connections, replicas, onTelemetry })

@@ -6,10 +6,13 @@ import { sagaHooks } from './hooks.ts'
 import { measureSagas } from './measure.ts'
 import { SagaRuntime } from './runtime.ts'
 import { SagaWorker } from './worker.ts'
+import { SAGA_MIGRATIONS } from './tables.ts'
 
 /** Durable sagas. */
 export const sagasFeature: Feature = {
   name: 'sagas',
+  isUsedBy: ({ service }) => service.sagas.length > 0,
+  migrations: SAGA_MIGRATIONS,
   attach(context) {
     const runtime = new SagaRuntime(context)
     return {

@@ -112,6 +112,12 @@ function describeSchema({ state }: Saga): unknown {
   }
 }
 
+/** Returns the definition that stands for the set of sagas that a release declares. */
+export function definitionOfSet(sagas: readonly Saga[]): Definition {
+  const hash = hashOf(sagas.map(({ name }) => name).toSorted())
+  return { name: '', hash, outline: { version: 0, steps: {} } }
+}
+
 function hashOf(value: unknown): string {
   return createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
 }
@@ -172,8 +178,7 @@ export class Release {
   constructor(database: Database, sagas: readonly Saga[]) {
     this.#database = database
     this.#sagas = sagas
-    const hash = hashOf(sagas.map(({ name }) => name).toSorted())
-    this.#own = [...sagas.map(definitionOf), { name: '', hash, outline: { version: 0, steps: {} } }]
+    this.#own = [...sagas.map(definitionOf), definitionOfSet(sagas)]
   }
 
   /** The sagas' definitions in other releases, as of the last `load`. */

@@ -3,9 +3,12 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { createScheduler } from './scheduler.ts'
+import { SCHEDULE_MIGRATIONS } from './tables.ts'
 
 /** Cron schedules. */
 export const schedulesFeature: Feature = {
   name: 'schedules',
+  isUsedBy: ({ service }) => service.schedules.length > 0,
+  migrations: SCHEDULE_MIGRATIONS,
   attach: () => ({ createServiceWorker: createScheduler }),
 }

@@ -12,7 +12,7 @@
 import type { Schedule } from '../../model/index.ts'
 import type { CronSlots } from '../../base/time/index.ts'
 
-/** A row of `hf.schedule`. The columns are described in `db/tables/schedule.ts`. */
+/** A row of `hf.schedule`. The columns are described in `tables.ts`. */
 export interface ScheduleState {
   readonly name: string
   readonly cron: string

@@ -3,12 +3,16 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { measureDirectory } from './measure-directory.ts'
-import { verifyShardTables, verifyUnsharded } from './routing/index.ts'
+import { MOVED_FEATURES, verifyShardTables, verifyUnsharded } from './routing/index.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
+import { SHARDING_MIGRATIONS } from './tables.ts'
 
 /** Shards, and moves of buckets between them. */
 export const shardingFeature: Feature = {
   name: 'sharding',
+  isUsedBy: ({ service }) => service.db.sharding !== undefined,
+  requires: MOVED_FEATURES,
+  migrations: SHARDING_MIGRATIONS,
   openDatabases(options, createHost) {
     const { sharding } = options.service.db
     return sharding && new ShardedDatabases(options, sharding, createHost)

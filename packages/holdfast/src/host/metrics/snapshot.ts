@@ -81,9 +81,9 @@ export interface DatabaseSnapshot {
   readonly reconciliations?: readonly ReconciliationStatus[]
   /** One entry for each declared or stored version. Unset if no projection is declared. */
   readonly projections?: readonly ProjectionStatus[]
-  /** One entry for each declared stream. Unset if the service has neither streams nor followers. */
+  /** One entry for each declared stream. Unset if there is none. */
   readonly streams?: readonly StreamCounts[]
-  /** One entry for each declared follower. Unset if the service has neither streams nor followers. */
+  /** One entry for each declared follower. Unset if there is none. */
   readonly followers?: readonly FollowerSnapshot[]
 }
 

@@ -3,3 +3,4 @@
  */
 export { createBackfillWorker } from './backfill.ts'
 export { FOLLOWER_HOOKS } from './live.ts'
+export { FOLLOWER_MIGRATIONS } from './tables.ts'

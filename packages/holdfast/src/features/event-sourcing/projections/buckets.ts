@@ -60,7 +60,7 @@ export async function forEachBucket(
 export async function assertNotMoving(tx: Transaction, id: ProjectionId): Promise<void> {
   const [, found] = await tx.queryAll([
     PREVENT_JOINING,
-    { text: `select from hf.shard_identity where ${IS_MOVING_SQL}`, params: [] },
+    { text: `select where ${IS_MOVING_SQL}`, params: [] },
   ])
   if (found?.rows.length === 0) return
   throw new HoldfastError('HF_USAGE', {

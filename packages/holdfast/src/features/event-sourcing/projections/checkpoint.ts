@@ -52,7 +52,7 @@ const BOUNDS_EVENTS_MAX = 'case when p.applied_epoch < 0 then 10000 else 1000000
 
 /** A first pass also reads the events from other shards (P11), which the backlog omits. */
 const HAS_BOUNDS = `count(*) < ${BOUNDS_EVENTS_MAX}
-  and (p.applied_epoch >= 0 or not exists (select from hf.shard_identity))`
+  and (p.applied_epoch >= 0 or not hf.is_shard())`
 
 /** Returns `undefined` if another projector holds the lock, or the projection must not run now. */
 export async function lockCheckpoint(

@@ -1,8 +1,8 @@
 /**
  * Reads what a move needs to know about a shard's server, role and tables.
  */
-import type { Transaction } from '../../../db/index.ts'
-import type { BucketTable } from '../routing/index.ts'
+import { featureScope, type Transaction } from '../../../db/index.ts'
+import { type BucketTable, MOVED_FEATURES } from '../routing/index.ts'
 import { CAN_SKIP_TRIGGERS_SQL } from './statement-options.ts'
 
 /** All names are quoted for SQL. */
@@ -69,10 +69,18 @@ export interface Server {
   readonly version: number
 }
 
-/** Changes with every migration, including each step of one that is not complete. */
+const MOVED_SCOPES = [...MOVED_FEATURES, { name: 'sharding' }].map(
+  (each) => `'${featureScope(each)}'`,
+)
+
+/**
+ * Changes with every migration, including each step of one that is not complete. Other features are
+ * left out, because an older shard keeps the tables of one that the service has stopped using.
+ */
 export const SCHEMA_VERSION_SQL = `(
   select coalesce(string_agg(entry, ',' order by entry collate "C"), '') from (
     select scope || '/' || number || '/' || left(checksum, 8) as entry from hf.migration
+    where not starts_with(scope, '${featureScope({ name: '' })}') or scope in (${MOVED_SCOPES.join(', ')})
     union all select file || '/' || done from hf.migration_progress) as applied)`
 
 /** Changes with the tables and columns of the service's schema, whichever tool has migrated them. */

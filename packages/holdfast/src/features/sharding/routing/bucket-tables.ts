@@ -2,7 +2,16 @@
  * Lists the tables whose rows belong to a bucket and move with it.
  */
 import type { Sharding } from '../../../model/index.ts'
+import type { Feature } from '../../../host/index.ts'
+import { projectionsFeature, streamsFeature } from '../../event-sourcing/index.ts'
+import { sagasFeature } from '../../sagas/index.ts'
 import { bucketSql } from './bucket.ts'
+
+/**
+ * The features that have rows in buckets. Every shard has their tables, so a move covers the same
+ * tables whichever release starts it, and whichever features a later one adds.
+ */
+export const MOVED_FEATURES: readonly Feature[] = [sagasFeature, streamsFeature, projectionsFeature]
 
 /** The tables whose rows belong to streams, without their schema. */
 export const STREAM_BUCKET_TABLES: readonly string[] = [

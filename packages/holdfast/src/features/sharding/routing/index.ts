@@ -2,7 +2,12 @@
  * Sharding: buckets, their owners, the directory and the router (docs/build/sharding.md).
  */
 export { type BucketScheme, bucketOf, bucketSql } from './bucket.ts'
-export { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from './bucket-tables.ts'
+export {
+  type BucketTable,
+  bucketTablesOf,
+  MOVED_FEATURES,
+  STREAM_BUCKET_TABLES,
+} from './bucket-tables.ts'
 export {
   type BucketOwnership,
   type BucketState,

@@ -1,9 +1,35 @@
 /**
- * The tables with which buckets move between shards (ADR 0061).
+ * The tables of a sharded service: its directory (ADR 0060), its moves (ADR 0061) and its load. The
+ * ownership of buckets and their fence belong to the core.
  */
+import { UNASSIGNED_BUCKET, type Migration } from '../../db/index.ts'
 
-/** Creates the tables. */
-export const SHARD_MOVE_TABLES = `
+const INITIAL = `
+create table hf.shard_identity (
+  is_only_row boolean primary key default true check (is_only_row),
+  set_id      text not null,
+  shard       text not null,
+  first_shard text not null,
+  buckets     int  not null,
+  key_type    text not null
+);
+comment on table  hf.shard_identity        is 'Which shard this database is';
+comment on column hf.shard_identity.set_id is 'Random ID that all shards of one deployment of the service share';
+
+create table hf.shard (
+  name      text primary key,
+  joined_at timestamptz
+);
+comment on table  hf.shard           is 'The shards of the service. Only the first shard has rows';
+comment on column hf.shard.joined_at is 'When its database was initialized. From then on, an empty database is refused in its place';
+
+create table hf.shard_route (
+  bucket smallint primary key,
+  shard  text   not null references hf.shard,
+  epoch  bigint not null
+);
+comment on table hf.shard_route is 'The directory: the last published owner of each bucket. Only the first shard has rows';
+
 create table hf.move (
   id              text primary key,
   buckets         int[] not null,
@@ -62,4 +88,48 @@ comment on table hf.move_cancelable_event is 'The rows of hf.cancelable_event wh
 -- A cut-over finds its rows without reading those of other buckets. Unsharded rows are not indexed.
 create index outbox_bucket           on hf.outbox (bucket) where bucket >= 0;
 create index cancelable_event_bucket on hf.cancelable_event (bucket) where bucket >= 0;
+-- Finds the few rows without a bucket that a compensation has changed, while a move holds writes.
+create index inbox_unassigned_cancelled on hf.inbox (scope, id) where bucket = ${UNASSIGNED_BUCKET} and state <> 'done';
+
+create table hf.shard_load (
+  started_at timestamptz not null,
+  ended_at   timestamptz not null,
+  id         uuid primary key default gen_random_uuid(),
+  buckets    int[] not null,
+  operations int[] not null,
+  busy_ms    real[] not null,
+  hot_keys   jsonb not null
+);
+comment on table hf.shard_load is 'The load that one instance measured during a few seconds. A row is deleted after 5 minutes';
+
+create table hf.shard_isolation (
+  bucket int not null,
+  at     timestamptz not null default clock_timestamp(),
+  shard  text,
+  actor  text not null,
+  reason text not null,
+  primary key (bucket, at)
+);
+comment on table hf.shard_isolation is 'Operators reserve a shard for a bucket, or release it with a null shard. The latest row of a bucket applies while the bucket is alone on that shard';
+
+-- These replace the core's answers for a database that is not a shard.
+create or replace function hf.is_shard() returns boolean language plpgsql stable as $$
+begin
+  return exists (select from hf.shard_identity);
+end $$;
+
+create or replace function hf.shard_origin() returns text language plpgsql stable as $$
+begin
+  return coalesce((select shard from hf.shard_identity where shard <> first_shard), '');
+end $$;
+
+create or replace function hf.is_moving() returns boolean language plpgsql stable as $$
+begin
+  return exists (select from hf.move_part where phase not in ('new', 'completed', 'reverted'));
+end $$;
 `
+
+/** See `Feature.migrations` for the rules. */
+export const SHARDING_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'sharding', sql: INITIAL },
+]

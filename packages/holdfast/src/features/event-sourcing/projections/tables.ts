@@ -3,8 +3,8 @@
  *
  * The queries are functions so that they carry their own planner settings. They also run in the
  * application's transactions, where a sequential scan or a sort would read the whole history.
- * The columns `bucket` and `origin` that they use are added in `sharded-streams.ts`.
  */
+import { BUCKET_COLUMN, WRONG_SHARD_SQLSTATE, type Migration } from '../../../db/index.ts'
 
 const INDEX_SCANS_ONLY = `set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off
 set enable_hashjoin = off set enable_mergejoin = off set jit = off`
@@ -16,29 +16,9 @@ const IS_NOT_APPLIED_INLINE = `e.version > coalesce((select s.version from hf.pr
 const IS_HERE = `(e.bucket < 0 or (select b.state from hf.shard_bucket b where b.bucket = e.bucket) in ('owned', 'sealed'))`
 
 const VARIABLES = `label text collate "C" := concat(p.name, '@', p.version);
-  here text collate "C" := hf.stream_origin();`
+  here text collate "C" := hf.shard_origin();`
 
-/** Creates the tables and functions. */
-export const PROJECTION_TABLES: string = `
-create table hf.stream_epoch (
-  is_only_row boolean primary key default true check (is_only_row),
-  identity    text not null,
-  epoch       int  not null
-);
-insert into hf.stream_epoch (identity, epoch) values (hf.database_identity(), 1);
-comment on table  hf.stream_epoch          is 'Counts restores, because transaction IDs from before and after one cannot be compared';
-comment on column hf.stream_epoch.identity is 'hf.database_identity() when the epoch began';
-
-create function hf.current_stream_epoch() returns int language plpgsql stable as $$
-begin
-  return (select epoch from hf.stream_epoch);
-end $$;
-
-alter table hf.stream_event add epoch int not null default hf.current_stream_epoch();
-comment on column hf.stream_event.epoch is 'Epoch that xid belongs to';
-create index stream_event_seq on hf.stream_event (seq);
-create index stream_event_xid on hf.stream_event (stream, epoch, xid);
-
+const INITIAL = `
 create table hf.projection (
   name             text not null,
   version          int  not null,
@@ -77,6 +57,7 @@ create table hf.projection_position (
   stream_id  text collate "C" not null,
   version    int not null,
   previous   int not null default 0,
+  ${BUCKET_COLUMN},
   primary key (projection, stream, tenant, stream_id)
 ) with (fillfactor = 70);
 comment on table  hf.projection_position          is 'Last event of each stream that an inline projection has applied';
@@ -130,4 +111,20 @@ begin
     raise serialization_failure using message = 'a projection was cleared while it was being read';
   end if;
 end $$;
+
+create function hf.enter_bucket_to_project(wanted int) returns void language plpgsql as $$
+declare ignored text;
+begin
+  perform from hf.shard_bucket where bucket = wanted and state in ('owned', 'sealed') for key share;
+  if not found then
+    raise exception 'this shard does not own bucket %', wanted using errcode = '${WRONG_SHARD_SQLSTATE}';
+  end if;
+  ignored := set_config('holdfast.bucket', wanted::text, true);
+end $$;
+comment on function hf.enter_bucket_to_project is 'The fence of a projector. It admits a sealed bucket, because the cut-over waits for its last events';
 `
+
+/** See `Feature.migrations` for the rules. */
+export const PROJECTION_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'projections', sql: INITIAL },
+]

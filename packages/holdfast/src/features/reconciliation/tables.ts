@@ -1,9 +1,9 @@
 /**
  * The tables that hold the results of reconciliations.
  */
+import type { Migration } from '../../db/index.ts'
 
-/** Creates `hf.reconciliation` and `hf.difference`. */
-export const RECONCILIATION_TABLES = `
+const INITIAL = `
 create table hf.reconciliation (
   name         text primary key,
   outcome      text check (outcome in ('completed', 'stopped', 'failed')),
@@ -42,3 +42,8 @@ comment on column hf.difference.found_at is 'End of the first comparison that fo
 comment on column hf.difference.state    is 'See DifferenceState, or "States of a difference" in the reconciliation guide';
 comment on column hf.difference.retries  is 'How often an operator had the repair repeated. Part of its idempotency key';
 `
+
+/** See `Feature.migrations` for the rules. */
+export const RECONCILIATION_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'reconciliation', sql: INITIAL },
+]

@@ -1,22 +1,23 @@
 /**
- * The tables and functions of leader election and fencing (ADR 0040).
+ * The tables and functions of leases and fencing (ADR 0008 and 0040).
  */
 
 /** The SQLSTATE that `hf.fence` and `hf.accept_token` raise for a stale token. */
 export const STALE_TOKEN_SQLSTATE = 'HF001'
 
 /** Creates the tables and functions. */
-export const LEADER_TABLES: string = `
-create table hf.leader (
-  name   text primary key,
-  round  bigint not null,
-  token  bigint not null,
-  cursor jsonb
+export const LEASE_TABLES: string = `
+create table hf.lease (
+  name       text primary key,
+  token      bigint not null,
+  holder     text   not null,
+  expires_at timestamptz not null,
+  constraint lease_fence unique (name, token)
 ) with (fillfactor = 50);
-comment on table  hf.leader        is 'Progress of each declared leader';
-comment on column hf.leader.round  is 'Number of committed rounds';
-comment on column hf.leader.token  is 'Fencing token of the last committed round';
-comment on column hf.leader.cursor is 'The last cursor that a round returned';
+comment on table  hf.lease            is 'Leases for exclusive work. Rows are never deleted, so tokens only increase';
+comment on column hf.lease.token      is 'Fencing token. Its unique index makes FOR KEY SHARE wait for a takeover';
+comment on column hf.lease.holder     is 'ID of the process that holds the lease. Changes on every restart';
+comment on column hf.lease.expires_at is 'Expiry time by the database clock, or -infinity if released';
 
 create table hf.accepted_token (
   name  text primary key,
@@ -24,27 +25,6 @@ create table hf.accepted_token (
   constraint accepted_token_fence unique (name, token)
 );
 comment on table hf.accepted_token is 'Highest fencing token received from each leader of another service';
-
-create function hf.database_identity() returns text language plpgsql stable as $$
-declare
-  objects text := (select oid from pg_database where datname = current_database()) || '/' || 'hf.lease'::regclass::oid;
-begin
-  if not has_function_privilege('pg_control_system()', 'execute') then return objects; end if;
-  return objects || '/' || (select system_identifier from pg_control_system());
-exception when undefined_function or feature_not_supported then
-  return objects;
-end $$;
-comment on function hf.database_identity is 'A value that replication preserves and a restore from a dump changes';
-
-create table hf.token_epoch (
-  is_only_row boolean primary key default true check (is_only_row),
-  identity    text   not null,
-  token_base  bigint not null
-);
-insert into hf.token_epoch (identity, token_base) values (hf.database_identity(), 0);
-comment on table  hf.token_epoch            is 'Detects a restore, after which hf.lease may hold tokens that were already superseded';
-comment on column hf.token_epoch.identity   is 'hf.database_identity() when the epoch began';
-comment on column hf.token_epoch.token_base is 'The tokens of leaders in this epoch are above this value';
 
 -- It raises an error instead of returning no row, so that nothing after it in the transaction can commit.
 create function hf.fence(lease_name text, lease_token bigint, lease_holder text) returns void

@@ -1,15 +1,30 @@
 /**
- * The tables of event-sourced streams (ADR 0057).
+ * The tables of event-sourced streams (ADR 0057 and 0064).
  */
+import { BUCKET_COLUMN, type Migration } from '../../../db/index.ts'
 
-/** Creates the tables. */
-export const STREAM_TABLES = `
+const INITIAL = `
+create table hf.stream_epoch (
+  is_only_row boolean primary key default true check (is_only_row),
+  identity    text not null,
+  epoch       int  not null
+);
+insert into hf.stream_epoch (identity, epoch) values (hf.database_identity(), 1);
+comment on table  hf.stream_epoch          is 'Counts restores, because transaction IDs from before and after one cannot be compared';
+comment on column hf.stream_epoch.identity is 'hf.database_identity() when the epoch began';
+
+create function hf.current_stream_epoch() returns int language plpgsql stable as $$
+begin
+  return (select epoch from hf.stream_epoch);
+end $$;
+
 create table hf.stream (
   stream    text collate "C" not null,
   tenant    text collate "C" not null,
   stream_id text collate "C" not null,
   version   int not null default 0,
   erased_at timestamptz,
+  ${BUCKET_COLUMN},
   primary key (stream, tenant, stream_id)
 ) with (fillfactor = 70);
 comment on table  hf.stream           is 'One row per stream. Every writer locks it first';
@@ -31,8 +46,14 @@ create table hf.stream_event (
   recorded_at     timestamptz not null,
   xid             xid8   not null default pg_current_xact_id(),
   seq             bigint not null default nextval('hf.seq'),
+  epoch           int not null default hf.current_stream_epoch(),
+  ${BUCKET_COLUMN},
+  origin          text collate "C" not null default
+    case when current_setting('holdfast.bucket', true) <> '' then hf.shard_origin() else '' end,
   primary key (stream, tenant, stream_id, version)
 );
+create index stream_event_seq on hf.stream_event (seq);
+create index stream_event_xid on hf.stream_event (stream, origin, epoch, xid);
 comment on table  hf.stream_event                 is 'The events of all streams. Only an erasure changes a row';
 comment on column hf.stream_event.version         is 'Position in the stream, from 1 and without gaps';
 comment on column hf.stream_event.id              is 'Event ID, as in hf.outbox';
@@ -41,6 +62,8 @@ comment on column hf.stream_event.payload_version is 'Version of the payload''s 
 comment on column hf.stream_event.payload_bytes   is 'Size of the payload as JSON. Limits the size of a page';
 comment on column hf.stream_event.xid             is 'Transaction that appended the event. Meaningful only in the cluster that wrote it';
 comment on column hf.stream_event.seq             is 'Increases with the version within a stream. Across streams it does not follow commit order';
+comment on column hf.stream_event.epoch           is 'Epoch that xid belongs to';
+comment on column hf.stream_event.origin          is 'Shard that epoch and xid belong to. On other shards, only a rebuild reads the event';
 
 create table hf.stream_snapshot (
   stream      text collate "C" not null,
@@ -49,6 +72,7 @@ create table hf.stream_snapshot (
   version     int  not null,
   fingerprint text not null,
   state       text not null,
+  ${BUCKET_COLUMN},
   primary key (stream, tenant, stream_id)
 );
 comment on table  hf.stream_snapshot             is 'Cached states. Any row can be deleted at any time';
@@ -81,28 +105,9 @@ begin
   where bytes_before < bytes_max;
 end $$;
 comment on function hf.read_stream is 'One page of a stream. Each line of events is one event, with its fields separated by tabs';
-
-create table hf.follower (
-  name          text primary key,
-  scan          int  not null,
-  cursor        text,
-  events_read   bigint not null default 0,
-  completed_at  timestamptz,
-  last_error    text,
-  holder        text not null,
-  claimed_until timestamptz not null
-);
-comment on table  hf.follower            is 'Progress of each follower through the history of another service''s streams';
-comment on column hf.follower.cursor     is 'Position of the last event that was read, as JSON';
-comment on column hf.follower.last_error is 'Error code, if the most recent page failed';
-comment on column hf.follower.holder     is 'Random ID of the instance that reads the history';
-
-create table hf.follower_position (
-  follower  text collate "C" not null,
-  tenant    text collate "C" not null,
-  stream_id text collate "C" not null,
-  version   int not null default 0,
-  primary key (follower, tenant, stream_id)
-) with (fillfactor = 70);
-comment on table hf.follower_position is 'Version of the last event of each stream that a follower has applied';
 `
+
+/** See `Feature.migrations` for the rules. */
+export const STREAM_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'streams', sql: INITIAL },
+]

@@ -1,6 +1,6 @@
 /**
- * The tables of a sharded service, and the column that assigns Holdfast's own rows to buckets
- * (ADR 0060). In an unsharded service the tables stay empty.
+ * The ownership of buckets, its fence, and the column that assigns Holdfast's own rows to buckets
+ * (ADR 0060). The core has them so that its statements are the same with and without shards.
  */
 
 /** Raised by the fence if the shard does not own the bucket. */
@@ -16,30 +16,14 @@ export const SERVICE_BUCKET = -2
 export const BUCKET_COLUMN: string = `bucket smallint not null default
   coalesce(nullif(current_setting('holdfast.bucket', true), '')::smallint, ${UNASSIGNED_BUCKET})`
 
-/** Creates the tables and the fence. */
-export const SHARDING_TABLES: string = `
-alter table hf.inbox            add ${BUCKET_COLUMN};
-alter table hf.outbox           add ${BUCKET_COLUMN};
-alter table hf.cancelable_event add ${BUCKET_COLUMN};
-alter table hf.saga             add ${BUCKET_COLUMN};
-alter table hf.saga_audit       add ${BUCKET_COLUMN};
-comment on column hf.inbox.bucket  is 'Bucket of the shard key. -1: written while the service was not sharded';
-comment on column hf.outbox.bucket is 'Bucket of the shard key. -1: written while the service was not sharded; -2: by a schedule or leader';
-comment on column hf.saga.bucket   is 'Bucket of the shard key. -1: written while the service was not sharded';
--- Finds the few rows without a bucket that a compensation has changed, while a move holds writes.
-create index inbox_unassigned_cancelled on hf.inbox (scope, id) where bucket = ${UNASSIGNED_BUCKET} and state <> 'done';
+/** A SQL condition that this shard is the source or the target of an unfinished move. */
+export const IS_MOVING_SQL = 'hf.is_moving()'
 
-create table hf.shard_identity (
-  is_only_row boolean primary key default true check (is_only_row),
-  set_id      text not null,
-  shard       text not null,
-  first_shard text not null,
-  buckets     int  not null,
-  key_type    text not null
-);
-comment on table  hf.shard_identity        is 'Which shard this database is. Empty if the service is not sharded';
-comment on column hf.shard_identity.set_id is 'Random ID that all shards of one deployment of the service share';
+/** The key of the advisory lock that a shard takes exclusively when it joins a move. */
+export const JOIN_MOVE_LOCK = `'hf.is_moving'::regproc::oid::int, 0`
 
+/** Creates the table, which stays empty in an unsharded service, and the functions. */
+export const BUCKET_TABLES: string = `
 create table hf.shard_bucket (
   bucket smallint primary key,
   state  text   not null check (state in ('owned', 'sealed', 'incoming', 'moved')),
@@ -49,20 +33,6 @@ create table hf.shard_bucket (
 comment on table  hf.shard_bucket       is 'The buckets of this shard. It decides ownership, whatever the directory says';
 comment on column hf.shard_bucket.state is 'owned: served here; sealed: a cut-over is running; incoming: being copied here; moved: owned elsewhere. Its unique index makes FOR KEY SHARE notice a change';
 comment on column hf.shard_bucket.epoch is 'Increases each time a shard becomes the owner of the bucket';
-
-create table hf.shard (
-  name      text primary key,
-  joined_at timestamptz
-);
-comment on table  hf.shard           is 'The shards of the service. Only the first shard has rows';
-comment on column hf.shard.joined_at is 'When its database was initialized. From then on, an empty database is refused in its place';
-
-create table hf.shard_route (
-  bucket smallint primary key,
-  shard  text   not null references hf.shard,
-  epoch  bigint not null
-);
-comment on table hf.shard_route is 'The directory: the last published owner of each bucket. Only the first shard has rows';
 
 -- Each statement of a volatile function has its own snapshot under read committed, so the state is
 -- read after the lock is granted. At higher levels, the row lock fails if the state has changed.
@@ -97,4 +67,12 @@ begin
   return hf.is_bucket_owned(wanted);
 end $$;
 comment on function hf.try_hold_bucket is 'The fence for statements on many buckets. It skips a bucket instead of waiting or failing';
+
+-- The migration of features/sharding replaces these three, so that other features need none of its tables.
+create function hf.is_shard() returns boolean language sql stable as 'select false';
+create function hf.is_moving() returns boolean language sql stable as 'select false';
+create function hf.shard_origin() returns text language sql stable as $$ select '' $$;
+comment on function hf.is_shard     is 'True if this database has been initialized as a shard';
+comment on function hf.is_moving    is 'True if this shard is the source or the target of an unfinished move';
+comment on function hf.shard_origin is 'The name of this shard. Empty on the first shard, as before the service was sharded';
 `

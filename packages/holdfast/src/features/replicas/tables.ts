@@ -1,9 +1,9 @@
 /**
  * The table through which a service measures its replicas and remembers failovers (ADR 0055).
  */
+import type { Migration } from '../../db/index.ts'
 
-/** Creates the table. It stays empty unless the service has replicas. */
-export const HEARTBEAT_TABLE = `
+const INITIAL = `
 create table hf.heartbeat (
   cluster         text    not null,
   timeline        bigint  not null,
@@ -19,3 +19,8 @@ comment on column hf.heartbeat.beat            is 'Counter that instances increm
 comment on column hf.heartbeat.lsn             is 'WAL position before the latest beat, in bytes';
 comment on column hf.heartbeat.promoted_at_lsn is 'WAL position at which this timeline began, if known';
 `
+
+/** See `Feature.migrations` for the rules. */
+export const REPLICA_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'replicas', sql: INITIAL },
+]

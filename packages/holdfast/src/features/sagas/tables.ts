@@ -1,9 +1,12 @@
 /**
  * The tables in which sagas are stored.
  */
+import { BUCKET_COLUMN, type Migration } from '../../db/index.ts'
+import { definitionOfSet } from './releases.ts'
 
-/** Creates the saga tables. */
-export const SAGA_TABLES = `
+const NO_SAGAS = definitionOfSet([])
+
+const INITIAL = `
 create table hf.saga (
   name          text not null,
   id            text not null,
@@ -26,6 +29,7 @@ create table hf.saga (
   started_at    timestamptz not null default clock_timestamp(),
   updated_at    timestamptz not null default clock_timestamp(),
   expires_at    timestamptz,
+  ${BUCKET_COLUMN},
   primary key (name, id),
   constraint saga_wakes check (expires_at is not null or wake_at is not null or stuck_reason is not null or is_paused)
 ) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
@@ -51,6 +55,7 @@ comment on column hf.saga.is_ready      is 'True if the saga is due and waits fo
 comment on column hf.saga.wake_at       is 'When the saga is due, or when its claim expires';
 comment on column hf.saga.stuck_reason  is 'Why the saga keeps failing or needs an operator';
 comment on column hf.saga.expires_at    is 'When the row is deleted. Null until the saga has finished';
+comment on column hf.saga.bucket is 'Bucket of the shard key. -1: written while the service was not sharded';
 
 create table hf.saga_definition (
   name          text not null,
@@ -74,12 +79,14 @@ create table hf.saga_control (
 comment on table hf.saga_control is 'Operator settings for all sagas with one name. The row is locked to enforce concurrency limits';
 
 create table hf.saga_audit (
+  entry  uuid primary key default gen_random_uuid(),
   at     timestamptz not null default clock_timestamp(),
   name   text not null,
   id     text,
   action text not null,
   actor  text not null,
-  detail text not null
+  detail text not null,
+  ${BUCKET_COLUMN}
 );
 create index saga_audit_saga on hf.saga_audit (name, id, at);
 comment on table  hf.saga_audit    is 'Every change that an operator has made to a saga';
@@ -91,4 +98,13 @@ begin
     raise exception 'the saga was claimed or changed by another process' using errcode = 'HF0S1';
   end if;
 end $$;
+
+-- If the core's tables are older than this transaction, a release without sagas has used the database.
+-- It could not register itself, and must still be able to restart during this deploy (V2 in releases.ts).
+insert into hf.saga_definition (name, hash, outline, first_seen_at, last_seen_at, last_ran_at)
+select '', '${NO_SAGAS.hash}', '${JSON.stringify(NO_SAGAS.outline)}', applied_at, applied_at, applied_at
+from hf.migration where scope = 'hf' and number = 1 and applied_at < transaction_timestamp();
 `
+
+/** See `Feature.migrations` for the rules. */
+export const SAGA_MIGRATIONS: readonly Migration[] = [{ number: 1, name: 'sagas', sql: INITIAL }]

@@ -1,0 +1,13 @@
+/**
+ * Says which of Holdfast's tables a service needs, as its host would decide.
+ */
+import type { FeatureTables } from '../../db/index.ts'
+import { FEATURES } from '../../features/index.ts'
+import { type Config, featureTablesFor } from '../../host/index.ts'
+import type { Service } from '../../model/index.ts'
+
+/** Returns the value of the option `features` of `migrate`. */
+export function featureTablesOf(service: Service, config: Config): readonly FeatureTables[] {
+  const hasReplicas = (config.replicaUrls.get(service.name)?.length ?? 0) > 0
+  return featureTablesFor(FEATURES, { service, hasReplicas })
+}

@@ -1,0 +1,239 @@
+/**
+ * A service has only the tables of the features that it uses, and can add or remove a feature during a
+ * rolling deploy. Tests cite the invariants of `db/migrations/framework-migrations.ts`.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  contract,
+  leader,
+  query,
+  saga,
+  schedule,
+  service,
+  type Service,
+  sql,
+  system,
+} from 'holdfast'
+import { z } from 'zod'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../../packages/holdfast/src/base/world/index.ts'
+import {
+  type Database,
+  migrate,
+  migrationStatus,
+  openDatabase,
+} from '../../../packages/holdfast/src/db/index.ts'
+import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
+import { startSaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
+import {
+  featureTablesFor,
+  serviceContextOf,
+  type ServiceHost,
+} from '../../../packages/holdfast/src/host/index.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
+import { engines, freshPostgresUrl, postgres } from '../../support/databases.ts'
+import { createRoles } from '../../support/documented-roles.ts'
+import { ManualNetwork } from '../../support/manual-world.ts'
+
+const world = {
+  clock: nodeClock,
+  timers: nodeTimers,
+  random: nodeRandom,
+  network: new ManualNetwork(),
+}
+const orders = contract('orders', {})
+const db = sql({ migrations: new URL('./none/', import.meta.url) })
+const cooling = saga(orders, db, {
+  name: 'cooling',
+  state: z.object({ id: z.string() }),
+  id: ({ id }) => id,
+  steps: (steps) => steps.sleep('wait', '1h'),
+})
+
+const plain = service(orders, db, { handlers: {} })
+const withSaga = service(orders, db, { handlers: {}, sagas: [cooling] })
+const withSchedule = service(orders, db, {
+  handlers: {},
+  schedules: [schedule('report', { cron: '@yearly' }, () => {})],
+})
+const withLeader = service(orders, db, {
+  handlers: {},
+  leaders: [leader('sweep', { every: '1h' }, () => {})],
+})
+const withReplicaQuery = service(
+  contract('orders', {
+    count: query({ input: z.object({}), output: z.int(), freshness: 'eventual' }),
+  }),
+  db,
+  { handlers: { count: () => 0 } },
+)
+
+const optionsFor = (release: Service) => ({
+  features: featureTablesFor(FEATURES, { service: release, hasReplicas: false }),
+})
+
+async function listTables(database: Database): Promise<readonly string[]> {
+  const { rows } = await database.query<{ name: string }>(
+    `select tablename as name from pg_tables where schemaname = 'hf' order by 1`,
+  )
+  return rows.map(({ name }) => name)
+}
+
+/** Starts an instance. Disposing of it drains it. */
+async function start(release: Service, url: string): Promise<ServiceHost & AsyncDisposable> {
+  const host = assembleHost({
+    service: release,
+    system: system('shop', { services: [release] }),
+    world,
+    connections: connectPostgres({ url, poolSize: 4 }),
+    migrations: [],
+    resolve: () => [],
+    onTelemetry: (event) => {
+      if (event.type === 'error') errors.push(event.error)
+    },
+  })
+  await host.start().catch(async (error: unknown) => {
+    await host.drain()
+    throw error
+  })
+  return { ...host, [Symbol.asyncDispose]: () => host.drain() }
+}
+
+const errors: unknown[] = []
+
+async function migrateAs(url: string, release: Service): Promise<void> {
+  const database = openDatabase(connectPostgres({ url, poolSize: 1 }), world)
+  await migrate(database, [], optionsFor(release)).finally(() => database.close())
+}
+
+for (const engine of engines) {
+  test(`${engine.name}: F1: each feature adds only its own tables, and a later release keeps them`, async () => {
+    await using fresh = await engine.fresh()
+    const database = openDatabase(fresh, world)
+    const addedBy = async (release: Service): Promise<readonly string[]> => {
+      const before = await listTables(database)
+      await migrate(database, [], optionsFor(release))
+      const after = await listTables(database)
+      assert.deepEqual(
+        before.filter((name) => !after.includes(name)),
+        [],
+      )
+      return after.filter((name) => !before.includes(name))
+    }
+
+    const core = await addedBy(plain)
+
+    // The host adds one more, `hf.owner`.
+    assert.ok(core.length + 1 <= 15, core.join())
+    assert.deepEqual(await addedBy(withLeader), ['leader', 'token_epoch'])
+    assert.deepEqual(await addedBy(withReplicaQuery), ['heartbeat'])
+    assert.ok((await addedBy(withSchedule)).every((name) => name.startsWith('schedule')))
+    assert.ok((await addedBy(withSaga)).every((name) => name.startsWith('saga')))
+    assert.deepEqual(await addedBy(plain), [])
+  })
+
+  test(`${engine.name}: each feature can be migrated with only those that it requires`, async () => {
+    for (const feature of FEATURES) {
+      await using fresh = await engine.fresh()
+      const only = FEATURES.with(FEATURES.indexOf(feature), { ...feature, isUsedBy: () => true })
+      const features = featureTablesFor(only, { service: plain, hasReplicas: false })
+
+      const { applied } = await migrate(openDatabase(fresh, world), [], { features })
+
+      assert.equal(applied.at(-1)?.fileName, `0001_${feature.name}.sql`)
+    }
+  })
+
+  test(`${engine.name}: every table has the primary key by which a partial restore is recognized`, async () => {
+    await using fresh = await engine.fresh()
+    const database = openDatabase(fresh, world)
+    await migrate(database, [], ALL_FEATURES)
+
+    const { rows } = await database.query(`
+      select relname from pg_class c where relnamespace = 'hf'::regnamespace and relkind = 'r'
+        and not exists (select from pg_index where indrelid = c.oid and indisprimary)`)
+
+    assert.deepEqual(rows, [])
+  })
+
+  test(`${engine.name}: F1, F3: an unused feature is still upgraded, and an unknown one is newer`, async () => {
+    await using fresh = await engine.fresh()
+    const database = openDatabase(fresh, world)
+    const first = { number: 1, name: 'jobs', sql: 'create table hf.job (id text primary key)' }
+    const second = { number: 2, name: 'job_priority', sql: 'alter table hf.job add priority int' }
+    const unused = [{ name: 'jobs', migrations: [first, second], isUsed: false }]
+    await migrate(database, [], { features: [{ name: 'jobs', migrations: [first], isUsed: true }] })
+
+    const { newer } = await migrate(database, [])
+    const { pending } = await migrationStatus(database, [], unused)
+    const { applied } = await migrate(database, [], { features: unused })
+
+    assert.deepEqual(newer, [{ scope: 'hf', fileName: '0001_jobs.sql' }])
+    assert.deepEqual(pending, [{ scope: 'hf', fileName: '0002_job_priority.sql' }])
+    assert.deepEqual(applied, pending)
+  })
+}
+
+if (engines.includes(postgres)) {
+  const openRoles = async () => {
+    errors.length = 0
+    return createRoles(await freshPostgresUrl(), 'orders', { hasMigrator: true })
+  }
+
+  test('a restricted role starts a release that adds a feature once the migrator has run', async () => {
+    const roles = await openRoles()
+    await migrateAs(roles.migrator, plain)
+    await using old = await start(plain, roles.service)
+
+    for (const [release, file] of [
+      [withSchedule, /0001_schedules\.sql/],
+      [withLeader, /0001_leaders\.sql/],
+      [withSaga, /0001_sagas\.sql/],
+    ] as const) {
+      await assert.rejects(start(release, roles.service), {
+        code: 'HF_MIGRATION_FAILED',
+        message: file,
+      })
+      await migrateAs(roles.migrator, release)
+      await using next = await start(release, roles.service)
+      assert.ok((await next.inspect()).database)
+    }
+
+    assert.ok((await old.inspect()).database)
+    await using withoutAny = await start(plain, roles.service)
+    assert.ok((await withoutAny.inspect()).database)
+    assert.deepEqual(errors, [])
+  })
+
+  test('F2: the previous release can restart while the release that adds sagas is running them', async () => {
+    const roles = await openRoles()
+    await migrateAs(roles.migrator, plain)
+    await migrateAs(roles.migrator, withSaga)
+    await using next = await start(withSaga, roles.service)
+    await startSaga(serviceContextOf(next).database, cooling, { id: 'a' })
+
+    await using restarted = await start(plain, roles.service)
+
+    assert.equal((await restarted.inspect()).phase, 'ready')
+  })
+
+  test('F1, F2: a release that removes sagas is refused until none is unfinished', async () => {
+    const roles = await openRoles()
+    await migrateAs(roles.migrator, withSaga)
+    await using old = await start(withSaga, roles.service)
+    const { database } = serviceContextOf(old)
+    await startSaga(database, cooling, { id: 'a' })
+
+    await assert.rejects(start(plain, roles.service), { code: 'HF_SAGA_RELEASE_REFUSED' })
+    await database.query('delete from hf.saga')
+    await using next = await start(plain, roles.service)
+
+    assert.equal((await next.inspect()).phase, 'ready')
+  })
+}
