@@ -57,7 +57,7 @@ function run(command: readonly string[] | null | undefined, env: Variables): Con
     .map((each) =>
       each.replace('node_modules/holdfast/bin/holdfast.js', 'packages/holdfast/src/cli/main.ts'),
     )
-  const flags = ['--conditions=holdfast-src', '--import=./test/deploy/container-network.ts']
+  const flags = ['--conditions=holdfast-src', '--import=./test/dev/deploy/container-network.ts']
   const child = spawn(process.execPath, [...flags, ...args], { env })
   children.push(child)
   let output = ''

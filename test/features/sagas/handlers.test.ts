@@ -169,7 +169,7 @@ describe('sagas in handlers', { concurrency: 4 }, () => {
           await raw`insert into log (line) select count(*) from log`.execute(tx)
         }),
     })
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     const instance = await rig.addInstance([counting], { db })
     const ids = ['a', 'b', 'c', 'd', 'e', 'f']
     await rig.insert(counting, ...ids.slice(1).map((id) => ({ id })))

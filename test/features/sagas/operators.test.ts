@@ -295,7 +295,7 @@ describe('an operator', { concurrency: 4 }, () => {
   })
 
   test('sees a saga that no instance runs as stuck', async () => {
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.insert(booking, { id: 't1' })
     await rig.trips.query(
       `update hf.saga set is_ready = false, wake_at = now() - interval '6 minutes',

@@ -61,7 +61,7 @@ const isCheckpoint = (text: string): boolean => text.includes('set (status,')
 
 /** Returns a rig whose only instance stops at the gate before its first checkpoint. */
 async function openStoppingAtCheckpoint(gate: Gate, declared: ReturnType<typeof waiting>) {
-  const rig = await SagaRig.open(postgres)
+  const rig = await SagaRig.openWithoutWorker(postgres)
   const wrap = intercepting(async (text, send) => {
     if (isCheckpoint(text)) await gate.pass()
     return send()
@@ -175,7 +175,7 @@ describe('an event', { concurrency: 4 }, () => {
   test('R3: an event that commits before the timeout is saved wins', async () => {
     const gate = new Gate()
     const declared = waiting('1ms')
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     using _ = gate
     let checkpoints = 0
     const wrap = intercepting(async (text, send) => {
@@ -288,7 +288,7 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
       const gate = new Gate()
       gate.open()
       const declared = gated(gate)
-      await using rig = await SagaRig.open(postgres)
+      await using rig = await SagaRig.openWithoutWorker(postgres)
       let phase = 'waiting'
       const wrap = intercepting(async (text, send) => {
         if (phase === 'waiting' && text.includes('assert_saga_saved(exists')) phase = 'saving'
@@ -310,7 +310,7 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
 
   test("R1: timers follow the database's clock, even if the worker's is a day off", async () => {
     const declared = waiting('1h')
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     for (const [id, skewMs] of [
       ['behind', -86_400_000],
       ['ahead', 86_400_000],

@@ -34,7 +34,7 @@ async function entriesAfter(rig: SagaRig, days: number): Promise<string[]> {
 
 describe('the audit entries of sagas', { concurrency: 4 }, () => {
   test('E1: are kept until 90 days after their saga was deleted', async () => {
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.insert(trip, { id: 't1' }, { id: 'untouched' })
     await setPaused(rig, 't1', true)
     assert.deepEqual(await entriesAfter(rig, 400), ['t1 pause'])
@@ -46,7 +46,7 @@ describe('the audit entries of sagas', { concurrency: 4 }, () => {
   })
 
   test('E1: of sagas with the same ID expire separately', async () => {
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.insert(trip, { id: 't1' })
     await setPaused(rig, 't1', true)
     await deleteAllSagas(rig)
@@ -60,7 +60,7 @@ describe('the audit entries of sagas', { concurrency: 4 }, () => {
   })
 
   test('E2: for all sagas with a name are kept until 90 days after the next one', async () => {
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await setPaused(rig, undefined, true)
     assert.deepEqual(await entriesAfter(rig, 400), ['pause'])
 
@@ -71,7 +71,7 @@ describe('the audit entries of sagas', { concurrency: 4 }, () => {
   })
 
   test('are deleted in batches', async () => {
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.trips.query(
       `insert into hf.saga_audit (at, name, id, action, actor, detail)
        select now() - days * interval '1 day', 'trip', id, action, '', ''

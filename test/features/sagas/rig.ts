@@ -12,6 +12,7 @@ import {
   type Connection,
   type ConnectionPool,
   type Database,
+  migrate,
   openDatabase,
 } from '../../../packages/holdfast/src/db/index.ts'
 import {
@@ -54,6 +55,7 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 
 const Item = z.object({ item: z.string(), at: z.date().optional() })
 const Decision = z.object({ tripId: z.string(), by: z.string() })
@@ -193,6 +195,13 @@ export class SagaRig implements AsyncDisposable {
       rig.intercept(request.path.split('/').at(-1) ?? '', async () => host.handle(request)),
     )
     await rig.addInstance(sagas)
+    return rig
+  }
+
+  /** Like `open`, but the sagas' tables exist although no instance runs sagas yet. */
+  static async openWithoutWorker(engine: DatabaseEngine): Promise<SagaRig> {
+    const rig = await SagaRig.open(engine)
+    await migrate(rig.trips, MIGRATIONS, ALL_FEATURES)
     return rig
   }
 

@@ -67,7 +67,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
   ] as const) {
     test(`R4: the limit ${JSON.stringify(concurrency)} holds across three instances`, async () => {
       const declared = limited(concurrency)
-      await using rig = await SagaRig.open(postgres)
+      await using rig = await SagaRig.openWithoutWorker(postgres)
       const peak = watchClaims(rig, expected.total)
       await rig.insert(declared, ...states(40, (index) => `${index % 2}/${index}`))
       await Promise.all([1, 2, 3].map(() => rig.addInstance([declared])))
@@ -79,7 +79,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
 
   test("W2: one tenant's backlog does not delay more tenants than fit on a page", async () => {
     const declared = limited({ key: tenantOf, max: 4 })
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.insert(declared, ...states(500, (index) => `big/${index}`))
     await rig.insert(declared, ...states(70, (index) => `small${index}/1`))
     const instance = await rig.addInstance([declared])
@@ -182,7 +182,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
       ...defaults,
       steps: (steps) => steps.local('a', step).local('b', step),
     })
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.insert(declared, ...states(30, String))
     await rig.addInstance([declared], { db })
     await untilAllFinished(rig)
@@ -205,7 +205,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
 
   test('a paused name starts no steps, and resumes with the limit of the operator', async () => {
     const declared = limited({})
-    await using rig = await SagaRig.open(postgres)
+    await using rig = await SagaRig.openWithoutWorker(postgres)
     await setSagaPaused(rig.trips, { name: 'trip' }, { isPaused: true }, operator)
     await rig.insert(declared, ...states(10, String))
     const other = saga(trips, database, {
@@ -261,7 +261,7 @@ describe('the saga worker', { concurrency: 3 }, () => {
 
   for (const endsInTime of [true, false]) {
     test(`shutdown releases a saga whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
-      await using rig = await SagaRig.open(postgres)
+      await using rig = await SagaRig.openWithoutWorker(postgres)
       using call = rig.hold('reserve')
       let isDraining = false
       const graceMs = endsInTime ? 60_000 : 0

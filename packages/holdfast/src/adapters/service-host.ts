@@ -8,6 +8,7 @@ import { HoldfastError } from '../base/errors/index.ts'
 import { allowsPlaintext, type HostOptions, type ServiceHost } from '../host/index.ts'
 import { problemReply } from '../rpc/index.ts'
 import type { WireHandler } from '../base/world/index.ts'
+import { reportError } from '../telemetry/index.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
 import { assembleHost } from './assemble-host.ts'
@@ -71,8 +72,7 @@ export function createServiceHost(
     const nowMs = world.clock.monotonicMs()
     if (nowMs >= nextReportMs) {
       nextReportMs = nowMs + REPORT_INTERVAL_MS
-      const source = { service: service.name, operation: 'handle', traceId: undefined }
-      onTelemetry({ type: 'error', ...source, code: error.code, error })
+      reportError({ service, onTelemetry }, 'handle', error)
     }
     return problemReply(error)
   }

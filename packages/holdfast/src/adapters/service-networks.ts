@@ -1,10 +1,9 @@
 /**
  * Gives each service of a process a network with its own identity, as the configuration specifies.
  */
-import { isHoldfastError } from '../base/errors/index.ts'
 import type { Config } from '../host/index.ts'
 import { expandServiceName } from '../policy/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import { reportError, type TelemetryListener } from '../telemetry/index.ts'
 import type { Network } from '../base/world/index.ts'
 import { meshNetwork } from './mesh/mesh-network.ts'
 import { mutualTlsNetwork } from './tls/tls-network.ts'
@@ -24,11 +23,8 @@ export async function openServiceNetworks(
   const networks = new Map<string, Network>()
   if (security.kind === 'plaintext') return networks
   for (const name of services) {
-    const onError = (error: unknown): void => {
-      const code = isHoldfastError(error) ? error.code : undefined
-      const operation = security.kind
-      onTelemetry({ type: 'error', service: name, operation, code, error, traceId: undefined })
-    }
+    const onError = (error: unknown): void =>
+      reportError({ service: { name }, onTelemetry }, security.kind, error)
     const network =
       security.kind === 'mesh'
         ? meshNetwork(name, security, onError)

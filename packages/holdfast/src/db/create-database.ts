@@ -13,6 +13,7 @@ import { Deadline } from '../base/time/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import { type World, sleep } from '../base/world/index.ts'
+import { exponentialBackoffMs } from '../base/async/index.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
 import type { ConnectionPool, Statement } from './connection.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
@@ -104,7 +105,8 @@ class PooledDatabase implements Database {
     for (let attempts = 1; ; attempts += 1) {
       const result = await runAttempt(await this.#acquire(deadline), deadline)
       if (result.outcome === 'committed') return result.value
-      const waitMs = this.#world.random.float() * BACKOFF_MS_BASE * 2 ** (attempts - 1)
+      const waitMs =
+        this.#world.random.float() * exponentialBackoffMs(BACKOFF_MS_BASE, attempts - 1)
       const shouldRetry =
         result.isRetryable && attempts < ATTEMPTS_MAX && waitMs < deadline.remainingMs()
       if (!shouldRetry) throw result.error

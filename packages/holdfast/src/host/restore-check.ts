@@ -4,6 +4,7 @@
 import type { ServiceContext } from '../execution/context/index.ts'
 import { recoverFromRestore } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
+import { reportError } from '../telemetry/index.ts'
 
 /**
  * Checks a migrated database on a PostgreSQL server. Other databases are never restored from a dump.
@@ -18,12 +19,5 @@ export async function checkForRestore(context: ServiceContext): Promise<void> {
     detail: 'the database was restored from a dump or moved to another cluster',
     fix: 'The service continues. If the copy lacks recent commits, reconcile them as docs/operate/backup-and-restore.md describes.',
   })
-  context.onTelemetry({
-    type: 'error',
-    service: context.service.name,
-    operation: 'restore',
-    code: error.code,
-    error,
-    traceId: undefined,
-  })
+  reportError(context, 'restore', error)
 }

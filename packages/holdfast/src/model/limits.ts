@@ -1,6 +1,7 @@
 /**
  * Fixed limits and defaults that the runtime enforces and the map uses in its analysis.
  */
+import { exponentialBackoffMs } from '../base/async/index.ts'
 
 /** The deadline of a request that does not specify one, in milliseconds. */
 export const DEADLINE_MS_DEFAULT = 5_000
@@ -45,5 +46,5 @@ export const BACKOFF_CAP_MS = 1_000
  * milliseconds.
  */
 export function backoffMsMax(retry: number): number {
-  return Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** (retry - 1))
+  return exponentialBackoffMs(BACKOFF_BASE_MS, retry - 1, BACKOFF_CAP_MS)
 }

@@ -33,6 +33,7 @@
  */
 import { assert } from '../base/errors/index.ts'
 import { BREAKER_WINDOW_MS } from '../model/index.ts'
+import { exponentialBackoffMs } from '../base/async/index.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 import { SlidingWindow } from './sliding-window.ts'
 
@@ -221,7 +222,7 @@ export class CircuitBreaker {
 
   #open(nowMs: number, random: RandomSource): void {
     const { openMs, openMsMax } = this.#options
-    const ms = Math.min(openMsMax, openMs * 2 ** this.#openings)
+    const ms = exponentialBackoffMs(openMs, this.#openings, openMsMax)
     this.#openings += 1
     this.#enter({ name: 'open', untilMs: nowMs + jitter({ ms, ratio: JITTER }, random) })
   }

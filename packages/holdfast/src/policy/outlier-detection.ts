@@ -28,6 +28,7 @@
  * Rejected alternative: deviation from the mean success rate. It needs five endpoints with a
  * hundred calls each, which most systems do not have.
  */
+import { exponentialBackoffMs } from '../base/async/index.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 import { SlidingWindow } from './sliding-window.ts'
 
@@ -185,7 +186,7 @@ export class OutlierDetector {
   #eject(endpoint: EndpointState, nowMs: number, random: RandomSource): void {
     const { ejectMs, ejectMsMax } = this.#options
     if (nowMs - endpoint.ejectedUntilMs > ejectMsMax) endpoint.ejections = 0
-    const ms = Math.min(ejectMsMax, ejectMs * 2 ** endpoint.ejections)
+    const ms = exponentialBackoffMs(ejectMs, endpoint.ejections, ejectMsMax)
     endpoint.ejections += 1
     endpoint.ejectedUntilMs = nowMs + jitter({ ms, ratio: JITTER }, random)
     endpoint.isOnProbation = true

@@ -24,6 +24,7 @@
  */
 import type { ConsumerConfig, JetStreamManager, JsMsg } from '@nats-io/jetstream'
 import { sleep, type Timers } from '../../base/world/index.ts'
+import { exponentialBackoffMs } from '../../base/async/index.ts'
 import type { PartitionNames } from './stream-config.ts'
 import { StallDetector } from './stall-detector.ts'
 
@@ -86,7 +87,7 @@ export async function detectSkip(
     }
     if (attempt === ORDER_CHECK_RETRIES.max)
       return `consumer ${consumer} delivered message ${seq} before ${first?.seq ?? 'it was visible'}`
-    await sleep(timers, ORDER_CHECK_RETRIES.initialDelayMs * 2 ** attempt)
+    await sleep(timers, exponentialBackoffMs(ORDER_CHECK_RETRIES.initialDelayMs, attempt))
   }
 }
 

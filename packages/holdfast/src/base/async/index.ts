@@ -1,5 +1,6 @@
 /**
- * Primitives for code that waits: wakeup signals and pauses that can be aborted.
+ * Primitives for code that waits: wakeup signals, pauses that can be aborted, and backoff.
  */
+export { exponentialBackoffMs } from './exponential-backoff.ts'
 export { pause } from './pause.ts'
 export { Wakeup } from './wakeup.ts'

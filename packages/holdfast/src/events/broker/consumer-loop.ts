@@ -23,10 +23,11 @@
  *   I6. The queue determines the producer. A message with an event of another edge or producer is
  *       forged, and is neither delivered nor parked.
  */
-import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { type Code, HoldfastError } from '../../base/errors/index.ts'
 import { sleep } from '../../base/world/index.ts'
 import { problemReply } from '../../rpc/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { reportError } from '../../telemetry/index.ts'
 import { encodeConsumerAck } from './consumer-ack.ts'
 import {
   EVENT_MEDIA_TYPE,
@@ -232,14 +233,7 @@ export class ConsumerLoop {
   }
 
   #reportError(error: unknown): void {
-    this.#serviceContext.onTelemetry({
-      type: 'error',
-      service: this.#serviceContext.service.name,
-      operation: 'broker consumer',
-      code: isHoldfastError(error) ? error.code : undefined,
-      error,
-      traceId: undefined,
-    })
+    reportError(this.#serviceContext, 'broker consumer', error)
   }
 }
 

@@ -23,10 +23,11 @@ import { receivePrincipal } from '../../execution/auth/index.ts'
 import { type Call, describeIssues, type Principal, type Subscription } from '../../model/index.ts'
 import {
   childTrace,
-  runInContext,
-  parseTraceparent,
-  type Trace,
   type OperationContext,
+  parseTraceparent,
+  reportError,
+  runInContext,
+  type Trace,
 } from '../../telemetry/index.ts'
 import {
   type Claim,
@@ -483,14 +484,7 @@ function buildErrorResponse(
 ): WireResponse {
   const failure = toFailure(error)
   if (catalog[failure.code].status >= 500) {
-    serviceContext.onTelemetry({
-      type: 'error',
-      service: serviceContext.service.name,
-      operation,
-      code: failure.code,
-      error,
-      traceId: trace.traceId,
-    })
+    reportError(serviceContext, operation, error, { code: failure.code, traceId: trace.traceId })
   }
   const { status, headers, body } = problemReply(failure, trace.traceId, {
     kind: errorKindOf(failure),

@@ -12,10 +12,11 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
 import { purgeQuotas } from '../../db/index.ts'
 import { purgeCancelable } from '../../execution/outbox/index.ts'
-import { randomInteger, sleep } from '../../base/world/index.ts'
+import { randomInteger } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
 import { findOrphanedEvents } from '../dead-letters/orphaned.ts'
+import { BackgroundLoop } from '../../execution/background/index.ts'
 
 /**
  * Rounds run every 10 to 20 minutes. The jitter keeps processes from cleaning up at the same time.
@@ -43,8 +44,7 @@ export class Maintenance {
   readonly #serviceContext: ServiceContext
   readonly #onError: (error: unknown) => void
   readonly #onParkedEdge: (edge: EventEdge) => void
-  readonly #shutdown = new AbortController()
-  #running: Promise<void> = Promise.resolve()
+  readonly #loop: BackgroundLoop
   /** The inbox range that was scanned last. */
   #lastRange: number | undefined
 
@@ -52,31 +52,30 @@ export class Maintenance {
     this.#serviceContext = serviceContext
     this.#onError = onError
     this.#onParkedEdge = onParkedEdge
+    this.#loop = new BackgroundLoop(serviceContext, {
+      name: 'maintenance',
+      step: () => this.#runRound(),
+    })
   }
 
   /** Starts maintenance. Call it only once. */
   start(): void {
-    this.#running = this.#run()
+    this.#loop.start(this.#nextDelayMs())
   }
 
   /** Stops after the current statement. */
-  async stop(): Promise<void> {
-    this.#shutdown.abort()
-    await this.#running
+  stop(): Promise<void> {
+    return this.#loop.stop()
   }
 
-  async #run(): Promise<void> {
-    const { timers, random } = this.#serviceContext.world
-    while (!this.#shutdown.signal.aborted) {
-      await sleep(
-        timers,
-        ROUND_INTERVAL_MS_MIN * (1 + random.float()),
-        this.#shutdown.signal,
-      ).catch(() => {})
-      if (this.#shutdown.signal.aborted) return
-      await this.#checkLeftoverRows().catch(this.#onError)
-      await this.#purgeExpiredRows().catch(this.#onError)
-    }
+  async #runRound(): Promise<number> {
+    await this.#checkLeftoverRows().catch(this.#onError)
+    await this.#purgeExpiredRows().catch(this.#onError)
+    return this.#nextDelayMs()
+  }
+
+  #nextDelayMs(): number {
+    return ROUND_INTERVAL_MS_MIN * (1 + this.#serviceContext.world.random.float())
   }
 
   /** Finds outbox rows that are parked or orphaned. */
@@ -102,11 +101,11 @@ export class Maintenance {
     const { database, service, world } = this.#serviceContext
     if (service.quota?.scope === 'global') await purgeQuotas(database)
     for (let count = 0; count < RANGES_PER_ROUND_MAX; count += 1) {
-      if (this.#shutdown.signal.aborted || !(await purgeCancelable(database))) break
+      if (this.#loop.isStopping || !(await purgeCancelable(database))) break
     }
     const rangeCount = await countInboxRanges(database)
     for (let count = 0; count < Math.min(rangeCount, RANGES_PER_ROUND_MAX); count += 1) {
-      if (this.#shutdown.signal.aborted) return
+      if (this.#loop.isStopping) return
       // The first range is random. Otherwise, short-lived processes would never reach the end of a
       // large inbox.
       this.#lastRange =

@@ -42,6 +42,7 @@ import {
   selectNextDue,
 } from '../../execution/outbox/index.ts'
 import type { Broker } from '../broker/broker.ts'
+import { reportError } from '../../telemetry/index.ts'
 import { type DispatchControl, Dispatcher } from './dispatcher.ts'
 import { type DueAt, IdleBackoff } from '../../execution/background/index.ts'
 import { Notifier } from './notifier.ts'
@@ -449,14 +450,7 @@ class EventRelay implements Relay {
   }
 
   #reportError(error: unknown): void {
-    this.#serviceContext.onTelemetry({
-      type: 'error',
-      service: this.#serviceContext.service.name,
-      operation: 'relay',
-      code: isHoldfastError(error) ? error.code : undefined,
-      error,
-      traceId: undefined,
-    })
+    reportError(this.#serviceContext, 'relay', error)
   }
 }
 

@@ -33,6 +33,7 @@
 import { catalog, type Code, isHoldfastError } from '../../base/errors/index.ts'
 import { DELIVERIES_MAX } from '../../model/index.ts'
 import type { Random } from '../../base/world/index.ts'
+import { exponentialBackoffMs } from '../../base/async/index.ts'
 
 /**
  * The cap on a message's attempt count while its consumer is unavailable. It is high enough for the
@@ -125,7 +126,7 @@ export function delayMs(failure: unknown, failures: number, random: Random): num
 
 /** Returns a random delay in milliseconds, given the number of earlier failures. */
 export function backoffMs(failures: number, random: Random): number {
-  return random.float() * Math.min(DELAY_MS_MAX, DELAY_MS_BASE * 2 ** failures)
+  return random.float() * exponentialBackoffMs(DELAY_MS_BASE, failures, DELAY_MS_MAX)
 }
 
 /** Formats a failure for storage, without secrets (J3). */

@@ -14,3 +14,17 @@ export interface BackgroundWorker {
   /** Resolves within a bounded time, after the work has ended. It may be called before `start`. */
   stop(): Promise<void>
 }
+
+/** Starts and stops several workers together. */
+export function combineWorkers(
+  workers: readonly Omit<BackgroundWorker, 'verify'>[],
+): BackgroundWorker {
+  return {
+    start() {
+      for (const worker of workers) worker.start()
+    },
+    async stop() {
+      await Promise.all(workers.map((worker) => worker.stop()))
+    },
+  }
+}

@@ -1,5 +1,8 @@
 /**
- * What all background work shares: its lifecycle, and polling that backs off while a service is idle.
+ * What all background work shares: its lifecycle, its loop, its tracing, and polling that backs off
+ * while a service is idle.
  */
-export type { BackgroundWorker } from './background-worker.ts'
+export { BackgroundLoop, type StepResult } from './background-loop.ts'
+export { startBackgroundOperation } from './background-operation.ts'
+export { type BackgroundWorker, combineWorkers } from './background-worker.ts'
 export { type DueAt, IdleBackoff } from './idle-backoff.ts'

@@ -22,7 +22,13 @@
  */
 import { getHybridClock, createHlcUuid, formatHlc } from '../../base/time/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { currentContext, formatTraceparent, newTrace, type Trace } from '../../telemetry/index.ts'
+import {
+  currentContext,
+  formatTraceparent,
+  newTrace,
+  reportError,
+  type Trace,
+} from '../../telemetry/index.ts'
 import type { Statement, Transaction } from '../../db/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import type { PendingEvent, ServiceContext } from '../context/index.ts'
@@ -466,14 +472,7 @@ const INSERT_ONE_LOCKED = `${INSERT_ONE},
     (select count(pg_advisory_xact_lock($9::int, $10::int))) as held`
 
 function reportDropped(serviceContext: WriterContext, error: HoldfastError): void {
-  serviceContext.onTelemetry({
-    type: 'error',
-    service: serviceContext.service.name,
-    operation: `drop ${error.edge}`,
-    code: error.code,
-    error,
-    traceId: undefined,
-  })
+  reportError(serviceContext, `drop ${error.edge}`, error)
 }
 
 function reportEmitted(

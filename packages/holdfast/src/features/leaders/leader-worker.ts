@@ -2,10 +2,10 @@
  * Runs an election for each leader of a service, and the leader's rounds during each term.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import type { BackgroundWorker } from '../../execution/background/index.ts'
+import { type BackgroundWorker, combineWorkers } from '../../execution/background/index.ts'
+import { reportError } from '../../telemetry/index.ts'
 import { Election, type Term } from './election.ts'
-import { pause } from '../../base/async/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { exponentialBackoffMs, pause } from '../../base/async/index.ts'
 import type { Leader } from '../../model/index.ts'
 import type { CallFactory } from '../../rpc/index.ts'
 import { type RoundDependencies, runRound } from './round.ts'
@@ -16,22 +16,13 @@ const FAILURES_MAX = 5
 /** The wait after a failed round, which doubles with each further failure. */
 const BACKOFF_MS = 500
 
-/** Creates the worker, or returns `undefined` if there are no leaders. */
+/** Creates the worker that runs these leaders. */
 export function createLeaderWorker(
   serviceContext: ServiceContext,
   calls: CallFactory,
   leaders: readonly Leader[],
-): BackgroundWorker | undefined {
-  if (leaders.length === 0) return undefined
-  const workers = leaders.map((leader) => createWorker(serviceContext, calls, leader))
-  return {
-    start() {
-      for (const worker of workers) worker.start()
-    },
-    async stop() {
-      await Promise.all(workers.map((worker) => worker.stop()))
-    },
-  }
+): BackgroundWorker {
+  return combineWorkers(leaders.map((leader) => createWorker(serviceContext, calls, leader)))
 }
 
 function createWorker(
@@ -52,14 +43,7 @@ function createWorker(
     work: (term) => runRounds({ serviceContext, calls, leader }, term),
     onChange: (name, change) => onTelemetry({ type: 'lease', service: service.name, name, change }),
     onError: (error) =>
-      onTelemetry({
-        type: 'error',
-        service: service.name,
-        operation: `${service.name}.election:${leader.name}`,
-        code: isHoldfastError(error) ? error.code : undefined,
-        error,
-        traceId: undefined,
-      }),
+      reportError(serviceContext, `${service.name}.election:${leader.name}`, error),
   })
   return {
     start: () => election.start(),
@@ -77,7 +61,8 @@ async function runRounds(dependencies: RoundDependencies, term: Term): Promise<v
     const outcome = await runRound(dependencies, term)
     failures = outcome === 'committed' ? 0 : failures + 1
     if (outcome === 'fenced' || failures >= FAILURES_MAX) return
-    const waitMs = failures === 0 ? dependencies.leader.everyMs : BACKOFF_MS * 2 ** (failures - 1)
+    const waitMs =
+      failures === 0 ? dependencies.leader.everyMs : exponentialBackoffMs(BACKOFF_MS, failures - 1)
     if (!(await pause(world, waitMs, term.signal))) return
   }
 }

@@ -10,13 +10,14 @@
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { fenceStatement } from '../../db/leases/index.ts'
+import { startBackgroundOperation } from '../../execution/background/index.ts'
 import { isCausedByAbort, leaseLostError, type Term } from './election.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { type Leader, leaderOperation } from '../../model/index.ts'
 import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
-import { errorTypeOf, newTrace, runInContext } from '../../telemetry/index.ts'
+import { errorTypeOf } from '../../telemetry/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { withDeadline } from '../../base/world/index.ts'
 import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
@@ -35,37 +36,26 @@ export async function runRound(
   term: Term,
 ): Promise<'committed' | 'failed' | 'fenced'> {
   const { serviceContext, leader } = dependencies
-  const { service, world, database, onTelemetry, tracer } = serviceContext
-  const operation = leaderOperation(service.name, leader.name)
-  const ids = newTrace(world.random)
-  const span = tracer?.start(undefined, {
-    name: `leader ${leader.name}`,
-    kind: 'internal',
-    attributes: { 'holdfast.operation': operation },
-    ids,
-    isDetached: true,
+  const { service, database } = serviceContext
+  const operation = startBackgroundOperation(serviceContext, {
+    operation: leaderOperation(service.name, leader.name),
+    spanName: `leader ${leader.name}`,
+    deadline: undefined,
+    lease: term.lease,
   })
-  const trace = span ?? ids
-  const context = { trace, deadline: undefined, operation, lease: term.lease }
-  const report = (error: unknown): void => {
-    const code = isHoldfastError(error) ? error.code : undefined
-    const { traceId } = trace
-    runInContext(context, () =>
-      onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId }),
-    )
-  }
+  const report = (error: unknown): void => operation.report(error)
   try {
-    await runInContext(context, async () => {
+    await operation.run(async () => {
       const progress = await readProgress(database, leader)
       const prepared = await prepare(dependencies, term, { progress, onTimeout: report })
       if (!term.isHeld()) term.signal.throwIfAborted()
       await commit(dependencies, term, { progress, prepared })
     })
-    span?.end()
+    operation.end()
     return 'committed'
   } catch (thrown) {
     const error = findDatabaseError(thrown) ?? thrown
-    span?.end(errorTypeOf(error))
+    operation.end(errorTypeOf(error))
     if (!isCausedByAbort(error, term.signal)) report(error)
     return isHoldfastError(error, 'HF_LEASE_LOST') ? 'fenced' : 'failed'
   }

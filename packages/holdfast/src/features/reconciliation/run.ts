@@ -7,7 +7,6 @@
  * Invariant N1: a run that finds more drift than the limit calls no repair.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
 import {
   DIFFERENCES_MAX,
   type Leader,
@@ -15,7 +14,7 @@ import {
   type LeaderPrepareContext,
   type Reconciliation,
 } from '../../model/index.ts'
-import { currentContext } from '../../telemetry/index.ts'
+import { currentContext, reportError } from '../../telemetry/index.ts'
 import { ComparisonCalls } from './calls.ts'
 import { compare, type Mismatch } from './compare.ts'
 import { defaultDriftLimit, isDue, judge, planFollowUp, toDifference } from './judge.ts'
@@ -37,15 +36,10 @@ type Round = LeaderPrepareContext<undefined>
 export function withReconciliationHandler(leader: Leader, serviceContext: ServiceContext): Leader {
   const { reconciliation } = leader
   if (reconciliation === undefined) return leader
-  const { service, world, database, onTelemetry } = serviceContext
+  const { service, world, database } = serviceContext
   const { name } = reconciliation
   const onError = (error: unknown): void =>
-    onTelemetry({
-      type: 'error',
-      service: service.name,
-      operation: leaderOperation(service.name, leader.name),
-      code: isHoldfastError(error) ? error.code : undefined,
-      error,
+    reportError(serviceContext, leaderOperation(service.name, leader.name), error, {
       traceId: currentContext()?.trace.traceId,
     })
   const prepare = async (round: Round): Promise<void> => {

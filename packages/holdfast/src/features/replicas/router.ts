@@ -24,7 +24,7 @@ import {
   type Service,
   stalenessBoundMs,
 } from '../../model/index.ts'
-import type { ReadReason, TelemetryListener } from '../../telemetry/index.ts'
+import { type ReadReason, reportError, type TelemetryListener } from '../../telemetry/index.ts'
 import type { ReadRequest, ReplicaRouter } from '../../execution/context/index.ts'
 import { type Choice, chooseReplica, type Requirement } from './choose-replica.ts'
 import { type Commits, recordCommits } from './commit-positions.ts'
@@ -70,13 +70,13 @@ export class ReplicaSet implements ReplicaRouter {
     const intervalMs = heartbeatIntervalMs(service)
     const primary = new Primary(connections, world, intervalMs)
     const onProblem = (error: HoldfastError): void => {
-      if (this.#isRunning) this.#reportError('probe replica', error)
+      if (this.#isRunning) reportError(this.#options, 'probe replica', error)
     }
     const replicas = Array.from(
       options.replicas,
       ([name, pool]) => new Replica(name, pool, { primary, world, onProblem }),
     )
-    const onError = (error: unknown): void => this.#reportError('write heartbeat', error)
+    const onError = (error: unknown): void => reportError(this.#options, 'write heartbeat', error)
     this.#options = options
     this.#primary = primary
     this.#replicas = replicas
@@ -279,19 +279,6 @@ export class ReplicaSet implements ReplicaRouter {
     const [service, level] = [this.#options.service.name, levelOf(freshness)]
     const type = 'query.routed'
     this.#options.onTelemetry({ type, service, operation, level, replica, reason, traceId })
-  }
-
-  #reportError(operation: string, error: unknown): void {
-    const { service, onTelemetry } = this.#options
-    const code = error instanceof HoldfastError ? error.code : undefined
-    onTelemetry({
-      type: 'error',
-      service: service.name,
-      operation,
-      code,
-      error,
-      traceId: undefined,
-    })
   }
 }
 

@@ -14,6 +14,7 @@ import type {
   StepFunction,
 } from '../../model/index.ts'
 import type { SagaChange } from '../../telemetry/index.ts'
+import { exponentialBackoffMs } from '../../base/async/index.ts'
 import type { Progress, StepRecord, StoredSignal } from './progress.ts'
 import { describeError, invalidValue, type State, toStoredText, updateState } from './values.ts'
 
@@ -179,8 +180,7 @@ export class Draft {
     const earlier = record.conflicts?.count ?? 0
     const limitMs = Math.min(
       retry.maxDelayMs,
-      CONFLICT_RETRY_MS_MAX,
-      CONFLICT_RETRY_MS_FIRST * 2 ** earlier,
+      exponentialBackoffMs(CONFLICT_RETRY_MS_FIRST, earlier, CONFLICT_RETRY_MS_MAX),
     )
     const delayMs = (limitMs * (1 + this.#source.random())) / 2
     record.conflicts = { count: earlier + 1, retryAtMs: Math.ceil(this.now.latestMs + delayMs) }
@@ -191,7 +191,7 @@ export class Draft {
     const { error, retry, operation, retryAfterMs = 0 } = attempt
     const { count: earlier = 0, sinceMs = this.now.earliestMs } = record.failures ?? {}
     const count = earlier + 1
-    const limitMs = Math.min(retry.maxDelayMs, FIRST_RETRY_MS * 2 ** earlier)
+    const limitMs = exponentialBackoffMs(FIRST_RETRY_MS, earlier, retry.maxDelayMs)
     const delayMs = Math.max(retryAfterMs, (limitMs * (1 + this.#source.random())) / 2)
     const retryAtMs = Math.ceil(this.now.latestMs + delayMs)
     const isOutOfTime =

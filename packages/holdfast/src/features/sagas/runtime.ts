@@ -17,7 +17,7 @@ import {
 } from '../../model/index.ts'
 import { currentContext, currentPrincipal, type SagaChange } from '../../telemetry/index.ts'
 import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
-import { Wakeup } from '../../base/async/index.ts'
+import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
 import { cancelSaga, getSaga, insertSaga } from './client.ts'
 import { type SignalResult, signalSaga } from './signals.ts'
 import { checkIdentifier, invalidValue } from './values.ts'
@@ -125,7 +125,8 @@ export class SagaRuntime {
     const waits = this.#waits.get(key) ?? new Set()
     this.#waits.set(key, waits.add(wakeup))
     try {
-      for (let delayMs = WAIT_POLL_MS_FIRST; ; delayMs = Math.min(2 * delayMs, WAIT_POLL_MS_MAX)) {
+      for (let polls = 0; ; polls += 1) {
+        const delayMs = exponentialBackoffMs(WAIT_POLL_MS_FIRST, polls, WAIT_POLL_MS_MAX)
         const found = await getSaga(database, saga, id)
         if (found === undefined || isFinished(found.status)) return found
         if (deadline.hasPassed() || abort.aborted) return found

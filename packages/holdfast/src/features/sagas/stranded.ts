@@ -7,8 +7,8 @@
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { isHeldSql, isOwnedSql } from '../../db/index.ts'
 import { isHoldfastError } from '../../base/errors/index.ts'
-import { Wakeup } from '../../base/async/index.ts'
 import { Deadline } from '../../base/time/index.ts'
+import { BackgroundLoop } from '../../execution/background/index.ts'
 import type { Progress } from './progress.ts'
 import { CANNOT_CONTINUE, HEARTBEAT_MS, type Registered, type Release } from './releases.ts'
 import { WAKE_SQL } from './store.ts'
@@ -34,23 +34,19 @@ const keyOf = ({ name, hash }: Registered): string => `${name}/${hash}`
 export class StrandedSagaMonitor {
   readonly #serviceContext: ServiceContext
   readonly #release: Release
-  readonly #onError: (error: unknown) => void
-  readonly #wakeup = new Wakeup()
+  readonly #loop: BackgroundLoop
   /** When each definition had last run at the time that its sagas were examined. */
   readonly #examined = new Map<string, number>()
   #nextHeartbeat: Deadline
-  #loop: Promise<void> | undefined
-  #isStopping = false
 
-  constructor(serviceContext: ServiceContext, release: Release, onError: (error: unknown) => void) {
+  constructor(serviceContext: ServiceContext, release: Release) {
     this.#serviceContext = serviceContext
     this.#release = release
-    this.#onError = onError
+    this.#loop = new BackgroundLoop(serviceContext, {
+      name: 'saga worker',
+      step: () => this.#watch(),
+    })
     this.#nextHeartbeat = Deadline.in(serviceContext.world.clock, HEARTBEAT_MS)
-  }
-
-  get hasStarted(): boolean {
-    return this.#loop !== undefined
   }
 
   start(): void {
@@ -63,33 +59,24 @@ export class StrandedSagaMonitor {
       if (!other.isLive && superseded.includes(keyOf(other)))
         this.#examined.set(keyOf(other), other.lastRanMs)
     }
-    this.#loop = this.#run()
+    this.#loop.start(this.#nextDelayMs())
   }
 
-  async stop(): Promise<void> {
-    this.#isStopping = true
-    this.#wakeup.signal()
-    await this.#loop
+  stop(): Promise<void> {
+    return this.#loop.stop()
   }
 
-  async #run(): Promise<void> {
-    for (let hasFailed = false; ;) {
-      const isWatching =
-        !hasFailed && this.#release.others.some((other) => !this.#isExamined(other))
-      const delayMs = Math.min(isWatching ? WATCH_MS : Infinity, this.#nextHeartbeat.remainingMs())
-      await this.#wakeup.wait(this.#serviceContext.world.timers, Math.max(0, delayMs))
-      if (this.#isStopping) return
-      try {
-        await (this.#takeHeartbeat() ? this.#release.loadWithHeartbeat() : this.#release.load())
-        for (const other of this.#release.others) {
-          if (!other.isLive && !this.#isExamined(other)) await this.#examine(other)
-        }
-        hasFailed = false
-      } catch (error) {
-        hasFailed = true
-        this.#onError(error)
-      }
+  async #watch(): Promise<number> {
+    await (this.#takeHeartbeat() ? this.#release.loadWithHeartbeat() : this.#release.load())
+    for (const other of this.#release.others) {
+      if (!other.isLive && !this.#isExamined(other)) await this.#examine(other)
     }
+    return this.#nextDelayMs()
+  }
+
+  #nextDelayMs(): number {
+    const isWatching = this.#release.others.some((other) => !this.#isExamined(other))
+    return Math.min(isWatching ? WATCH_MS : Infinity, this.#nextHeartbeat.remainingMs())
   }
 
   /** Returns true if a heartbeat is due, and schedules the next one. */
@@ -113,7 +100,7 @@ export class StrandedSagaMonitor {
     )
       return
     for (let after: string | undefined = ''; after !== undefined;) {
-      if (this.#isStopping) return
+      if (this.#loop.isStopping) return
       if (this.#takeHeartbeat()) await this.#release.heartbeat()
       const { rows }: { rows: readonly Candidate[] } = await database.query<Candidate>(
         `select id, token, progress from hf.saga

@@ -10,9 +10,7 @@
  *   W3. While sagas with a key wait for a slot, a running one gives up its slot after its current step.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { type BackgroundWorker, IdleBackoff } from '../../execution/background/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { Wakeup } from '../../base/async/index.ts'
+import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
 import type { Call, Saga } from '../../model/index.ts'
 import type { CallFactory } from '../../rpc/index.ts'
 import { Deadline } from '../../base/time/index.ts'
@@ -83,26 +81,38 @@ export class SagaWorker implements BackgroundWorker {
   readonly #release: Release
   readonly #monitor: StrandedSagaMonitor
   readonly #queues: ReadonlyMap<string, Queue>
-  readonly #wakeup = new Wakeup()
-  readonly #idle: IdleBackoff
-  readonly #runs = new Map<Promise<void>, AbortController>()
+  readonly #loop: BackgroundLoop
+  /** The calls of each saga that is running. */
+  readonly #calling = new Set<AbortController>()
   #owner = ''
   #claims = 0
-  #loop: Promise<void> | undefined
-  #isStopping = false
+  #hasStarted = false
   #nextPoll: Deadline
   #nextPurge: Deadline
+  #nextIdlePurge: Deadline
 
   constructor(serviceContext: ServiceContext, calls: CallFactory, runtime: SagaRuntime) {
     const { service, database, world } = serviceContext
     this.#serviceContext = serviceContext
     this.#calls = calls
     this.#runtime = runtime
-    this.#idle = new IdleBackoff(serviceContext)
+    this.#loop = new BackgroundLoop(serviceContext, {
+      name: 'saga worker',
+      step: (previous) => this.#step(previous),
+      idle: {
+        dueAt: (bind) => selectNextWake([...this.#queues.keys()], bind),
+        chore: {
+          dueInMs: () => this.#nextIdlePurge.remainingMs(),
+          run: () => this.#purgeWhileIdle(),
+        },
+      },
+      graceMs: STOP_GRACE_MS,
+    })
+    this.#loop.signal.addEventListener('abort', () => {
+      for (const controller of this.#calling) controller.abort()
+    })
     this.#release = new Release(database, service.sagas)
-    this.#monitor = new StrandedSagaMonitor(serviceContext, this.#release, (error) =>
-      this.#reportError(error),
-    )
+    this.#monitor = new StrandedSagaMonitor(serviceContext, this.#release)
     // Nothing is claimed until a poll has read the operator's settings.
     const idle = {
       mayHaveReady: false,
@@ -126,6 +136,7 @@ export class SagaWorker implements BackgroundWorker {
     )
     this.#nextPoll = Deadline.in(world.clock, 0)
     this.#nextPurge = Deadline.in(world.clock, PURGE_MS)
+    this.#nextIdlePurge = Deadline.in(world.clock, IDLE_PURGE_MS)
   }
 
   async verify(): Promise<void> {
@@ -133,65 +144,40 @@ export class SagaWorker implements BackgroundWorker {
   }
 
   start(): void {
-    if (this.#isStopping) return
-    if (this.#queues.size > 0 || this.#release.others.length > 0) this.#monitor.start()
+    if (this.#queues.size === 0 && this.#release.others.length === 0) return
+    this.#hasStarted = true
+    this.#monitor.start()
     if (this.#queues.size === 0) return
     const { random, clock } = this.#serviceContext.world
     this.#owner = uuid(random, clock.wallMs())
     this.#runtime.onReady = (name) => this.#wake(this.#queues.get(name))
-    this.#loop = this.#run()
+    this.#loop.start()
   }
 
   async stop(): Promise<void> {
-    this.#isStopping = true
-    if (!this.#monitor.hasStarted) return
-    const monitorStopped = this.#monitor.stop()
-    this.#wakeup.signal()
-    await this.#loop
-    const cancel = this.#serviceContext.world.timers.after(STOP_GRACE_MS, () => {
-      for (const controller of this.#runs.values()) controller.abort()
-    })
-    await Promise.all([...this.#runs.keys(), monitorStopped])
-    cancel()
-    await this.#release.retire().catch((error: unknown) => this.#reportError(error))
+    await Promise.all([this.#loop.stop(), this.#monitor.stop()])
+    if (this.#hasStarted)
+      await this.#release.retire().catch((error: unknown) => this.#loop.report(error))
   }
 
   #wake(queue: Queue | undefined): void {
     if (queue !== undefined) queue.mayHaveReady = true
-    this.#idle.markBusy()
-    this.#wakeup.signal()
+    this.#loop.wake()
   }
 
-  async #run(): Promise<void> {
-    const { timers } = this.#serviceContext.world
-    while (!this.#isStopping) {
-      try {
-        if (this.#nextPoll.hasPassed()) await this.#poll()
-        for (const queue of this.#queues.values()) await this.#fill(queue)
-        if (this.#runs.size > 0) this.#idle.markBusy()
-        if (this.#idle.isIdle && !this.#nextPurge.hasPassed()) await this.#sleep()
-      } catch (error) {
-        this.#idle.markBusy()
-        this.#reportError(error)
-      }
-      await this.#wakeup.wait(timers, Math.max(0, this.#nextPoll.remainingMs()))
-    }
+  async #step({ hasSlept }: { readonly hasSlept: boolean }): Promise<number> {
+    // The operator's settings may have changed during a sleep, so a poll precedes the next claim.
+    if (hasSlept || this.#nextPoll.hasPassed()) await this.#poll()
+    for (const queue of this.#queues.values()) await this.#fill(queue)
+    if (this.#nextPurge.hasPassed()) this.#loop.markBusy()
+    this.#nextIdlePurge = Deadline.in(this.#serviceContext.world.clock, IDLE_PURGE_MS)
+    return this.#nextPoll.remainingMs()
   }
 
-  async #sleep(): Promise<void> {
+  async #purgeWhileIdle(): Promise<void> {
     const { database, world } = this.#serviceContext
-    const names = [...this.#queues.keys()]
-    let nextPurge = Deadline.in(world.clock, IDLE_PURGE_MS)
-    await this.#idle.sleep(this.#wakeup, (bind) => selectNextWake(names, bind), {
-      dueInMs: () => nextPurge.remainingMs(),
-      run: async () => {
-        const hasMore = (await purgeExpired(database)) >= BATCH_ROWS
-        nextPurge = Deadline.in(world.clock, hasMore ? POLL_MS / 10 : IDLE_PURGE_MS)
-      },
-    })
-    // The operator's settings may have changed, so a poll precedes the next claim.
-    this.#nextPoll = Deadline.in(world.clock, 0)
-    this.#wakeup.signal()
+    const hasMore = (await purgeExpired(database)) >= BATCH_ROWS
+    this.#nextIdlePurge = Deadline.in(world.clock, hasMore ? POLL_MS / 10 : IDLE_PURGE_MS)
   }
 
   async #poll(): Promise<void> {
@@ -217,7 +203,8 @@ export class SagaWorker implements BackgroundWorker {
 
   /** Claims sagas for the free slots of a queue. */
   async #fill(queue: Queue): Promise<void> {
-    const canClaim = (): boolean => queue.running < SLOTS && !queue.isPaused && !this.#isStopping
+    const canClaim = (): boolean =>
+      queue.running < SLOTS && !queue.isPaused && !this.#loop.isStopping
     if (!queue.mayHaveReady || !canClaim()) return
     queue.mayHaveReady = false
     if (!queue.mayHaveKeys) {
@@ -279,19 +266,18 @@ export class SagaWorker implements BackgroundWorker {
       call,
       checkpoints: queue.checkpoints,
       claimedBetweenMs,
-      shouldYield: () => this.#isStopping || queue.isPaused,
+      shouldYield: () => this.#loop.isStopping || queue.isPaused,
       isSlotWanted: () => isSlotWanted(queue),
     })
       .then((result) => this.#afterRun(queue, claimed, result))
-      .catch((error: unknown) => this.#reportError(error))
       .finally(() => {
-        this.#runs.delete(run)
+        this.#calling.delete(controller)
         queue.running -= 1
         // Under a limit, the last claim may have left sagas that waited for this one.
         queue.mayHaveReady ||= isLimited(queue)
-        this.#wakeup.signal()
       })
-    this.#runs.set(run, controller)
+    this.#calling.add(controller)
+    this.#loop.spawn(run)
   }
 
   #afterRun(queue: Queue, claimed: ClaimedSaga, { status, wakeInMs }: RunResult): void {
@@ -299,17 +285,5 @@ export class SagaWorker implements BackgroundWorker {
     this.#runtime.notify(claimed, status)
     if (wakeInMs < this.#nextPoll.remainingMs())
       this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, Math.max(0, wakeInMs))
-  }
-
-  #reportError(error: unknown): void {
-    const { service, onTelemetry } = this.#serviceContext
-    onTelemetry({
-      type: 'error',
-      service: service.name,
-      operation: 'saga worker',
-      code: isHoldfastError(error) ? error.code : undefined,
-      error,
-      traceId: undefined,
-    })
   }
 }

@@ -10,9 +10,10 @@ import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/ind
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { scheduleOperation } from '../../model/index.ts'
 import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
-import { newTrace, runInContext, type TelemetryEvent } from '../../telemetry/index.ts'
+import { type TelemetryEvent } from '../../telemetry/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { formatTimestamp, type TimedSignal, toDate, withDeadline } from '../../base/world/index.ts'
+import { startBackgroundOperation } from '../../execution/background/index.ts'
 import { readNowMs, saveIfClaimed } from './store.ts'
 import {
   completeAttempt,
@@ -34,30 +35,22 @@ export interface Attempt {
 /** Runs the attempt and records its outcome. It rejects only if a failure cannot be recorded. */
 export async function runAttempt(attempt: Attempt): Promise<void> {
   const { serviceContext, declared, state, shutdown } = attempt
-  const { service, world, tracer } = serviceContext
-  const operation = scheduleOperation(service.name, declared.name)
-  const ids = newTrace(world.random)
-  const attributes = {
-    'holdfast.operation': operation,
-    'holdfast.schedule.slot': formatTimestamp(state.slotMs),
-    'holdfast.attempt': state.attempts,
-  }
-  const name = `schedule ${declared.name}`
-  const span = tracer?.start(undefined, {
-    name,
-    kind: 'internal',
-    attributes,
-    ids,
-    isDetached: true,
-  })
-  const trace = span ?? ids
-  const { traceId } = trace
+  const { service, world } = serviceContext
   const startedMs = world.clock.monotonicMs()
   const deadline = Deadline.in(world.clock, declared.timeoutMs)
+  const operation = startBackgroundOperation(serviceContext, {
+    operation: scheduleOperation(service.name, declared.name),
+    spanName: `schedule ${declared.name}`,
+    attributes: {
+      'holdfast.schedule.slot': formatTimestamp(state.slotMs),
+      'holdfast.attempt': state.attempts,
+    },
+    deadline,
+  })
+  const { traceId } = operation
   const timed = withDeadline(world.timers, declared.timeoutMs, () => timeout(declared), shutdown)
-  const context = { trace, deadline, operation }
   const onTelemetry = (event: TelemetryEvent): void =>
-    runInContext(context, () => serviceContext.onTelemetry(event))
+    operation.run(() => serviceContext.onTelemetry(event))
   const report = (code: Code | undefined): void =>
     onTelemetry({
       type: 'schedule.completed',
@@ -70,16 +63,16 @@ export async function runAttempt(attempt: Attempt): Promise<void> {
       traceId,
     })
   try {
-    if (await runInContext(context, () => runPhases(attempt, timed, deadline))) report(undefined)
+    if (await operation.run(() => runPhases(attempt, timed, deadline))) report(undefined)
   } catch (error) {
     const { code, summary } = describeFailure(error)
-    span?.end(code)
+    operation.end(code)
     if (shutdown.aborted) return await releaseClaim(attempt)
-    onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId })
+    operation.report(error, code)
     report(code)
     await recordFailure(attempt, `${summary}; see the service log, under trace ${traceId}`)
   } finally {
-    span?.end()
+    operation.end()
     timed.release()
   }
 }

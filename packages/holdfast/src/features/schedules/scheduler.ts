@@ -5,9 +5,8 @@
  * however many schedules the service has. It ignores rows that its release does not declare.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { type BackgroundWorker, IdleBackoff } from '../../execution/background/index.ts'
-import { isHoldfastError, unreachable } from '../../base/errors/index.ts'
-import { Wakeup } from '../../base/async/index.ts'
+import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
+import { unreachable } from '../../base/errors/index.ts'
 import { slotsOf } from '../../model/index.ts'
 import type { CallFactory } from '../../rpc/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
@@ -51,17 +50,19 @@ class Scheduler implements BackgroundWorker {
   readonly #serviceContext: ServiceContext
   readonly #calls: CallFactory
   readonly #declared: ReadonlyMap<string, DeclaredSchedule>
-  readonly #runs = new Map<string, Promise<void>>()
-  readonly #wakeup = new Wakeup()
-  readonly #idle: IdleBackoff
-  readonly #shutdown = new AbortController()
-  #polling: Promise<void> = Promise.resolve()
-  #isStopping = false
+  readonly #running = new Set<string>()
+  readonly #loop: BackgroundLoop
 
   constructor(serviceContext: ServiceContext, calls: CallFactory) {
     this.#serviceContext = serviceContext
     this.#calls = calls
-    this.#idle = new IdleBackoff(serviceContext)
+    this.#loop = new BackgroundLoop(serviceContext, {
+      name: 'scheduler',
+      step: () => this.#poll(),
+      idle: { dueAt: (bind) => selectNextStep([...this.#declared.values()], bind) },
+      graceMs: SHUTDOWN_GRACE_MS,
+      abandonMs: 2 * SHUTDOWN_GRACE_MS,
+    })
     this.#declared = new Map(
       serviceContext.service.schedules.map((each) => [
         each.name,
@@ -71,35 +72,11 @@ class Scheduler implements BackgroundWorker {
   }
 
   start(): void {
-    this.#polling = this.#pollUntilStopped()
+    this.#loop.start()
   }
 
-  async stop(): Promise<void> {
-    const { timers } = this.#serviceContext.world
-    this.#isStopping = true
-    this.#wakeup.signal()
-    const { promise: expired, resolve } = Promise.withResolvers<void>()
-    const cancelAbort = timers.after(SHUTDOWN_GRACE_MS, () => this.#shutdown.abort())
-    const cancelExpiry = timers.after(2 * SHUTDOWN_GRACE_MS, resolve)
-    await Promise.race([expired, this.#polling.then(() => Promise.all(this.#runs.values()))])
-    cancelAbort()
-    cancelExpiry()
-  }
-
-  async #pollUntilStopped(): Promise<void> {
-    while (!this.#isStopping) {
-      const delayMs = await this.#poll().catch((error: unknown) => {
-        this.#idle.markBusy()
-        this.#reportError(error)
-        return POLL_INTERVAL_MS
-      })
-      if (this.#runs.size > 0 || !this.#idle.isIdle)
-        await this.#wakeup.wait(this.#serviceContext.world.timers, delayMs)
-      else
-        await this.#idle.sleep(this.#wakeup, (bind) =>
-          selectNextStep([...this.#declared.values()], bind),
-        )
-    }
+  stop(): Promise<void> {
+    return this.#loop.stop()
   }
 
   /** Takes the steps that are due, and returns the time until the next poll. */
@@ -122,10 +99,10 @@ class Scheduler implements BackgroundWorker {
   }
 
   #chooseStep(declared: DeclaredSchedule, { state, nowMs }: Stored): Step {
-    if (this.#isStopping) return 'none'
+    if (this.#loop.isStopping) return 'none'
     const isExclusive = this.#serviceContext.database.exclusive
     const step = chooseStep(declared, state, { nowMs, isExclusive })
-    const isBusy = this.#runs.has(declared.name) || this.#runs.size >= CONCURRENT_RUNS_MAX
+    const isBusy = this.#running.has(declared.name) || this.#running.size >= CONCURRENT_RUNS_MAX
     if (step !== 'attempt' || !isBusy) return step
     return state.challengedMs === null ? 'none' : 'confirm'
   }
@@ -169,14 +146,10 @@ class Scheduler implements BackgroundWorker {
       calls: this.#calls,
       declared,
       state,
-      shutdown: this.#shutdown.signal,
+      shutdown: this.#loop.signal,
     })
-      .catch((error: unknown) => this.#reportError(error))
-      .finally(() => {
-        this.#runs.delete(declared.name)
-        this.#wakeup.signal()
-      })
-    this.#runs.set(declared.name, run)
+    this.#running.add(declared.name)
+    this.#loop.spawn(run.finally(() => this.#running.delete(declared.name)))
   }
 
   #reportSkipped(previous: ScheduleState, state: ScheduleState): void {
@@ -187,18 +160,6 @@ class Scheduler implements BackgroundWorker {
       schedule: state.name,
       from: formatTimestamp(previous.slotMs),
       resumesAt: formatTimestamp(state.slotMs),
-    })
-  }
-
-  #reportError(error: unknown): void {
-    const { service, onTelemetry } = this.#serviceContext
-    onTelemetry({
-      type: 'error',
-      service: service.name,
-      operation: 'scheduler',
-      code: isHoldfastError(error) ? error.code : undefined,
-      error,
-      traceId: undefined,
     })
   }
 }

@@ -11,6 +11,7 @@
  */
 import type { Schedule } from '../../model/index.ts'
 import type { CronSlots } from '../../base/time/index.ts'
+import { exponentialBackoffMs } from '../../base/async/index.ts'
 
 /** A row of `hf.schedule`. The columns are described in `tables.ts`. */
 export interface ScheduleState {
@@ -146,7 +147,7 @@ export function failAttempt(
   state: ScheduleState,
   { nowMs, jitter, error }: { readonly nowMs: number; readonly jitter: number; error: string },
 ): ScheduleState {
-  const backoffMs = Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** (state.attempts - 1))
+  const backoffMs = exponentialBackoffMs(BACKOFF_BASE_MS, state.attempts - 1, BACKOFF_CAP_MS)
   const retryMs = nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
   // A backoff must not delay a slot that replaces the failing one.
   const nextMs = missed === 'all' ? retryMs : Math.min(retryMs, slots.nextAfter(state.slotMs))

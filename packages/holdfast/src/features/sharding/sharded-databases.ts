@@ -6,7 +6,6 @@
  *   D2. A service starts if at least one shard can be used. The unreachable ones are tried again in
  *       the background. Any other failure of a shard prevents the start.
  */
-import { Wakeup } from '../../base/async/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { MigrateResult } from '../../db/index.ts'
 import {
@@ -22,6 +21,7 @@ import {
 import type { ServiceSnapshot } from '../../host/metrics/index.ts'
 import { findShardNamesProblem, type Sharding } from '../../model/index.ts'
 import type { Server } from '../../rpc/index.ts'
+import { BackgroundLoop, type StepResult } from '../../execution/background/index.ts'
 import { combineShardSnapshots } from './combine-shards.ts'
 import { createCutOverRecovery } from './moves/index.ts'
 import { ShardOperator } from './rebalancing/index.ts'
@@ -46,10 +46,9 @@ export class ShardedDatabases implements ServiceDatabases {
   readonly router: ShardSet
   readonly #options: HostOptions
   readonly #members: readonly Member[]
-  readonly #stopped = new Wakeup()
+  /** Prepares the shards that were unreachable at the start (D2). */
+  readonly #retries: BackgroundLoop
   #operator: ShardOperator | undefined
-  #isStopping = false
-  #retrying: Promise<void> | undefined
 
   /** @throws HF_CONFIG_INVALID (effect none) if `shards` does not fit the service. */
   constructor(options: HostOptions, sharding: Sharding, createHost: CreateDatabaseHost) {
@@ -57,7 +56,9 @@ export class ShardedDatabases implements ServiceDatabases {
     assertShardPools(options)
     const shards = new ShardSet(sharding, world)
     const pools = options.shards ?? new Map([[sharding.shards[0] ?? '', connections]])
-    shards.onLongWait = createCutOverRecovery(shards.all, world, (error) => this.#report(error))
+    shards.onLongWait = createCutOverRecovery(shards.all, world, (error) =>
+      this.#retries.report(error),
+    )
     this.#options = options
     this.router = shards
     this.#members = [...pools].map(([shard, pool]) => {
@@ -67,6 +68,10 @@ export class ShardedDatabases implements ServiceDatabases {
     this.all = this.#members.map(({ host }) => host)
     assert(this.all[0] !== undefined, 'a service has a database')
     this.first = this.all[0]
+    this.#retries = new BackgroundLoop(this.first.context, {
+      name: 'shards',
+      step: () => this.#retry(),
+    })
   }
 
   /** Runs the moves that are requested through the admin API. */
@@ -98,19 +103,17 @@ export class ShardedDatabases implements ServiceDatabases {
     const outages = await this.#prepareShards()
     const migrated = this.#members.find(({ link }) => link.isReady)?.migrated
     if (migrated === undefined) throw outages[0]
-    for (const error of outages) this.#report(error)
+    for (const error of outages) this.#retries.report(error)
     return migrated
   }
 
   start(): void {
     for (const { host, link } of this.#members) if (link.isReady) host.start()
-    this.#retrying = this.#retry()
+    if (!this.#members.every(({ link }) => link.isReady)) this.#retries.start(RETRY_MS)
   }
 
   async stopWorkers(): Promise<void> {
-    this.#isStopping = true
-    this.#stopped.signal()
-    await Promise.all([this.#retrying, this.operator.stop()])
+    await Promise.all([this.#retries.stop(), this.operator.stop()])
     await Promise.all(this.all.map((each) => each.stopWorkers()))
   }
 
@@ -130,14 +133,15 @@ export class ShardedDatabases implements ServiceDatabases {
     return combineShardSnapshots(await Promise.all(inspected))
   }
 
-  async #retry(): Promise<void> {
-    while (this.#members.some(({ link }) => !link.isReady)) {
-      await this.#stopped.wait(this.#options.world.timers, RETRY_MS)
-      if (this.#isStopping) return
-      const waiting = this.#members.filter(({ link }) => !link.isReady)
-      await this.#prepareShards().catch((error: unknown) => this.#report(error))
-      for (const { host, link } of waiting) if (link.isReady && !this.#isStopping) host.start()
+  async #retry(): Promise<StepResult> {
+    const waiting = this.#members.filter(({ link }) => !link.isReady)
+    try {
+      await this.#prepareShards()
+    } finally {
+      for (const { host, link } of waiting)
+        if (link.isReady && !this.#retries.isStopping) host.start()
     }
+    return waiting.every(({ link }) => link.isReady) ? 'done' : RETRY_MS
   }
 
   /** Makes the reachable shards ready, and returns the errors of the others. */
@@ -172,19 +176,6 @@ export class ShardedDatabases implements ServiceDatabases {
     }
     await shards.loadRoutes()
     return outages
-  }
-
-  #report(error: unknown): void {
-    const { service, onTelemetry } = this.first.context
-    const code = isHoldfastError(error) ? error.code : undefined
-    onTelemetry({
-      type: 'error',
-      service: service.name,
-      operation: 'shards',
-      code,
-      error,
-      traceId: undefined,
-    })
   }
 }
 

@@ -30,6 +30,7 @@ import {
 } from '../../model/index.ts'
 import { type AddressRange, isInRanges, RateLimiter } from '../../policy/index.ts'
 import type { IncomingRequest } from '../../base/world/index.ts'
+import { reportError } from '../../telemetry/index.ts'
 
 /** The failed authentications that one client address may cause. */
 export const FAILURE_BUDGET = { perSecond: 10, burst: 100 } as const
@@ -76,10 +77,9 @@ export class Authentication {
   /** Starts the authenticators, unless they have started. @throws HF_CONFIG_INVALID */
   start(): readonly (Authenticator & Verifier)[] {
     if (this.#verifiers !== undefined) return this.#verifiers
-    const { service, world, environment = {}, onTelemetry } = this.#serviceContext
-    const source = { service: service.name, operation: 'authentication', traceId: undefined }
+    const { service, world, environment = {} } = this.#serviceContext
     const report = (error: HoldfastError): void =>
-      onTelemetry({ type: 'error', ...source, code: error.code, error })
+      reportError(this.#serviceContext, 'authentication', error)
     this.#verifiers = service.authenticators.map((each) => ({
       ...each,
       ...each.start({ world, environment, report }),

@@ -16,6 +16,7 @@ import { createHash } from 'node:crypto'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Claim } from '../../execution/index.ts'
+import { reportError } from '../../telemetry/index.ts'
 import { hasGeneratedKey } from './idempotency-scope.ts'
 import { operationNameOf, operationOf, type RequestContext } from './types.ts'
 
@@ -63,12 +64,7 @@ export async function bindKey(
       detail: `the request ran without a check that its idempotency key was not used with another shard key: ${cause.detail}`,
       cause,
     })
-    const source = { service: service.name, operation: operationNameOf(incoming) }
-    onTelemetry({
-      type: 'error',
-      ...source,
-      code: error.code,
-      error,
+    reportError({ service, onTelemetry }, operationNameOf(incoming), error, {
       traceId: incoming.trace.traceId,
     })
     return

@@ -9,13 +9,18 @@
  *   B2. A complete backfill costs one statement when an instance starts, and none after that.
  */
 import type { ServiceContext } from '../../../execution/context/index.ts'
-import type { BackgroundWorker } from '../../../execution/background/index.ts'
-import { pause } from '../../../base/async/index.ts'
+import {
+  BackgroundLoop,
+  type BackgroundWorker,
+  combineWorkers,
+  startBackgroundOperation,
+  type StepResult,
+} from '../../../execution/background/index.ts'
 import { findDatabaseError } from '../../../db/index.ts'
 import { isHoldfastError } from '../../../base/errors/index.ts'
 import type { HistoryPosition } from '../../../model/index.ts'
 import type { CallFactory } from '../../../rpc/index.ts'
-import { errorTypeOf, newTrace, runInContext } from '../../../telemetry/index.ts'
+import { errorTypeOf } from '../../../telemetry/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import { uuid } from '../../../base/world/index.ts'
 import { applyPage, type FollowerScope, positionOf } from './apply.ts'
@@ -30,96 +35,68 @@ const CLAIM_MS = 10_000
 /** How often an instance checks on a backfill that another one has claimed. */
 const STANDBY_MS = 5_000
 
-/** The wait after a failure, which doubles with each further one. */
-const BACKOFF_MS = { min: 250, max: 5_000 }
-
 interface Backfill extends FollowerScope {
   readonly calls: CallFactory
   readonly holder: string
   readonly signal: AbortSignal
 }
 
-type Outcome = 'advanced' | 'complete' | 'claimed-elsewhere' | 'failed'
-
-/** Creates the worker, or returns `undefined` if the service has no followers. */
+/** Creates the worker, which has one loop for each follower of the service. */
 export function createBackfillWorker(
   serviceContext: ServiceContext,
   calls: CallFactory,
-): BackgroundWorker | undefined {
+): BackgroundWorker {
   const { service, world } = serviceContext
-  if (service.followers.length === 0) return undefined
-  const shutdown = new AbortController()
-  let running: Promise<unknown> | undefined
-  return {
-    start() {
-      const holder = uuid(world.random, world.clock.wallMs())
-      const shared = { serviceContext, calls, holder, signal: shutdown.signal }
-      running = Promise.all(service.followers.map((follower) => run({ ...shared, follower })))
-    },
-    async stop() {
-      shutdown.abort()
-      await running
-    },
-  }
+  const holder = uuid(world.random, world.clock.wallMs())
+  return combineWorkers(
+    service.followers.map((follower) => {
+      const name = `${service.name}.follower:${follower.name}`
+      const loop: BackgroundLoop = new BackgroundLoop(serviceContext, {
+        name,
+        step: () =>
+          attemptPage({ serviceContext, follower, calls, holder, signal: loop.signal }, name),
+      })
+      return loop
+    }),
+  )
 }
 
-async function run(backfill: Backfill): Promise<void> {
-  const { serviceContext, signal } = backfill
-  let failures = 0
-  while (!signal.aborted) {
-    const outcome = await attemptPage(backfill)
-    if (outcome === 'complete') return
-    failures = outcome === 'failed' ? failures + 1 : 0
-    if (outcome === 'advanced') continue
-    const backoffMs = Math.min(BACKOFF_MS.max, BACKOFF_MS.min * 2 ** (failures - 1))
-    await pause(serviceContext.world, outcome === 'failed' ? backoffMs : STANDBY_MS, signal)
-  }
-}
-
-/** A failure is reported as telemetry and never thrown. */
-async function attemptPage(backfill: Backfill): Promise<Outcome> {
+/** A failure is reported under the page's own trace, and never thrown. */
+async function attemptPage(backfill: Backfill, name: string): Promise<StepResult> {
   const { serviceContext, follower, signal } = backfill
-  const { service, world, database, tracer, onTelemetry } = serviceContext
-  const operation = `${service.name}.follower:${follower.name}`
-  const ids = newTrace(world.random)
-  const span = tracer?.start(undefined, {
-    name: `backfill ${follower.name}`,
-    kind: 'internal',
-    attributes: { 'holdfast.operation': operation },
-    ids,
-    isDetached: true,
+  const operation = startBackgroundOperation(serviceContext, {
+    operation: name,
+    spanName: `backfill ${follower.name}`,
+    deadline: undefined,
+    // An owner under load serves its users first.
+    criticality: 'sheddable',
   })
-  const trace = span ?? ids
-  // An owner under load serves its users first.
-  const context = { trace, deadline: undefined, operation, criticality: 'sheddable' } as const
-  return runInContext(context, async () => {
+  return operation.run(async () => {
     try {
-      const outcome = await copyPage(backfill)
-      span?.end()
-      return outcome
+      const result = await copyPage(backfill)
+      operation.end()
+      return result
     } catch (thrown) {
       const error = findDatabaseError(thrown) ?? thrown
-      span?.end(errorTypeOf(error))
+      operation.end(errorTypeOf(error))
       if (signal.aborted) return 'failed'
-      const code = isHoldfastError(error) ? error.code : undefined
-      const { traceId } = trace
-      onTelemetry({ type: 'error', service: service.name, operation, code, error, traceId })
-      const failure = [follower.name, code ?? 'HF_HANDLER_FAILED']
-      await database.query(RECORD_FAILURE, failure).catch(() => undefined)
+      operation.report(error)
+      const failure = [follower.name, isHoldfastError(error) ? error.code : 'HF_HANDLER_FAILED']
+      await serviceContext.database.query(RECORD_FAILURE, failure).catch(() => undefined)
       return 'failed'
     }
   })
 }
 
-async function copyPage(backfill: Backfill): Promise<Outcome> {
+async function copyPage(backfill: Backfill): Promise<StepResult> {
   const { serviceContext, follower, calls, holder, signal } = backfill
   const { database, world } = serviceContext
   const key = [follower.name, follower.scan]
-  if ((await database.query(IS_COMPLETE, key)).rows.length > 0) return 'complete'
+  if ((await database.query(IS_COMPLETE, key)).rows.length > 0) return 'done'
   // No other process can have an embedded database open, so an earlier holder is gone.
   const claim = [...key, holder, database.exclusive]
   const [row] = (await database.query<{ readonly cursor: string | null }>(CLAIM, claim)).rows
-  if (row === undefined) return 'claimed-elsewhere'
+  if (row === undefined) return STANDBY_MS
   const after: HistoryPosition | null = JSON.parse(row.cursor ?? 'null')
   const { entries, isLast } = await fetchPage(backfill, calls.bind(signal), after ? { after } : {})
   const deadline = Deadline.in(world.clock, PAGE_TIMEOUT_MS)
@@ -127,7 +104,7 @@ async function copyPage(backfill: Backfill): Promise<Outcome> {
   const last = entries.at(-1)
   const cursor = last === undefined ? row.cursor : JSON.stringify(positionOf(last))
   await database.query(SAVE, [...key, row.cursor, cursor, entries.length, isLast])
-  return 'advanced'
+  return 0
 }
 
 // A release with a higher scan has taken over the work.

@@ -13,9 +13,11 @@ import {
   createLogger,
   newTrace,
   type OperationContext,
+  reportError,
   runInContext,
 } from '../../../telemetry/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
+import { exponentialBackoffMs } from '../../../base/async/index.ts'
 import { applyEvents, isTimeout, isTransient, projectionFailedError } from './apply.ts'
 import { forEachBucket } from './buckets.ts'
 import {
@@ -128,7 +130,7 @@ export class Projector {
   }
 
   async #handleFailure({ checkpoint, rows, context }: Batch, cause: unknown): Promise<BatchResult> {
-    const { service, database, world, onTelemetry } = this.#serviceContext
+    const { database, world } = this.#serviceContext
     const failure = projectionFailedError(this.projection, rows, cause)
     const limit = this.#limit
     this.#limit = Math.max(1, Math.floor(Math.min(limit, rows.length) / 2))
@@ -142,9 +144,8 @@ export class Projector {
     const error = isTimeout(cause) ? (findDatabaseError(cause) ?? failure) : failure
     const { operation, trace } = context
     const { traceId } = trace
-    const event = { service: service.name, operation, code: error.code, error, traceId }
-    runInContext(context, () => onTelemetry({ type: 'error', ...event }))
-    const delayMs = Math.min(RETRY_MS.max, RETRY_MS.min * 2 ** checkpoint.attempts)
+    runInContext(context, () => reportError(this.#serviceContext, operation, error, { traceId }))
+    const delayMs = exponentialBackoffMs(RETRY_MS.min, checkpoint.attempts, RETRY_MS.max)
     // A newer release may be running that can read the event, and it must not wait for this one.
     const isOwnFailure = isHoldfastError(cause, 'HF_STREAM_UNREADABLE')
     if (isOwnFailure) this.#ownBackoff = Deadline.in(world.clock, delayMs)

@@ -6,18 +6,18 @@
  * does not stall the others. It ignores versions that its release does not declare.
  */
 import type { ServiceContext } from '../../../execution/context/index.ts'
-import { type BackgroundWorker, IdleBackoff } from '../../../execution/background/index.ts'
-import { findDatabaseError } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
+import {
+  BackgroundLoop,
+  type BackgroundWorker,
+  type StepResult,
+} from '../../../execution/background/index.ts'
 import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
-import { Wakeup } from '../../../base/async/index.ts'
 import { DUE_AT, isOneOf } from './checkpoint.ts'
 import { onAppended } from './inline.ts'
 import { Projector } from './projector.ts'
 import { registerProjection } from './registration.ts'
 
 const POLL_INTERVAL_MS = 250
-const ERROR_DELAY_MS = 1_000
 
 /** The pause after catching up, which lets the events of a busy service form batches. */
 const BATCHING_DELAY_MS = 10
@@ -32,20 +32,25 @@ export function createProjectionWorker(context: ServiceContext): BackgroundWorke
 class ProjectionWorker implements BackgroundWorker {
   readonly #context: ServiceContext
   readonly #projectors: readonly Projector[]
-  readonly #wakeup = new Wakeup()
-  readonly #stopped = new Wakeup()
-  readonly #idle: IdleBackoff
-  #running: Promise<void> = Promise.resolve()
-  #isStopping = false
+  readonly #loop: BackgroundLoop
 
   constructor(context: ServiceContext) {
+    const { projections } = context.service
     this.#context = context
-    this.#idle = new IdleBackoff(context)
+    this.#loop = new BackgroundLoop(context, {
+      name: 'projector',
+      step: () => this.#runRound(),
+      idle: {
+        dueAt: (bind) =>
+          `(select min(${DUE_AT}) from hf.projection p where ${isOneOf(projections, bind)})`,
+      },
+      abandonMs: SHUTDOWN_GRACE_MS,
+    })
     // Handlers prefer the highest version, so it gets new events first.
-    this.#projectors = context.service.projections
+    this.#projectors = projections
       .toSorted((one, other) => other.version - one.version)
       .map((each) => new Projector(context, each))
-    onAppended(context.database, () => this.#wakeup.signal())
+    onAppended(context.database, () => this.#loop.wake())
   }
 
   async verify(): Promise<void> {
@@ -54,54 +59,35 @@ class ProjectionWorker implements BackgroundWorker {
   }
 
   start(): void {
-    this.#running = this.#runUntilStopped()
+    this.#loop.start()
   }
 
-  async stop(): Promise<void> {
-    this.#isStopping = true
-    this.#wakeup.signal()
-    this.#stopped.signal()
-    const { promise: expired, resolve } = Promise.withResolvers<void>()
-    const cancel = this.#context.world.timers.after(SHUTDOWN_GRACE_MS, resolve)
-    await Promise.race([expired, this.#running])
-    cancel()
+  stop(): Promise<void> {
+    return this.#loop.stop()
   }
 
-  async #runUntilStopped(): Promise<void> {
-    const { world, service } = this.#context
-    while (!this.#isStopping) {
-      const pauseMs = await this.#runRound().catch((error: unknown) => this.#report(error))
-      if (pauseMs === 0 || this.#isStopping) continue
-      await this.#stopped.wait(world.timers, pauseMs)
-      if (!this.#idle.isIdle) await this.#wakeup.wait(world.timers, POLL_INTERVAL_MS)
-      else {
-        await this.#idle.sleep(
-          this.#wakeup,
-          (bind) =>
-            `(select min(${DUE_AT}) from hf.projection p where ${isOneOf(service.projections, bind)})`,
-        )
-      }
-    }
-  }
-
-  /** Runs one batch of each version that is due, and returns the pause before the next round. */
-  async #runRound(): Promise<number> {
+  /** Runs one batch of each version that is due. It fails only if no version has made progress. */
+  async #runRound(): Promise<StepResult> {
     const stored = await this.#poll()
-    const pauses: number[] = []
+    const results = new Set<string>()
     for (const projector of this.#projectors) {
       const isDue = stored.get(projectionLabel(projector.projection))
-      if (isDue === false || this.#isStopping) continue
-      this.#idle.markBusy()
+      if (isDue === false || this.#loop.isStopping) continue
+      this.#loop.markBusy()
       try {
         // An operator can remove the checkpoint of a version that is still running.
         if (isDue === undefined)
           await registerProjection(this.#context.database, projector.projection)
-        pauses.push((await projector.runBatch()) === 'more' ? 0 : BATCHING_DELAY_MS)
+        results.add(await projector.runBatch())
       } catch (error) {
-        pauses.push(this.#report(error))
+        this.#loop.report(error)
+        results.add('failed')
       }
     }
-    return pauses.length === 0 ? BATCHING_DELAY_MS : Math.min(...pauses)
+    if (results.has('more')) return 0
+    if (results.has('failed') && results.size === 1) return 'failed'
+    await this.#loop.pause(BATCHING_DELAY_MS)
+    return POLL_INTERVAL_MS
   }
 
   /** Returns, for the label of each declared version that is stored, whether it needs a batch. */
@@ -116,15 +102,5 @@ class ProjectionWorker implements BackgroundWorker {
       { isLosable: true },
     )
     return new Map(rows.map((row) => [projectionLabel(row), row.isDue]))
-  }
-
-  /** Reports an error that no event caused, and returns the pause before the next attempt. */
-  #report(error: unknown): number {
-    const { service, onTelemetry } = this.#context
-    this.#idle.markBusy()
-    const code = (isHoldfastError(error) ? error : findDatabaseError(error))?.code
-    const event = { service: service.name, operation: 'projector', code, error }
-    onTelemetry({ type: 'error', ...event, traceId: undefined })
-    return ERROR_DELAY_MS
   }
 }

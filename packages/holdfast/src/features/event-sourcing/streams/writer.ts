@@ -16,10 +16,10 @@
  */
 import type { ServiceContext, WriteScope } from '../../../execution/context/index.ts'
 import { findDatabaseError, type Statement, type Transaction } from '../../../db/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import type { Stream, StreamState, VersionConflict } from '../../../model/index.ts'
 import { createEventId } from '../../../execution/outbox/index.ts'
-import { currentContext } from '../../../telemetry/index.ts'
+import { currentContext, reportError } from '../../../telemetry/index.ts'
 import { checkInteger, checkOptions, invalidUse, keyOf } from './arguments.ts'
 import { redactStream } from './erase.ts'
 import { fold, type Folded } from './fold.ts'
@@ -231,14 +231,8 @@ export class Writer {
   }
 
   #reportNoSnapshot(key: StreamKey, error: unknown): void {
-    this.#context.onTelemetry({
-      type: 'error',
-      service: this.#context.service.name,
-      operation: `snapshot ${key.stream.name}`,
-      code: isHoldfastError(error) ? error.code : undefined,
-      error,
-      traceId: currentContext()?.trace.traceId,
-    })
+    const traceId = currentContext()?.trace.traceId
+    reportError(this.#context, `snapshot ${key.stream.name}`, error, { traceId })
   }
 
   #buffer(locked: Locked, events: readonly CheckedEvent[]): void {

@@ -23,6 +23,7 @@ import { HoldfastError } from '../../../base/errors/index.ts'
 import { lockBuckets } from '../routing/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import { sleep } from '../../../base/world/index.ts'
+import { exponentialBackoffMs } from '../../../base/async/index.ts'
 import { readTables } from './catalog.ts'
 import { MoveAborted, onShard } from './errors.ts'
 import type { Copier, MoveRun } from './move-run.ts'
@@ -74,7 +75,8 @@ export class LogicalCopier implements Copier {
     const { clock, timers } = run.world
     await startReplication(run)
     let workerDue = Deadline.in(clock, WORKER_START_MS_MAX)
-    for (let delayMs = 10; ; delayMs = Math.min(2 * delayMs, POLL_MS_MAX)) {
+    for (let polls = 0; ; polls += 1) {
+      const delayMs = exponentialBackoffMs(10, polls, POLL_MS_MAX)
       const { hasWorker, tablesLeft } = await this.#inspect()
       run.report({ tablesCopied: Math.max(0, run.tables.length - tablesLeft) })
       if (tablesLeft === 0) return

@@ -8,6 +8,7 @@ import type { TransactionOptions } from '../../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import { sleep } from '../../../base/world/index.ts'
+import { exponentialBackoffMs } from '../../../base/async/index.ts'
 import type { MoveRun } from './move-run.ts'
 
 const ATTEMPTS_MAX = 12
@@ -31,7 +32,7 @@ export async function withPause<T>(run: MoveRun, work: (pause: Pause) => Promise
   const { maxPauseMs } = run.move
   for (let attempt = 1; ; attempt += 1) {
     run.throwIfStopped()
-    const lockTimeoutMs = Math.min(LOCK_TIMEOUT_MS_FIRST * 2 ** (attempt - 1), maxPauseMs / 2)
+    const lockTimeoutMs = exponentialBackoffMs(LOCK_TIMEOUT_MS_FIRST, attempt - 1, maxPauseMs / 2)
     const startedMs = clock.monotonicMs()
     const deadline = Deadline.in(clock, maxPauseMs)
     try {

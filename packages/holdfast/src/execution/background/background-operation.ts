@@ -1,0 +1,59 @@
+/**
+ * Gives one piece of background work, such as a run of a schedule, its own trace.
+ */
+import type { Code } from '../../base/errors/index.ts'
+import {
+  newTrace,
+  type OperationContext,
+  reportError,
+  runInContext,
+  type SpanAttributes,
+} from '../../telemetry/index.ts'
+import type { ServiceContext } from '../context/index.ts'
+
+/** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
+export interface BackgroundOperationOptions extends Pick<
+  OperationContext,
+  'deadline' | 'criticality' | 'lease'
+> {
+  /** The name in logs and metrics, such as `ledger@report`. */
+  readonly operation: string
+  readonly spanName: string
+  readonly attributes?: SpanAttributes
+}
+
+/** Work that no request has caused, from its start until `end`. */
+export interface BackgroundOperation {
+  readonly traceId: string
+  /** Runs a function as part of the operation. */
+  run<T>(work: () => T): T
+  /** Reports an error under the operation's name and trace. */
+  report(error: unknown, code?: Code): void
+  /** Ends the span, as failed if there is an error type. Only the first call counts. */
+  end(errorType?: string): void
+}
+
+/** Starts a span that has no parent, even if the caller is inside another one. */
+export function startBackgroundOperation(
+  serviceContext: ServiceContext,
+  { spanName, attributes, ...fields }: BackgroundOperationOptions,
+): BackgroundOperation {
+  const { operation } = fields
+  const ids = newTrace(serviceContext.world.random)
+  const span = serviceContext.tracer?.start(undefined, {
+    name: spanName,
+    kind: 'internal',
+    attributes: { 'holdfast.operation': operation, ...attributes },
+    ids,
+    isDetached: true,
+  })
+  const context = { ...fields, trace: span ?? ids }
+  const { traceId } = context.trace
+  return {
+    traceId,
+    run: (work) => runInContext(context, work),
+    report: (error, code) =>
+      runInContext(context, () => reportError(serviceContext, operation, error, { code, traceId })),
+    end: (errorType) => span?.end(errorType),
+  }
+}
