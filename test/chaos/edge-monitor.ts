@@ -25,13 +25,13 @@ import type {
   AsyncStage,
   CallContext,
 } from '../../packages/holdfast/src/rpc/client/types.ts'
-import { Monitors } from '../../packages/dev/src/sim/monitors/monitors.ts'
+import { Monitors } from '../../packages/dev/src/sim/checks/monitors/monitors.ts'
 import type {
   MonitorViolation,
   InstanceIdentity,
   Participant,
   ObservedMessage,
-} from '../../packages/dev/src/sim/monitors/observed-message.ts'
+} from '../../packages/dev/src/sim/kernel/monitor.ts'
 
 /** How early a Node timer can fire, in ms. */
 const EARLY_MS = 1

@@ -10,7 +10,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import pg from 'pg'
 import { openPgliteMemory, type PgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
-import { RandomStream } from '../../packages/dev/src/sim/prng.ts'
+import { RandomStream } from '../../packages/dev/src/sim/kernel/prng.ts'
 import { DatabaseContext } from '../../packages/dev/src/sim/database/server-clock.ts'
 import {
   Interleaver,
@@ -18,7 +18,7 @@ import {
 } from '../../packages/dev/src/sim/database/interleaver.ts'
 import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/database/execute.ts'
 import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
-import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
+import { installGlobals } from '../../packages/dev/src/sim/run/install-globals.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 const SCHEMA = `

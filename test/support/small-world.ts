@@ -3,13 +3,13 @@
  */
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { WireHandler, World } from '../../packages/holdfast/src/base/world/index.ts'
-import { type FaultKind, Faults } from '../../packages/dev/src/sim/faults/fault.ts'
+import { type FaultKind, Faults } from '../../packages/dev/src/sim/kernel/faults/fault.ts'
 import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
-import { installRealIoDetector } from '../../packages/dev/src/sim/patch/real-io-detector.ts'
-import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
-import { Process, type ProcessMain } from '../../packages/dev/src/sim/process/process.ts'
-import { Scheduler } from '../../packages/dev/src/sim/time/scheduler.ts'
-import { Trace } from '../../packages/dev/src/sim/trace.ts'
+import { installRealIoDetector } from '../../packages/dev/src/sim/node/patch/real-io-detector.ts'
+import { installGlobals } from '../../packages/dev/src/sim/run/install-globals.ts'
+import { Process, type ProcessMain } from '../../packages/dev/src/sim/kernel/process.ts'
+import { Scheduler } from '../../packages/dev/src/sim/kernel/scheduler.ts'
+import { Trace } from '../../packages/dev/src/sim/kernel/trace.ts'
 
 /** The simulated processes and their observable state. */
 export interface SmallWorld {

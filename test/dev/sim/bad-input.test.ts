@@ -15,7 +15,7 @@ import { fileURLToPath } from 'node:url'
 import {
   CPU_MS_MAX,
   SAMPLE_INTERVAL_MS,
-} from '../../../packages/dev/src/sim/patch/watchdog-thread.ts'
+} from '../../../packages/dev/src/sim/node/patch/watchdog-thread.ts'
 
 interface BadProgram {
   /** Code placed before the server (`top`) and in its request handler (`body`). */

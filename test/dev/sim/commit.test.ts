@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { chooseErrorQuery } from '../../../packages/dev/src/sim/database/statement-faults.ts'
 import { TransactionState } from '../../../packages/dev/src/sim/database/transaction-state.ts'
-import { Faults } from '../../../packages/dev/src/sim/faults/fault.ts'
+import { Faults } from '../../../packages/dev/src/sim/kernel/faults/fault.ts'
 import { cents, InterleaverFixture, query, READ, script } from './interleaver-fixture.ts'
 
 /** A fault injector that injects at every opportunity. */

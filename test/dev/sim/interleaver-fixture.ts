@@ -18,7 +18,7 @@ import type {
   TransactionState,
   Query,
 } from '../../../packages/dev/src/sim/database/transaction-state.ts'
-import { installGlobals } from '../../../packages/dev/src/sim/patch/install.ts'
+import { installGlobals } from '../../../packages/dev/src/sim/run/install-globals.ts'
 
 /** Opens the database before the tests of a suite and resets it after each test. */
 export class InterleaverFixture {

@@ -8,7 +8,7 @@ import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { simulateExhaustively } from '../../../packages/dev/src/sim/index.ts'
-import { simulateEach } from '../../../packages/dev/src/sim/simulate.ts'
+import { simulateEach } from '../../../packages/dev/src/sim/run/simulate.ts'
 import { importScenario } from '../../support/leaders/scenario.ts'
 import { createBooks, toBank } from '../../support/leaders/system.ts'
 

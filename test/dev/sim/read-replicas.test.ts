@@ -8,7 +8,7 @@ import { test, type TestContext } from 'node:test'
 import { command, contract, edge, service, sql, subscribe, system, withPrepare } from 'holdfast'
 import { z } from 'zod'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
-import { CommitLog } from '../../../packages/dev/src/sim/replicas/commit-log.ts'
+import { CommitLog } from '../../../packages/dev/src/sim/features/replicas/commit-log.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
 
 type Tickets = ReturnType<typeof buildTicketShop>['tickets']

@@ -8,7 +8,7 @@ import { system } from 'holdfast'
 import {
   describeLastWrite,
   describeStaleRead,
-} from '../../../packages/dev/src/sim/diagnosis/trace-queries.ts'
+} from '../../../packages/dev/src/sim/explain/diagnosis/trace-queries.ts'
 import { simulateEach } from '../../../packages/dev/src/sim/index.ts'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { project } from '../../support/sim-project.ts'

@@ -7,7 +7,7 @@
  *       owner may have become idle.
  */
 import { IDLE_US } from './interleaver.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionLostError, type Statement, type RoundTrip } from './statement.ts'
 import type { Session } from './session.ts'
 import { findWaitLimit } from './session-settings.ts'

@@ -2,8 +2,8 @@
  * A FIFO queue of sessions that are waiting for a connection to a simulated server, each with its
  * own timeout.
  */
-import type { Scheduler } from '../time/scheduler.ts'
-import type { Incarnation } from '../process/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
+import type { Incarnation } from '../kernel/process.ts'
 import type { Session } from './session.ts'
 
 interface Waiter {

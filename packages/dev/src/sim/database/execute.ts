@@ -2,8 +2,8 @@
  * Executes statements on an in-memory PostgreSQL with the server's virtual clock and seeded
  * randomness.
  */
-import { runSyncAs } from '../current-process.ts'
-import { RandomStream } from '../prng.ts'
+import { runSyncAs } from '../kernel/current-process.ts'
+import { RandomStream } from '../kernel/prng.ts'
 import type { DatabaseContext } from './server-clock.ts'
 import type { Postgres } from './postgres.ts'
 import { classifyStatement } from './classify-statement.ts'

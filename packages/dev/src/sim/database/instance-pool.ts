@@ -21,8 +21,8 @@ import {
   type Migration,
   openDatabase,
 } from 'holdfast/internal'
-import { runAs } from '../current-process.ts'
-import { RandomStream } from '../prng.ts'
+import { runAs } from '../kernel/current-process.ts'
+import { RandomStream } from '../kernel/prng.ts'
 import { REPLACE_NOTIFY_SQL } from './notifications.ts'
 import { DatabaseContext } from './server-clock.ts'
 import type { DatabaseSnapshot, OpenPostgres, Postgres } from './postgres.ts'

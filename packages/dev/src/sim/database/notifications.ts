@@ -13,7 +13,7 @@
  *       transaction only once.
  *   F3. A session that has ended receives nothing. Nothing is kept for later.
  */
-import type { Scheduler } from '../time/scheduler.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 import type { Notification, Subscription, WireResult } from './postgres.ts'
 import type { Session } from './session.ts'
 import type { Query } from './transaction-state.ts'

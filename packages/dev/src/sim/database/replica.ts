@@ -13,8 +13,8 @@
  * Limitation: each statement sees its own point in time, even within a transaction.
  */
 import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
-import { type ExecutionContext, never, runAs } from '../current-process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { type ExecutionContext, never, runAs } from '../kernel/current-process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 import { DatabaseContext } from './server-clock.ts'
 import type { AttemptOutcome } from './interleaver.ts'
 import { type QueryResult, runQuery, type Query, toWireResult } from './transaction-state.ts'

@@ -16,8 +16,8 @@ import {
   REQUIRE_QUORUM,
   STANDBY_WAIT_MS_MAX,
 } from 'holdfast/internal'
-import { randomFor } from '../prng.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { randomFor } from '../kernel/prng.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 import { classifyStatement } from './classify-statement.ts'
 import type { Session } from './session.ts'
 import type { Query } from './transaction-state.ts'

@@ -11,9 +11,9 @@
  *   K1. Within one statement, the clock does not advance during the first `FREE_CLOCK_READS` reads.
  */
 import type { Timers, World } from 'holdfast/internal'
-import { never, type ExecutionContext } from '../current-process.ts'
-import { RandomStream } from '../prng.ts'
-import { type ClockError, EPOCH_MS } from '../process/process.ts'
+import { never, type ExecutionContext } from '../kernel/current-process.ts'
+import { RandomStream } from '../kernel/prng.ts'
+import { type ClockError, EPOCH_MS } from '../kernel/process.ts'
 import { LOCK_WAIT_MS } from './postgres.ts'
 
 /**

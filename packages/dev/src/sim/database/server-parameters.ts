@@ -5,7 +5,7 @@
  * A third of all seeds have one connection, like the embedded database of a small deployment. With
  * several connections, transactions overlap.
  */
-import { randomFor } from '../prng.ts'
+import { randomFor } from '../kernel/prng.ts'
 
 const SINGLE_CONNECTION_PROBABILITY = 0.33
 const CONNECTION_RANGE = { min: 2, max: 8 }

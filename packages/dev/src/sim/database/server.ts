@@ -14,8 +14,8 @@
  *       taken effect. The client cannot tell which (HF_DB_COMMIT_UNKNOWN for a commit).
  */
 import { type ConnectionPool, HoldfastError, sleep } from 'holdfast/internal'
-import { never, runAs } from '../current-process.ts'
-import { randomFor } from '../prng.ts'
+import { never, runAs } from '../kernel/current-process.ts'
+import { randomFor } from '../kernel/prng.ts'
 import {
   chooseCommitUs,
   chooseConnectionsMax,
@@ -30,14 +30,14 @@ import {
   BlockedStatements,
 } from './blocked-statements.ts'
 import { Interleaver, type AttemptOutcome } from './interleaver.ts'
-import { maybePauseLeaderStatement } from '../faults/pause-leader.ts'
-import type { FencingMonitor } from '../monitors/fencing.ts'
-import { maybePauseSender } from '../faults/pause-during-send.ts'
-import type { Faults } from '../faults/fault.ts'
-import { chooseStatementDelayUs } from '../faults/slow-statement.ts'
+import { maybePauseLeaderStatement } from '../kernel/faults/pause-leader.ts'
+import type { FencingMonitor } from './fencing-monitor.ts'
+import { maybePauseSender } from '../kernel/faults/pause-during-send.ts'
+import type { Faults } from '../kernel/faults/fault.ts'
+import { chooseStatementDelayUs } from './slow-statement.ts'
 import type { Postgres } from './postgres.ts'
-import { type ClockError, EPOCH_MS, type Incarnation } from '../process/process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { type ClockError, EPOCH_MS, type Incarnation } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
 import { Replication } from './replication.ts'
 import { chooseErrorQuery, connectionLossWeight, pauseWeight } from './statement-faults.ts'
@@ -46,8 +46,8 @@ import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog } from './rol
 import { Session } from './session.ts'
 import { buildRaiseSql, CANCELED } from './sql-error.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
-import { findProgramLine } from '../verdict/program-statements.ts'
-import { findStatementOrigin } from '../verdict/source-line.ts'
+import { findProgramLine } from './program-statements.ts'
+import { findStatementOrigin } from '../checks/verdict/source-line.ts'
 import { classifyStatement } from './classify-statement.ts'
 import { type QueryRunner, createQueryRunner } from './execute.ts'
 import { type QueryResult, hashRows, type Query, toWireResult } from './transaction-state.ts'

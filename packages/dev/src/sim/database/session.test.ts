@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Incarnation } from '../process/process.ts'
+import type { Incarnation } from '../kernel/process.ts'
 import type { DatabaseServer } from './server.ts'
 import { Session } from './session.ts'
 import { ConnectionLostError } from './statement.ts'

@@ -7,8 +7,8 @@
  *       (which `terminate` returns to the server) and those pipelined with it.
  */
 import type { Rows, RowMode, Connection } from 'holdfast/internal'
-import { never } from '../current-process.ts'
-import type { Incarnation } from '../process/process.ts'
+import { never } from '../kernel/current-process.ts'
+import type { Incarnation } from '../kernel/process.ts'
 import type { Notification } from './postgres.ts'
 import { withDefaultIsolation } from './session-settings.ts'
 import { splitFence } from './split-fence.ts'

@@ -12,7 +12,7 @@
  *       completes.
  */
 import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
-import type { Scheduler } from '../time/scheduler.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 import type { DatabaseServer } from './server.ts'
 
 /** The duration of a promotion, in microseconds. Clients wait for a connection during this time. */

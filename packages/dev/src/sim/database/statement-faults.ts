@@ -2,8 +2,8 @@
  * Chooses the faults that can affect a statement and weights them by what it does. Commits have the
  * highest weight.
  */
-import { randomFor } from '../prng.ts'
-import type { Faults } from '../faults/fault.ts'
+import { randomFor } from '../kernel/prng.ts'
+import type { Faults } from '../kernel/faults/fault.ts'
 import { SERIALIZATION_FAILURE, buildRaiseSql } from './sql-error.ts'
 import { classifyStatement } from './classify-statement.ts'
 import type { Query } from './transaction-state.ts'

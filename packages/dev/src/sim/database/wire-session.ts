@@ -1,5 +1,5 @@
 /**
- * A session as the wire protocol server (`../postgres-wire`) uses it. Its queries have a
+ * A session as the wire protocol server (`./postgres-wire`) uses it. Its queries have a
  * `WireRequest` as their shape.
  */
 import type { Notification, WireError, WireRequest, WireResult } from './postgres.ts'

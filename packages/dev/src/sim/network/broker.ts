@@ -26,12 +26,12 @@ import {
   type BrokerGuarantees,
   type WireHandler,
 } from 'holdfast/internal'
-import { never } from '../current-process.ts'
-import { randomFor } from '../prng.ts'
-import type { FaultKind, Faults } from '../faults/fault.ts'
-import type { Monitor } from '../monitors/observed-message.ts'
-import type { Incarnation } from '../process/process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { never } from '../kernel/current-process.ts'
+import { randomFor } from '../kernel/prng.ts'
+import type { FaultKind, Faults } from '../kernel/faults/fault.ts'
+import type { Monitor } from '../kernel/monitor.ts'
+import type { Incarnation } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 
 /** Whether the broker is reliable, or may lose, duplicate and reorder messages. */
 export type BrokerMode = 'reliable' | 'faulty'

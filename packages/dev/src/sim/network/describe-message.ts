@@ -1,6 +1,6 @@
 /** Reads from a request or a response what the failure report shows about it. */
 import { EVENTS_PATH, header, type OutgoingRequest, type WireResponse } from 'holdfast/internal'
-import type { StepInfo } from '../trace.ts'
+import type { StepInfo } from '../kernel/trace.ts'
 
 /** Returns the idempotency key of a request, or the events that it delivers. */
 export function describeRequest({

@@ -11,11 +11,11 @@
  *       static address.
  */
 import type { LookupResult, Lookup } from 'holdfast/internal'
-import { never } from '../current-process.ts'
-import { randomFor } from '../prng.ts'
-import type { Faults } from '../faults/fault.ts'
-import type { Incarnation } from '../process/process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { never } from '../kernel/current-process.ts'
+import { randomFor } from '../kernel/prng.ts'
+import type { Faults } from '../kernel/faults/fault.ts'
+import type { Incarnation } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 
 /** The round-trip time of a lookup, in microseconds. */
 const LOOKUP_US = { min: 300, max: 5_000 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fetchText, recordingService, smallWorld } from '../../../../../test/support/small-world.ts'
-import type { ProcessMain } from '../process/process.ts'
+import type { ProcessMain } from '../kernel/process.ts'
 
 /** Creates a process that sends one request with the given deadline. */
 function singleRequestClient(responses: string[], deadlineMs: number): ProcessMain {

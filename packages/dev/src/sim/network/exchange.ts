@@ -29,21 +29,21 @@ import {
   type WireHandler,
   type WireResponse,
 } from 'holdfast/internal'
-import type { StepInfo } from '../trace.ts'
+import type { StepInfo } from '../kernel/trace.ts'
 import { describeRequest, describeResponse } from './describe-message.ts'
-import { randomFor } from '../prng.ts'
+import { randomFor } from '../kernel/prng.ts'
 import { verifiedCaller } from './identity.ts'
 import { ConnectionReset, SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
 import { corruptResponse } from './corruption.ts'
-import { maybePauseLeaderCall } from '../faults/pause-leader.ts'
-import { maybePauseSender } from '../faults/pause-during-send.ts'
-import type { FaultKind, Faults } from '../faults/fault.ts'
-import type { Monitor } from '../monitors/observed-message.ts'
-import { isProgram } from '../programs/process-environment.ts'
+import { maybePauseLeaderCall } from '../kernel/faults/pause-leader.ts'
+import { maybePauseSender } from '../kernel/faults/pause-during-send.ts'
+import type { FaultKind, Faults } from '../kernel/faults/fault.ts'
+import type { Monitor } from '../kernel/monitor.ts'
+import { isProgram } from '../node/process-environment.ts'
 import type { Interception } from './interception.ts'
 import type { Links } from './links.ts'
-import { CLIENT, type Incarnation, type Process } from '../process/process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { CLIENT, type Incarnation, type Process } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 
 /** A port on which a handler is listening. */
 export interface OpenPort {

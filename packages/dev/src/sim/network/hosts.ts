@@ -9,7 +9,7 @@
  *   3. The name of a process or a service.
  */
 import { HoldfastError } from 'holdfast/internal'
-import type { Process } from '../process/process.ts'
+import type { Process } from '../kernel/process.ts'
 
 /** The process that serves each `host` or `host:port`. `null` refuses connections. */
 export type HostMap = Readonly<Record<string, string | null>>

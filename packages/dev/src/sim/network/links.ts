@@ -9,8 +9,8 @@
  *   L1. Every link fault ends when it expires or when `heal` is called.
  *   L2. Two faults of the same kind on one link last until the later one expires.
  */
-import type { Process } from '../process/process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import type { Process } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 
 /** What a misrouted host name resolves to: nothing, or the wrong process. */
 export type Misroute = 'unknown' | Process

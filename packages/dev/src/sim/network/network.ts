@@ -18,15 +18,15 @@ import {
   type WireHandler,
   type WireResponse,
 } from 'holdfast/internal'
-import { never } from '../current-process.ts'
-import { randomFor } from '../prng.ts'
+import { never } from '../kernel/current-process.ts'
+import { randomFor } from '../kernel/prng.ts'
 import { Exchange, type OpenPort, type ExchangeNetwork } from './exchange.ts'
-import type { FaultKind, Faults } from '../faults/fault.ts'
-import type { Monitor } from '../monitors/observed-message.ts'
+import type { FaultKind, Faults } from '../kernel/faults/fault.ts'
+import type { Monitor } from '../kernel/monitor.ts'
 import { attachHosts, Hosts, HTTP_PORT, HTTPS_PORT } from './hosts.ts'
 import { Links } from './links.ts'
-import type { Incarnation, Process } from '../process/process.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import type { Incarnation, Process } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
 
 /** The first port assigned to a process that listens on port 0. */
 const FIRST_EPHEMERAL_PORT = 49_152

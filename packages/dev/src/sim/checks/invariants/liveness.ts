@@ -1,0 +1,92 @@
+/**
+ * The liveness check, which finds work that is still unfinished after the faults have stopped.
+ *
+ * The scenario's own checks cover safety. This check is the same for every system.
+ */
+import { declaredRoutes, subtractRoutes, type System } from 'holdfast/internal'
+import type { Cluster } from '../../cluster/cluster.ts'
+import { IS_DELAYED_EVENT } from '../../run/recovery/durable-timers.ts'
+
+/**
+ * Builds the condition for the outbox rows that a run must deliver. Events of `removed`
+ * subscriptions (`edge event`) do not count, because they accumulate by design until an operator
+ * retires the subscription.
+ */
+export const buildAwaitedCondition = (removed: readonly string[]): string =>
+  `concat(edge, ' ', headers ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')`
+
+/**
+ * Builds a query that counts outbox rows by edge. A row that is never due is a dead letter. Delayed
+ * events are left to `durable-timers.ts`.
+ */
+const buildOutboxQuery = (isAwaited: string): string => `
+  select edge, due_at is not distinct from 'infinity' as dead, count(*)::int as messages,
+    max(attempts) as attempts, max(last_error) as error
+  from hf.outbox
+  where ${isAwaited} and not (${IS_DELAYED_EVENT})
+  group by 1, 2 order by 1, 2`
+
+/**
+ * Returns the subscriptions of the previous version that the current one no longer declares, as
+ * `edge event`.
+ */
+export function findRemovedSubscriptions(
+  system: System,
+  previousVersion: System | undefined,
+): readonly string[] {
+  if (previousVersion === undefined) return []
+  return subtractRoutes(declaredRoutes(previousVersion), declaredRoutes(system)).map(
+    ({ edge, event }) => `${edge} ${event}`,
+  )
+}
+
+/** Descriptions of the work that is unfinished. */
+export interface UnfinishedWork {
+  /** Work that may still finish without intervention. */
+  readonly pending: readonly string[]
+  /** Dead-lettered events, which need an operator. */
+  readonly dead: readonly string[]
+}
+
+/**
+ * Lists unfinished work other than timers, including the requests and messages in `inFlight`.
+ * Returns `undefined` while a transaction is open, because the outboxes cannot be inspected then.
+ */
+export function findUnfinishedWork(
+  cluster: Cluster,
+  inFlight: readonly string[],
+  isAwaited: string,
+): UnfinishedWork | undefined {
+  const servers = [...cluster.servers.values()]
+  if (!servers.every((server) => server.isIdle && !server.hasUncommittedWrites)) return undefined
+  const outboxes = servers.flatMap((server) => server.peekCommitted(buildOutboxQuery(isAwaited)))
+  return {
+    pending: [
+      ...cluster.describeUnavailable(),
+      ...outboxes.filter(({ dead }) => dead !== true).map(describeUndelivered),
+      ...summarizeInFlight(inFlight),
+    ],
+    dead: outboxes.filter(({ dead }) => dead === true).map(describeUndelivered),
+  }
+}
+
+/** The number of requests that are listed individually. The rest are only counted. */
+const LISTED_MAX = 3
+
+function summarizeInFlight(requests: readonly string[]): readonly string[] {
+  const more = requests.length - LISTED_MAX
+  const listed = requests.slice(0, LISTED_MAX)
+  return more <= 0 ? listed : [...listed, `${more} more requests have no response yet`]
+}
+
+function describeUndelivered({
+  edge,
+  dead,
+  messages,
+  attempts,
+  error,
+}: Record<string, unknown>): string {
+  const state = dead === true ? 'dead-lettered' : 'undelivered'
+  const reason = typeof error === 'string' ? `, last error: ${error}` : ''
+  return `${String(edge)}: ${String(messages)} events ${state} after ${String(attempts)} attempts${reason}`
+}

@@ -1,0 +1,114 @@
+/**
+ * Maps a message to its operation: `payments.charge` for a call, or `inventory<orders.placed` for
+ * an event.
+ *
+ * A fault is identified only by an edge and a sequence number, but users want coverage by
+ * operation, such as whether a response to `payments.charge` was ever lost.
+ */
+import {
+  matchRoute,
+  type Operation,
+  scheduleOperation,
+  type System,
+  type OutgoingRequest,
+  EVENTS_PATH,
+  leaderOperation,
+  projectionOperation,
+  withBasePath,
+  matchExternalRoute,
+} from 'holdfast/internal'
+import { listSagaHandlers } from './saga-steps.ts'
+
+/**
+ * Lists the commands and queries of all services, including external ones, and all subscriptions.
+ */
+export function listOperations(system: System): readonly string[] {
+  const calls = [...operationsByService(system)].flatMap(([target, operations]) =>
+    operations.filter(({ kind }) => kind !== 'event').map(({ name }) => `${target}.${name}`),
+  )
+  const subscribed = system.services.flatMap(({ name, subscriptions }) =>
+    subscriptions.map(({ event }) => `${name}<${event.contract}.${event.name}`),
+  )
+  return [...calls, ...subscribed]
+}
+
+/** Lists everything that has a handler: operations, schedules, leaders and saga steps. */
+export function listHandlers(system: System): readonly string[] {
+  const scheduled = system.services.flatMap(({ name, schedules }) =>
+    schedules.map((each) => scheduleOperation(name, each.name)),
+  )
+  const led = system.services.flatMap(({ name, leaders }) =>
+    leaders.map((each) => leaderOperation(name, each.name)),
+  )
+  const projected = system.services.flatMap(({ name, projections }) =>
+    projections.map((each) => projectionOperation(name, each)),
+  )
+  return [
+    ...listOperations(system),
+    ...scheduled,
+    ...led,
+    ...projected,
+    ...listSagaHandlers(system),
+  ]
+}
+
+/**
+ * Returns the name of the operation that a request to `target` invokes, or `undefined` if none is
+ * declared.
+ */
+export function findOperationName(
+  system: System,
+  target: string,
+  { method, path, body }: Pick<OutgoingRequest, 'method' | 'path' | 'body'>,
+): string | undefined {
+  if (path === EVENTS_PATH) {
+    const [, type] = /"type":"(\w+\.\w+)"/.exec(new TextDecoder().decode(body)) ?? []
+    return type === undefined ? undefined : `${target}<${type}`
+  }
+  const found = findOperationByRoute(system, target, { method, path })
+  return found && `${target}.${found.name}`
+}
+
+/**
+ * Returns the command or query whose route matches the request, or `undefined` if `target` has
+ * none.
+ */
+export function findOperationByRoute(
+  system: System,
+  target: string,
+  { method, path }: Pick<OutgoingRequest, 'method' | 'path'>,
+): Operation | undefined {
+  const [pathname = ''] = path.split('?', 1)
+  const external = system.external.find(({ name }) => name === target)
+  if (external !== undefined)
+    return matchExternalRoute(external.contract, { method, path })?.operation
+  const { basePath } = system.http
+  return operationsByService(system)
+    .get(target)
+    ?.find((operation) =>
+      routesOf(operation, basePath).some((each) => matchesRequest(each, method, pathname)),
+    )
+}
+
+function operationsByService({
+  services,
+  external,
+}: System): ReadonlyMap<string, readonly Operation[]> {
+  return new Map(
+    [...services, ...external].map(({ name, contract }) => [
+      name,
+      Object.values(contract['~contract'].operations),
+    ]),
+  )
+}
+
+function routesOf(operation: Operation, basePath: string): readonly string[] {
+  if (operation.kind === 'event') return []
+  const declared =
+    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
+  return [...declared, `POST /${operation.contract}/${operation.name}`]
+}
+
+function matchesRequest(route: string, method: string, pathname: string): boolean {
+  return route.startsWith(`${method} `) && matchRoute(route, pathname) !== undefined
+}

@@ -1,0 +1,496 @@
+/**
+ * The simulated cluster: the processes, database servers and replicas of one run.
+ */
+import {
+  ServiceDiscovery,
+  createServiceHost,
+  type System,
+  type TelemetryEvent,
+  type TelemetryListener,
+  type Migration,
+  type ServiceHost,
+} from 'holdfast/internal'
+import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
+import { createTestIssuer } from '../../tokens/index.ts'
+import type { RunningService, Stoppable } from '../checks/monitors/shutdown-leaks.ts'
+import { FencingMonitor } from '../database/fencing-monitor.ts'
+import type { MonitorViolation } from '../kernel/monitor.ts'
+import { withStandbyInstances } from '../kernel/faults/pause-leader.ts'
+import { never } from '../kernel/current-process.ts'
+import type { SimulatedBroker } from '../network/broker.ts'
+import { SimulatedDiscovery } from '../network/discovery.ts'
+import type { Faults } from '../kernel/faults/fault.ts'
+import { PORT, type RunningStubs, stubVariables } from './external-stub.ts'
+import { createInstruments, type InstrumentOptions } from './instruments.ts'
+import { instanceNames, drawInstanceCounts } from './instances.ts'
+import { maybeCrashAtCommit } from './nemesis.ts'
+import { withWorkloadClient } from '../network/identity.ts'
+import type { SimulatedNetwork } from '../network/network.ts'
+import type { SimulateOptions, ViolationKind } from '../run/options.ts'
+import { createProgramMain } from './program.ts'
+import type { Postgres } from '../database/postgres.ts'
+import type { DatabasePlan, DatabaseUser } from '../run/plan-databases.ts'
+import { randomFor } from '../kernel/prng.ts'
+import {
+  type ClockError,
+  describeError,
+  type Incarnation,
+  type ProcessOptions,
+  Process,
+  type ProcessMain,
+  type ProcessHost,
+} from '../kernel/process.ts'
+import { loadIsolatedVersion } from './module-isolation.ts'
+import { withCpuCost, resolveCpuCost } from '../kernel/cpu-model.ts'
+import type { RollingDeploy, Version } from './rolling-deploy.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
+import { type Primary, type Replica, createReplicas } from '../database/replica.ts'
+import type { ReadReplicas } from '../features/replicas/read-replicas.ts'
+import type { PreparedShards } from '../features/shards/shard-plan.ts'
+import {
+  type ShardObserver,
+  ShardedService,
+  type ShardedServiceParts,
+} from '../features/shards/sharded-service.ts'
+import { withStatementStacks } from '../checks/verdict/source-line.ts'
+import { createConnectionPool, DatabaseServer } from '../database/server.ts'
+
+/** A migrated database, together with the services that use it. */
+export interface PreparedDatabase extends DatabasePlan {
+  readonly postgres: Postgres
+  readonly shards?: PreparedShards | undefined
+}
+
+type DatabaseSite = Pick<PreparedDatabase, 'name' | 'postgres'>
+
+/** The inputs from which a cluster is built. */
+export interface ClusterOptions extends InstrumentOptions {
+  readonly system: System
+  readonly prepared: readonly PreparedDatabase[]
+  readonly runningStubs: RunningStubs
+  /** The services of the system that a stub replaces. They are not among `prepared`. */
+  readonly replaced?: readonly string[]
+  /** Receives each event that a service has committed. */
+  readonly onEmitted?: (
+    service: string,
+    event: { readonly event: string; readonly payload: unknown },
+  ) => void
+  readonly onHostStarted?: (host: ServiceHost, incarnation: Incarnation) => void
+  readonly hosts?: SimulateOptions['hosts']
+  readonly environment?: SimulateOptions['environment']
+  readonly overrides?: SimulateOptions['overrides']
+  readonly instances?: SimulateOptions['instances']
+  /** The connection limit of every database. @defaultValue Determined by the seed. */
+  readonly connectionsMax?: number
+  readonly cpu?: SimulateOptions['cpu']
+  readonly modules?: SimulateOptions['modules']
+  readonly replicas?: SimulateOptions['replicas']
+  readonly readReplicas: ReadReplicas
+  readonly access?: SimulateOptions['access']
+  readonly allow?: SimulateOptions['allow']
+  readonly keepTrace?: SimulateOptions['keepTrace']
+  readonly onTelemetry: SimulateOptions['onTelemetry']
+  /** Decides which version of a service each process runs. */
+  readonly rollout: RollingDeploy
+  /** The message broker, or `undefined` if events are pushed over HTTP. */
+  readonly broker: SimulatedBroker | undefined
+  readonly scheduler: Scheduler
+  readonly faults: Faults
+  readonly network: SimulatedNetwork
+  readonly surroundings: ProcessHost
+  /** Called after each commit on any server. */
+  readonly onCommit: () => void
+  /** Called when a server has accepted a stale fencing token. */
+  readonly onFencingViolation: (violation: MonitorViolation) => void
+  /** Called when a built-in check of a sharded service has failed. */
+  readonly onShardViolation: (kind: ViolationKind, check: string, detail: string) => void
+}
+
+/** All processes and servers of one run. */
+export interface Cluster {
+  readonly servers: ReadonlyMap<string, DatabaseServer>
+  readonly replicas: readonly Replica[]
+  readonly readReplicas: ReadReplicas
+  readonly sharded: readonly ShardedService[]
+  readonly services: readonly Process[]
+  readonly stubs: readonly Process[]
+  /** Every process created so far, including the client. */
+  readonly processes: readonly Process[]
+  /** Starts the client process, which runs `work` once. */
+  startClient(work: (incarnation: Incarnation) => Promise<void>): Process
+  /** Describes each service or stub that is currently unavailable, with the reason. */
+  describeUnavailable(): readonly string[]
+  readonly resolve: (target: string) => string | readonly string[]
+  readonly createTelemetryListener: (name: string) => TelemetryListener
+  /** Returns the handles needed to stop each running Holdfast service. */
+  readonly listRunning: () => readonly RunningService[]
+}
+
+/** Builds the cluster for a seed without starting any process. */
+export function buildCluster(options: ClusterOptions): Cluster {
+  const { seed, system, scheduler, faults, network, surroundings, readReplicas } = options
+  const ready = new WeakSet<Incarnation>()
+  const started = new WeakMap<Incarnation, Stoppable>()
+  const servers = new Map<string, DatabaseServer>()
+  const primaries = new Map<string, Primary>()
+  const replicas: Replica[] = []
+  const processes: Process[] = []
+  const sharded: ShardedService[] = []
+  const instances = drawInstanceCounts(seed, withStandbyInstances(system, options.instances))
+  const instanceOrigins = listInstanceOrigins(instances)
+  const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
+  const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
+  const addProcess = (
+    name: string,
+    program: ProcessMain,
+    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost' | 'isFramework'> = {},
+  ): Process => {
+    const clockError = chooseClockError(name, options)
+    const process = new Process(name, program, surroundings, { ...processOptions, clockError })
+    network.register(process)
+    processes.push(process)
+    return process
+  }
+  const createTelemetryListener = (name: string): TelemetryListener => traceTelemetry(name, options)
+  const shared = { replicas, readReplicas, discovery, createTelemetryListener, ready, started }
+  const services = options.prepared.flatMap((prepared) => {
+    const users: (readonly Process[])[] = []
+    const { server, shards } = createServers(options, prepared, { users, servers, addProcess })
+    if (shards !== undefined) sharded.push(shards)
+    if (shards === undefined) readReplicas.attach(server)
+    if (shards === undefined && canApplyPolicies(prepared, server, options))
+      server.applyForcedPolicies()
+    const { migrations, postgres } = prepared
+    primaries.set(prepared.name, { server, postgres })
+    for (const tenant of prepared.users) {
+      const program = createMain(tenant, options, { ...shared, migrations, server, shards })
+      const kind = 'service' in tenant ? 'service' : 'program'
+      const cpuCost = resolveCpuCost(options.cpu?.[tenant.name], kind)
+      const names = instanceNames(tenant.name, instances[tenant.name])
+      const settings = { service: tenant.name, cpuCost, isFramework: kind === 'service' }
+      users.push(names.map((name) => addProcess(name, program, settings)))
+    }
+    return users.flat()
+  })
+  replicas.push(...createReplicas(options.replicas ?? {}, { seed, scheduler, primaries }))
+  const stubs = [...system.external.map(({ name }) => name), ...(options.replaced ?? [])].map(
+    (name) => addProcess(name, options.runningStubs.createMain(name, ready)),
+  )
+  network.hosts.add(options.hosts ?? {})
+  return {
+    servers,
+    replicas,
+    readReplicas,
+    sharded,
+    services,
+    stubs,
+    processes,
+    startClient: (work) => {
+      const process = addProcess('client', work)
+      process.start()
+      return process
+    },
+    describeUnavailable: () =>
+      [...services, ...stubs].flatMap((each) => explainUnavailability(each, ready, options)),
+    resolve,
+    createTelemetryListener,
+    listRunning: () => services.flatMap(({ alive }) => findRunning(started, alive)),
+  }
+}
+
+/** Programs log in as their own users, and simulated replicas need the superuser. */
+function canApplyPolicies(
+  { name, users }: PreparedDatabase,
+  server: DatabaseServer,
+  { replicas = {} }: ClusterOptions,
+): boolean {
+  const hasReplica =
+    server.observer !== undefined || Object.values(replicas).some(({ of }) => of === name)
+  return !hasReplica && users.every((user) => 'service' in user)
+}
+
+/** Adds the server of a database to `servers`, and those of all shards if its service has any. */
+function createServers(
+  options: ClusterOptions,
+  prepared: PreparedDatabase,
+  cluster: Pick<ShardedServiceParts, 'addProcess'> & {
+    readonly users: readonly (readonly Process[])[]
+    readonly servers: Map<string, DatabaseServer>
+  },
+): { readonly server: DatabaseServer; readonly shards: ShardedService | undefined } {
+  const { users, servers, addProcess } = cluster
+  const { users: databaseUsers, postgres: first, shards: spare } = prepared
+  const createServer = (database: DatabaseSite, observer?: ShardObserver): DatabaseServer => {
+    const created = createDatabaseServer(options, database, { users, databaseUsers, observer })
+    servers.set(database.name, created)
+    return created
+  }
+  const service = databaseUsers.find((each) => 'service' in each)?.service
+  const sharding = service?.db.sharding
+  const parts = service && sharding && spare && { service, sharding, first, prepared: spare }
+  const shards = parts && new ShardedService(options, { ...parts, createServer, addProcess })
+  return { server: servers.get(prepared.name) ?? createServer(prepared), shards }
+}
+
+function traceTelemetry(
+  name: string,
+  { scheduler, onTelemetry }: ClusterOptions,
+): TelemetryListener {
+  return (event) => {
+    scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
+    onTelemetry?.(event)
+  }
+}
+
+/** Returns the reason why a process is unavailable, or nothing if it is serving. */
+function explainUnavailability(
+  { name, service, alive, lastExitReason, pausedUntilUs }: Process,
+  ready: WeakSet<Incarnation>,
+  { scheduler, network }: Pick<ClusterOptions, 'scheduler' | 'network'>,
+): readonly string[] {
+  if (alive === undefined || !ready.has(alive)) return [`${name} is down: ${lastExitReason}`]
+  const listenerProblem = network.explainMissingListener(service)
+  if (listenerProblem !== undefined) return [listenerProblem]
+  return pausedUntilUs > scheduler.nowUs ? [`${name} is paused`] : []
+}
+
+function findRunning(
+  started: WeakMap<Incarnation, Stoppable>,
+  incarnation: Incarnation | undefined,
+): readonly RunningService[] {
+  const stoppable = incarnation && started.get(incarnation)
+  if (incarnation === undefined || stoppable === undefined) return []
+  return [{ incarnation, ...stoppable }]
+}
+
+/**
+ * Creates a database server. Each commit may crash one of the services that use the database. If
+ * the chosen service has several instances, the instance that made the commit is preferred.
+ */
+function createDatabaseServer(
+  clusterOptions: ClusterOptions,
+  { name, postgres }: DatabaseSite,
+  {
+    users,
+    databaseUsers,
+    observer,
+  }: {
+    readonly users: readonly (readonly Process[])[]
+    readonly databaseUsers: readonly DatabaseUser[]
+    readonly observer: ShardObserver | undefined
+  },
+): DatabaseServer {
+  const { seed, scheduler, faults, connectionsMax } = clusterOptions
+  const hasProgram = databaseUsers.some((each) => 'program' in each)
+  const isSynchronous = databaseUsers.some(needsQuorum)
+  const onCommit = (ordinal: number, client: Incarnation): void => {
+    clusterOptions.onCommit()
+    observer?.onCommit(ordinal, client)
+    const serviceIndex = Math.floor(
+      randomFor(seed, `commit target ${name}`, ordinal) * users.length,
+    )
+    const instances = users[serviceIndex] ?? []
+    const process = instances.find((each) => each === client.process) ?? instances[0]
+    if (process !== undefined) maybeCrashAtCommit({ seed, faults }, process, ordinal, name)
+  }
+  return new DatabaseServer({
+    name,
+    seed,
+    scheduler,
+    faults,
+    postgres,
+    clockError: chooseClockError(`db:${name}`, clusterOptions),
+    onCommit,
+    fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
+    isSynchronous,
+    wrapRunner: observer?.wrapRunner,
+    connectionsMax: hasProgram || isSynchronous ? POSTGRES_CONNECTIONS_MAX : connectionsMax,
+  })
+}
+
+function needsQuorum(user: DatabaseUser): boolean {
+  return 'service' in user && user.service.db.durability === 'quorum'
+}
+
+/** PostgreSQL's default `max_connections`. An unmodified program's pool applies its own limit. */
+const POSTGRES_CONNECTIONS_MAX = 100
+
+/** The maximum clock error: an offset of 2 seconds and a drift of 17 seconds per day. */
+const CLOCK_SKEW_MAX = { offsetMs: 2_000, driftPpm: 200 }
+
+/** Chooses the clock error of a process or database server. */
+function chooseClockError(
+  name: string,
+  { seed, faults }: Pick<ClusterOptions, 'seed' | 'faults'>,
+): ClockError {
+  if (!faults.maybeInjectPermanent('clock-skew', name)) return { offsetMs: 0, driftPpm: 0 }
+  const signedRandom = (stream: string): number => 2 * randomFor(seed, `skew ${stream} ${name}`) - 1
+  return {
+    offsetMs: signedRandom('offset') * CLOCK_SKEW_MAX.offsetMs,
+    driftPpm: signedRandom('drift') * CLOCK_SKEW_MAX.driftPpm,
+  }
+}
+
+/** Makes `jwt()` trust the tokens of the workload. */
+const ISSUER_VARIABLES = createTestIssuer().environment
+
+type ServiceObservers = InstrumentOptions & Pick<ClusterOptions, 'onEmitted' | 'onHostStarted'>
+
+/** The parts of the cluster that a service's process uses. */
+interface ServiceEnvironment {
+  readonly migrations: readonly Migration[]
+  readonly server: DatabaseServer
+  readonly shards: ShardedService | undefined
+  /** The replicas of all databases. The list is filled before the first process starts. */
+  readonly replicas: readonly Replica[]
+  readonly readReplicas: ReadReplicas
+  readonly discovery: SimulatedDiscovery
+  readonly createTelemetryListener: Cluster['createTelemetryListener']
+  readonly ready: WeakSet<Incarnation>
+  readonly started: WeakMap<Incarnation, Stoppable>
+}
+
+/** Creates the main function of a service's processes. */
+function createMain(
+  tenant: DatabaseUser,
+  clusterOptions: Pick<
+    ClusterOptions,
+    | 'rollout'
+    | 'keepTrace'
+    | 'system'
+    | 'broker'
+    | 'modules'
+    | 'access'
+    | 'environment'
+    | 'overrides'
+  > &
+    ServiceObservers,
+  environment: ServiceEnvironment,
+): ProcessMain {
+  const { rollout, system, broker, modules, access } = clusterOptions
+  if ('service' in tenant) {
+    const current = { service: tenant.service, system }
+    const versionOf = async (process: string): Promise<Version> => {
+      const version = rollout.versionOf(process, current)
+      const isIsolated = version === current && modules instanceof URL
+      return isIsolated ? loadIsolatedVersion(modules, current) : version
+    }
+    const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
+    return createServiceMain({
+      versionOf,
+      observers: clusterOptions,
+      broker,
+      access,
+      ...sources,
+      ...environment,
+    })
+  }
+  return createProgramMain({
+    service: tenant.program,
+    server: environment.server,
+    replicas: environment.replicas,
+    keepsTrace: clusterOptions.keepTrace === true,
+    ready: (incarnation) => environment.ready.add(incarnation),
+  })
+}
+
+/** Creates the main function of a Holdfast service, which runs the same host as production does. */
+function createServiceMain(
+  options: ServiceEnvironment &
+    Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
+      readonly versionOf: (process: string) => Promise<Version>
+      readonly observers: ServiceObservers
+    },
+): ProcessMain {
+  const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
+    options
+  return async (incarnation) => {
+    const { world, name, process } = incarnation
+    const { service, system } = await versionOf(process.name)
+    const { handlerUs } = process.cpuCost
+    const occupy = async (): Promise<void> => incarnation.occupy(handlerUs)
+    const topology = new ServiceDiscovery(world, discovery.createLookups(incarnation))
+    await topology.start()
+    const pool = createConnectionPool(server, incarnation)
+    const costed = handlerUs === 0 ? service : withCpuCost(service, occupy)
+    const { watch, ...parts } = options.readReplicas.equip(costed, pool, incarnation)
+    const host = createServiceHost({
+      ...parts,
+      service: withStatementStacks(parts.service),
+      system: withWorkloadClient(system),
+      shards: service.db.sharding && options.shards?.connect(incarnation, parts.connections),
+      migrations,
+      resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
+      onUnreachable: (target) => topology.reportUnreachable(target),
+      ...createInstruments(
+        options.observers,
+        incarnation,
+        service.name,
+        createTelemetryListener(name),
+      ),
+      onEmitted: (event) => options.observers.onEmitted?.(service.name, event),
+      access: options.access,
+      broker: options.broker?.connect(incarnation),
+      environment: {
+        ...ISSUER_VARIABLES,
+        ...stubVariables(system),
+        ...simulatedWebhookSecrets(service),
+        ...options.environment,
+      },
+      // The previous version of a rolling deploy may not have every dependency yet.
+      overrides: options.overrides?.filter((each) =>
+        service.dependencies.some((listed) => listed.name === each['~override'].name),
+      ),
+    })
+    const handle = withBrowserSupport(system, service, watch(host.handle))
+    const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
+    await host.start()
+    options.observers.onHostStarted?.(host, incarnation)
+    ready.add(incarnation)
+    const stop = async (): Promise<void> => {
+      topology.stop()
+      await host.drain()
+      await listener.close()
+    }
+    started.set(incarnation, { stop, stats: () => host.stats() })
+    await never()
+  }
+}
+
+/**
+ * Returns the origins of each service that has several instances. Each instance has its own
+ * hostname.
+ */
+function listInstanceOrigins(
+  instances: Readonly<Record<string, number>>,
+): ReadonlyMap<string, readonly string[]> {
+  return new Map(
+    Object.entries(instances)
+      .filter(([, count]) => count > 1)
+      .map(([name, count]) => [
+        name,
+        instanceNames(name, count).map((instance) => `http://${instance}`),
+      ]),
+  )
+}
+
+/**
+ * Formats a telemetry event for the trace. It makes a single pass because it is on the hot path.
+ */
+function formatTelemetryEvent(event: TelemetryEvent): string {
+  let text = ''
+  for (const name of Object.keys(event)) {
+    if (name === 'service') continue
+    const value: unknown = event[name as keyof TelemetryEvent] // The name comes from `Object.keys`.
+    if (text !== '') text += ' '
+    text += `${name}=${name === 'error' ? describeError(value) : formatValue(value)}`
+  }
+  return text
+}
+
+function formatValue(value: unknown): string {
+  if (typeof value === 'string') return value
+  // These common values do not need `JSON.stringify`.
+  if (value === undefined || typeof value === 'boolean') return String(value)
+  return JSON.stringify(value) ?? 'undefined'
+}

@@ -1,0 +1,134 @@
+/**
+ * Simulates a rolling deploy: services start at the previous version and are upgraded at different
+ * times.
+ *
+ * During every deploy the two versions communicate with each other, which a test of either version
+ * alone never covers. Each seed therefore decides which processes start at the previous version and
+ * when each is replaced. Rows that the previous version wrote to outboxes and tables remain after
+ * the deploy.
+ *
+ * Invariants:
+ *   R1. The seed decides which version a process runs, and a process is never downgraded.
+ *   R2. A message that one version sends and the other's contract rejects is a violation, even if
+ *       the sender retries until the deploy is over.
+ *   R3. After `finish`, every service is running or starting the new version. Only that version has
+ *       to become idle.
+ *
+ * The tables have the new version's schema from the start, because migrations run before the new
+ * code does.
+ */
+import type { Service, System, TelemetryEvent } from 'holdfast/internal'
+import { randomFor } from '../kernel/prng.ts'
+import { FAULT_KINDS, type FaultKind } from '../kernel/faults/fault.ts'
+import { WORKLOAD_NAME } from '../network/identity.ts'
+import type { SimulateOptions } from '../run/options.ts'
+import type { Process } from '../kernel/process.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
+
+/** The probability that a process runs the new version from the start. */
+const NEW_VERSION_RATIO = 0.25
+
+/** The latest time at which a process is upgraded, in ms after the start of the fault phase. */
+const DEPLOY_MS_MAX = 8_000
+
+/** Error codes that mean that a message does not match the receiver's contract. */
+const CONTRACT_MISMATCH_CODES = [
+  'HF_INPUT_INVALID',
+  'HF_RESPONSE_INVALID',
+  'HF_EVENT_INVALID',
+  'HF_OPERATION_UNKNOWN',
+]
+
+/** A service as one version of the system declares it. */
+export interface Version {
+  readonly service: Service
+  readonly system: System
+}
+
+/** Tracks which processes run the previous version and upgrades them. */
+export class RollingDeploy {
+  readonly #seed: number
+  readonly #scheduler: Scheduler
+  readonly #previousSystem: System | undefined
+  /** The processes that have been upgraded. */
+  readonly #replaced = new Set<string>()
+
+  constructor(seed: number, scheduler: Scheduler, previousSystem: System | undefined) {
+    this.#seed = seed
+    this.#scheduler = scheduler
+    this.#previousSystem = previousSystem
+  }
+
+  /** Returns the version that the process runs if it starts now. `current` is its new version. */
+  versionOf(process: string, current: Version): Version {
+    return this.#findPreviousVersion(process, current.service.name) ?? current
+  }
+
+  /** Schedules the upgrade of every process that runs the previous version. */
+  begin(services: readonly Process[]): void {
+    for (const process of services) {
+      if (this.#findPreviousVersion(process.name, process.service) === undefined) continue
+      this.#scheduler.note(process.name, 'version', 'previous')
+      const afterUs = randomFor(this.#seed, `deploy ${process.name}`) * DEPLOY_MS_MAX * 1_000
+      const run = (): void => this.#replace(process)
+      this.#scheduler.at({ afterUs, label: `deploy ${process.name}`, run })
+    }
+  }
+
+  /** Immediately upgrades every process that still runs the previous version. */
+  finish(services: readonly Process[]): void {
+    for (const process of services) this.#replace(process)
+  }
+
+  #replace(process: Process): void {
+    if (this.#findPreviousVersion(process.name, process.service) === undefined) return
+    this.#replaced.add(process.name)
+    this.#scheduler.note(process.name, 'deploy', 'upgrading to the new version')
+    process.crash('replaced by the new version')
+    process.start()
+  }
+
+  /** Returns the previous version if the process runs it, and otherwise `undefined`. */
+  #findPreviousVersion(process: string, name: string): Version | undefined {
+    const system = this.#previousSystem
+    const service = system?.services.find((each) => each.name === name)
+    if (system === undefined || service === undefined || this.#replaced.has(process))
+      return undefined
+    return randomFor(this.#seed, `new ${process}`) < NEW_VERSION_RATIO
+      ? undefined
+      : { service, system }
+  }
+}
+
+/**
+ * Describes the contract mismatch that a telemetry event reports, if any. Calls from the workload
+ * are ignored.
+ */
+export function describeContractMismatch(event: TelemetryEvent): string | undefined {
+  // A denied event is delivered after the deploy, but a denied call fails.
+  if (event.type === 'access.denied') {
+    if (!event.enforced || event.kind === 'event' || event.caller === WORKLOAD_NAME)
+      return undefined
+    return `${event.caller}>${event.operation}: HF_CALLER_DENIED: the two services run different versions, and that of ${event.service} does not allow this call. Add an operation to \`only\` one release before the first call, and remove it one release after the last`
+  }
+  if (event.type !== 'call.completed' && event.type !== 'event.delivery_failed') return undefined
+  const errorText = event.type === 'call.completed' ? (event.code ?? '') : event.error
+  const isBetweenServices = !event.edge.startsWith('client>')
+  const isMismatch =
+    isBetweenServices && CONTRACT_MISMATCH_CODES.some((code) => errorText.includes(code))
+  return isMismatch ? `${event.edge}: ${errorText}` : undefined
+}
+
+/**
+ * Returns the fault kinds to inject. With a previous version, it omits those that look like a
+ * contract mismatch.
+ */
+export function allowedFaultKinds({
+  faults = FAULT_KINDS,
+  previousVersion,
+}: Pick<SimulateOptions, 'faults' | 'previousVersion'>): readonly FaultKind[] {
+  const misleading: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
+  return previousVersion === undefined
+    ? faults
+    : faults.filter((kind) => !misleading.includes(kind))
+}

@@ -1,0 +1,87 @@
+/**
+ * Observes the pools of `pg`, to report connections that are leaked or released with an open
+ * transaction. A checkout sends nothing to the server, so the wire protocol cannot show either.
+ * It also records the line that sends each statement.
+ *
+ * A pool is recognized when it is constructed, which works for every copy of the package however it
+ * was loaded. Its behavior does not change.
+ */
+import { EventEmitter } from 'node:events'
+import { currentExecutionContext, type ExecutionContext } from '../../kernel/current-process.ts'
+import type { WireSession } from '../wire-session.ts'
+import { findSessions } from '../postgres-wire/serve.ts'
+import { recordProgramStatement } from '../program-statements.ts'
+import type { Patch } from '../../node/patch/patch.ts'
+
+interface Pool extends EventEmitter {
+  query(...args: readonly unknown[]): unknown
+}
+
+interface Client extends EventEmitter {
+  query(...args: readonly unknown[]): unknown
+  readonly processID: number
+  /** False while a query is in flight. */
+  readonly readyForQuery: boolean
+}
+
+const BEGIN_STATEMENT = /^\s*(?:begin|start\s+transaction)\b[^;]*;?\s*$/i
+const OPEN_TRANSACTION_MESSAGE = 'a connection was released with an open transaction'
+
+/** Returns the patch of `EventEmitter.init`, which the constructor of every emitter calls. */
+export function pgPoolPatches(): readonly Patch[] {
+  // The Node.js typings omit this function.
+  const init = Reflect.get(EventEmitter, 'init') as (...args: readonly unknown[]) => void
+  function value(this: EventEmitter, ...args: readonly unknown[]): void {
+    Reflect.apply(init, this, args)
+    if (!isPool(this)) return
+    const actor = currentExecutionContext()
+    const sessions = actor && findSessions(actor)
+    if (actor !== undefined && sessions !== undefined) observePool(this, actor, sessions)
+  }
+  return [{ target: EventEmitter, key: 'init', value }]
+}
+
+function isPool(emitter: EventEmitter): emitter is Pool {
+  return '_pulseQueue' in emitter && 'query' in emitter
+}
+
+function observePool(
+  pool: Pool,
+  actor: ExecutionContext,
+  sessions: ReadonlyMap<number, WireSession>,
+): void {
+  pool.on('acquire', ({ processID }: Client) => sessions.get(processID)?.onCheckout())
+  pool.on('release', (reason: unknown, client: Client) => {
+    const session = sessions.get(client.processID)
+    session?.onCheckin()
+    // With a reason, the pool closes the connection, which rolls the transaction back.
+    if (session === undefined || reason || (client.readyForQuery && session.status === 'idle'))
+      return
+    const error = new Error(OPEN_TRANSACTION_MESSAGE)
+    const check = (): void => {
+      if (session.status !== 'idle' && !session.isCheckedOut) actor.onUncaughtError(error)
+    }
+    if (client.readyForQuery) check()
+    else client.once('drain', check)
+  })
+  pool.on('connect', (client: Client) =>
+    observeQueries(client, (query) => recordProgramStatement(actor, query)),
+  )
+  observeQueries(pool, (query) => {
+    recordProgramStatement(actor, query)
+    // A transaction started with `pool.query` can never be ended. It is reported here, where the
+    // source line is known.
+    if (typeof query === 'string' && BEGIN_STATEMENT.test(query))
+      actor.onUncaughtError(new Error(OPEN_TRANSACTION_MESSAGE))
+  })
+}
+
+function observeQueries(target: Pool | Client, onQuery: (query: unknown) => void): void {
+  const query = new Proxy(Reflect.get(target, 'query'), {
+    apply: (real, self, args: readonly unknown[]): unknown => {
+      onQuery(args[0])
+      return Reflect.apply(real, self, args)
+    },
+  })
+  Object.defineProperty(target, 'query', { value: query, writable: true, configurable: true })
+}

@@ -1,0 +1,185 @@
+/**
+ * Summarizes a failing run in three lines: what failed, what is needed to reproduce it, and where
+ * to look.
+ *
+ * The summary is built from the trace of the shrunk run, so it describes what actually happened.
+ */
+import { formatSpan } from '../../kernel/format-span.ts'
+import { diagnose } from './root-cause.ts'
+import { NO_DETAIL } from '../../checks/invariants/invariants.ts'
+import { findLoggedError, findRace } from './trace-queries.ts'
+import { kindOf } from '../../kernel/faults/coverage.ts'
+import { describeSagaFault, diagnoseSaga } from '../../features/sagas/describe.ts'
+import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
+import type { ReportInput } from '../report/space-time-diagram.ts'
+import type { Violation } from '../../run/options.ts'
+import type { ShrinkResult } from '../shrink/shrink.ts'
+
+/** The maximum number of faults that are described individually. The rest are only counted. */
+const DESCRIBED_FAULTS_MAX = 3
+
+/** Returns the three lines of the failure summary. */
+export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string, string] {
+  const [violation] = shrunk.result.violations
+  return [describeViolation(violation), describeReproduction(shrunk), describeCause(shrunk)]
+}
+
+/** Returns the steps to draw for the failing run and, if there is one, the closest passing run. */
+export function selectDiagramSteps({
+  result,
+  passing,
+  faults,
+}: ShrinkResult): Pick<ReportInput, 'steps' | 'passing'> {
+  const [last] = faults.slice(-1)
+  const without = last === undefined ? 'the last client' : 'the last fault'
+  const steps = result.steps ?? []
+  if (passing === undefined) return { steps }
+  return { steps, passing: { steps: passing.steps ?? [], without } }
+}
+
+function describeViolation(violation: Violation | undefined): string {
+  if (violation === undefined) return 'Nothing failed.'
+  const { check, detail, atMs } = violation
+  const suffix = detail === NO_DETAIL ? '' : `: ${detail}`
+  return `“${check}” failed after ${formatDuration(atMs)} of simulated time${suffix}.`
+}
+
+/** Matches the source location at the end of an error that was thrown by the user's code. */
+const SOURCE_LOCATION = / \([^()\s]+:\d+\)$/
+
+/** An invariant reports its failure with `Error` or an assertion. Any other error is a bug at its line. */
+function isCodingError(detail: string): boolean {
+  return SOURCE_LOCATION.test(detail) && !/^(?:Assertion)?Error\b/.test(detail)
+}
+
+/**
+ * Returns true if the failure needs no fault and is not about data, such as an error thrown by a
+ * handler.
+ */
+function isPlainError({ faults, result }: ShrinkResult): boolean {
+  const [violation] = result.violations
+  const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant)$/.test(
+    violation?.kind ?? '',
+  )
+  return faults.length === 0 && !isDataInvariant
+}
+
+function describeReproduction(shrunk: ShrinkResult): string {
+  const { faults, faultsBefore, clients } = shrunk
+  const withClients = clients === undefined ? '' : ` and ${pluralize(clients.length, 'client')}`
+  if (isPlainError(shrunk)) return 'Reproduces with no injected faults.'
+  if (faults.length === 0) {
+    // Overlapping requests are normal. They are a race only if the run passes with one client
+    // fewer.
+    return shrunk.passing === undefined || findRace(shrunk.result.steps ?? []) === undefined
+      ? `Reproduces with no injected faults${withClients}.`
+      : `Reproduces with no injected faults${withClients}. Concurrent requests are enough, so this is a race condition.`
+  }
+  const described = faults.slice(0, DESCRIBED_FAULTS_MAX).map(describeFault).join('; ')
+  const more =
+    faults.length > DESCRIBED_FAULTS_MAX ? `; and ${faults.length - DESCRIBED_FAULTS_MAX} more` : ''
+  if (!shrunk.isMinimal)
+    return `Reproduces with ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
+  return `The failure needs ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}.`
+}
+
+function describeCause(shrunk: ShrinkResult): string {
+  const [violation] = shrunk.result.violations
+  const shardAdvice = violation && adviseOnShardCheck(violation.check)
+  if (shardAdvice !== undefined) return shardAdvice
+  if (violation?.edge !== undefined)
+    return `Look at ${violation.edge}: it violated a built-in invariant that every edge must satisfy under any fault.`
+  const logged = findLoggedError(shrunk.result.steps ?? [], violation?.detail ?? '')
+  if (logged !== undefined)
+    return `Look at ${logged.operation}: it logged ${logged.error.split(' <- ', 1)[0]}.`
+  if (isPlainError(shrunk) || isCodingError(violation?.detail ?? ''))
+    return 'Look at the error described above.'
+  return diagnoseSaga(shrunk.faults, shrunk.result.steps ?? []) ?? diagnose(shrunk)
+}
+
+/** Splits the name of an edge or a link into its two endpoints. */
+function splitEndpoints(target: string): readonly [string, string] {
+  const [one = '', other = ''] = target.split(/[>|]/)
+  return [one, other]
+}
+
+const requestFault =
+  (subject: string, outcome: string) =>
+  (target: string): string => {
+    const [from, to] = splitEndpoints(target)
+    return `${subject} from ${from} to ${to} ${outcome}`
+  }
+
+const responseFault =
+  (subject: string, outcome: string) =>
+  (target: string): string => {
+    const [from, to] = splitEndpoints(target)
+    return `${subject} from ${to} to ${from} ${outcome}`
+  }
+
+const linkFault =
+  (outcome: string) =>
+  (target: string): string =>
+    `the network link between ${splitEndpoints(target).join(' and ')} ${outcome}`
+
+const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> = {
+  'request-loss': requestFault('a request', 'was lost'),
+  'response-loss': responseFault('a response', 'was lost'),
+  duplicate: requestFault('a request', 'arrived twice'),
+  delay: requestFault('a request', 'was delayed'),
+  'connection-refused': requestFault('a connection', 'was refused'),
+  'connection-reset': requestFault('a connection', 'was reset'),
+  'response-corruption': responseFault('a response', 'was corrupted'),
+  'client-disconnect': (target) =>
+    `the client disconnected while waiting for ${splitEndpoints(target)[1]}`,
+  'slow-link': linkFault('was slow'),
+  'dns-misroute': (target) =>
+    `DNS gave ${splitEndpoints(target)[0]} the wrong address for ${splitEndpoints(target)[1]}`,
+  'discovery-flap': (target) =>
+    `service discovery gave ${splitEndpoints(target)[0]} an incorrect list of ${splitEndpoints(target)[1]} instances`,
+  crash: (target) =>
+    target.includes(' at commit')
+      ? target.replace(' at commit', ' crashed at a commit')
+      : `${target} crashed`,
+  'process-pause': (target) =>
+    target.includes(' as leader ')
+      ? target.replace(' as leader ', ' was paused as leader ')
+      : `${target.replace(/>.* sending$/, '')} was paused`,
+  partition: linkFault('was down'),
+  'one-way-partition': (target) =>
+    `traffic from ${splitEndpoints(target)[0]} to ${splitEndpoints(target)[1].replace(/ at .*/, '')} was blocked`,
+  flapping: linkFault('went down repeatedly'),
+  'clock-skew': (target) => `the clock of ${target} was skewed`,
+  'clock-jump': (target) => `the clock of ${target} jumped`,
+  'db-connection-lost': (target) => {
+    const [when = '', database = ''] = target.split(' ')
+    return `the connection to the ${database} database was lost ${when} a statement`
+  },
+  'sql-error': (target) => `a statement failed in the ${target} database`,
+  'slow-statement': (target) => `a statement was slow in the ${target} database`,
+  'broker-loss': (target) => `the broker lost an acknowledged event on ${target}`,
+  'broker-duplicate': (target) => `the broker duplicated an event on ${target}`,
+  'broker-reorder': (target) => `the broker reordered two events on ${target}`,
+  'replica-lag': (target) => `the replica ${target} lagged`,
+  'replica-pause': (target) => `the replica ${target} paused its replay`,
+  'replica-disconnect': (target) => `the replica ${target} lost its connection to the primary`,
+  'replica-crash': (target) => `the replica ${target} crashed`,
+  'shard-move': (target) => `buckets of ${target} moved to another shard`,
+  'shard-revert': (target) => `a move of ${target} was reverted`,
+  failover: (target) => `the ${target} database failed over to a lagging standby`,
+}
+
+/** Describes a fault, for example as `a response from payments to orders was lost`. */
+function describeFault(fault: string): string {
+  const [, target = ''] = /:(.+?)(?:#\d+)?$/.exec(fault) ?? []
+  return FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ?? describeSagaFault(fault) ?? fault
+}
+
+function pluralize(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+function formatDuration(ms: number): string {
+  if (ms >= 3_600_000) return formatSpan(ms * 1_000)
+  return ms < 1_000 ? `${ms.toFixed(0)} ms` : `${(ms / 1_000).toFixed(1)} s`
+}

@@ -1,0 +1,91 @@
+/**
+ * Patches `Date`, `performance.now` and the `process` clocks to read the calling process's
+ * simulated clock.
+ */
+import { currentExecutionContext } from '../../kernel/current-process.ts'
+import type { Patch } from './patch.ts'
+
+const RealDate = globalThis.Date
+const realNow = RealDate.now
+const realPerformanceNow = performance.now.bind(performance)
+const realUptime = process.uptime.bind(process)
+const realHrtime = process.hrtime
+
+/**
+ * The number of clock reads at one simulated instant after which the code is assumed to be
+ * busy-waiting.
+ */
+const READINGS_MAX = 2_000_000
+
+/** Returns the patches for every clock. */
+export function timePatches(): readonly Patch[] {
+  return [
+    { target: globalThis, key: 'Date', value: simulatedDate() },
+    // This covers code that holds a reference to the real `Date`.
+    { target: RealDate, key: 'now', value: now },
+    { target: performance, key: 'now', value: monotonic },
+    { target: process, key: 'hrtime', value: Object.assign(hrtime, { bigint: hrtimeBigint }) },
+    { target: process, key: 'uptime', value: uptime },
+  ]
+}
+
+let readAtMs = -1
+let readings = 0
+
+/**
+ * Simulated time does not pass while code runs, so a busy-wait would never end. This turns it into
+ * an error.
+ */
+function detectBusyWait(monotonicMs: number): number {
+  readings = monotonicMs === readAtMs ? readings + 1 : 0
+  readAtMs = monotonicMs
+  if (readings <= READINGS_MAX) return monotonicMs
+  readings = 0
+  throw new Error(
+    `The clock was read ${READINGS_MAX} times without time passing. Use a timer instead of busy-waiting.`,
+  )
+}
+
+function now(): number {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return realNow()
+  detectBusyWait(actor.world.clock.monotonicMs())
+  return Math.floor(actor.world.clock.wallMs())
+}
+
+function monotonic(): number {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return realPerformanceNow()
+  return detectBusyWait(actor.world.clock.monotonicMs())
+}
+
+/** Uses a proxy because `Date` is both a function, which returns a string, and a constructor. */
+function simulatedDate(): DateConstructor {
+  return new Proxy(RealDate, {
+    apply: () => new RealDate(now()).toString(),
+    construct: (target, args, newTarget): object => {
+      const date: unknown = Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget)
+      // `Reflect.construct` returns an object, although its type does not say so.
+      return date as object
+    },
+  })
+}
+
+function hrtime(previous?: [number, number]): [number, number] {
+  if (currentExecutionContext() === undefined) return realHrtime(previous)
+  const [seconds, nanos] = previous ?? [0, 0]
+  const elapsedNs = nowNs() - BigInt(seconds) * 1_000_000_000n - BigInt(nanos)
+  return [Number(elapsedNs / 1_000_000_000n), Number(elapsedNs % 1_000_000_000n)]
+}
+
+function hrtimeBigint(): bigint {
+  return currentExecutionContext() === undefined ? realHrtime.bigint() : nowNs()
+}
+
+function nowNs(): bigint {
+  return BigInt(Math.floor(monotonic() * 1_000)) * 1_000n
+}
+
+function uptime(): number {
+  return currentExecutionContext() === undefined ? realUptime() : monotonic() / 1_000
+}

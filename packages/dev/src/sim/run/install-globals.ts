@@ -1,0 +1,70 @@
+/**
+ * Installs the patched globals, which behave according to the simulated process that calls them.
+ *
+ * Outside a simulated process (in the test runner or the user's test), each global behaves like the
+ * real one, even while a simulation is running. The patches are installed only for the duration of
+ * a simulation.
+ *
+ * Invariants:
+ *   G1. The function that `installGlobals` returns undoes every patch.
+ *   G2. No patched function gives a simulated process a real clock, timer or random number.
+ *
+ * Limitation: code that stored `Date` or `Date.now` in a variable before the simulation started
+ * still has the real one. Running a seed twice reveals this, because the trace hashes differ.
+ */
+import { syncBuiltinESMExports } from 'node:module'
+// The first import of this module opens the standard streams, which a simulated process must not do.
+// oxlint-disable-next-line import/no-unassigned-import -- as above.
+import 'node:process'
+import { socketPatches } from '../node/sockets/patches.ts'
+import { deterministicIoPatches } from '../node/patch/deterministic-io.ts'
+import { measurementPatches } from '../node/patch/measurements.ts'
+import { zlibPatches } from '../node/patch/zlib.ts'
+import { removeProgramGlobals } from '../node/loader/global-object.ts'
+import { pgPoolPatches } from '../database/postgres-wire/pg-pool.ts'
+import { processPatches } from '../node/patch/process.ts'
+import { randomPatches } from '../node/patch/random.ts'
+import { forbiddenApiPatches } from '../node/patch/forbidden-apis.ts'
+import { timePatches } from '../node/patch/time.ts'
+import { timerPatches } from '../node/patch/timers.ts'
+import { installUnhandledErrorListeners } from '../node/patch/unhandled.ts'
+import type { Patch } from '../node/patch/patch.ts'
+
+/** Patches the globals and returns a function that restores them. */
+export function installGlobals(): () => void {
+  const patches = [
+    ...timePatches(),
+    ...timerPatches(),
+    ...randomPatches(),
+    ...deterministicIoPatches(),
+    ...zlibPatches(),
+    ...measurementPatches(),
+    ...forbiddenApiPatches(),
+    ...socketPatches(),
+    ...pgPoolPatches(),
+    ...processPatches(),
+  ]
+  const restores = [
+    ...patches.map(applyPatch),
+    installUnhandledErrorListeners(),
+    removeProgramGlobals,
+  ]
+  syncBuiltinESMExports()
+  return () => {
+    for (const restore of restores.toReversed()) restore()
+    syncBuiltinESMExports()
+  }
+}
+
+function applyPatch({ target, key, ...replacement }: Patch): () => void {
+  const original = Object.getOwnPropertyDescriptor(target, key)
+  Object.defineProperty(target, key, {
+    configurable: true,
+    enumerable: original?.enumerable ?? false,
+    ...('value' in replacement ? { ...replacement, writable: true } : replacement),
+  })
+  return () => {
+    if (original === undefined) Reflect.deleteProperty(target, key)
+    else Object.defineProperty(target, key, original)
+  }
+}

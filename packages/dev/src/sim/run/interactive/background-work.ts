@@ -1,0 +1,164 @@
+/**
+ * Waits for the background work of an interactive run, and moves its clocks forward.
+ *
+ * Unlike a scenario's run (`idle-time.ts`), this one has no faults, so every lease holder is alive and
+ * time can be skipped as soon as nothing is due.
+ *
+ * Invariants:
+ *   B1. A skip never passes a delayed event, a retry, a saga's timer or an application's timeout.
+ *   B2. In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
+ */
+import type { System, TelemetryEvent } from 'holdfast/internal'
+import type { Cluster } from '../../cluster/cluster.ts'
+import { findUnfinishedWork } from '../../checks/invariants/liveness.ts'
+import type { SimulatedNetwork } from '../../network/network.ts'
+import type { Process } from '../../kernel/process.ts'
+import { type DurableTimer, DurableTimers } from '../recovery/durable-timers.ts'
+import { carryAllHeartbeats } from '../recovery/heartbeats.ts'
+import { findElectionUs } from '../recovery/idle-time.ts'
+import type { Scheduler } from '../../kernel/scheduler.ts'
+
+/** The parts of the run that are observed. */
+export interface BackgroundContext {
+  readonly system: System
+  readonly scheduler: Scheduler
+  readonly cluster: Cluster
+  readonly network: SimulatedNetwork
+  readonly sleep: (us: number) => Promise<void>
+  /** True if a handler has failed, which ends every wait. */
+  readonly hasFailed: () => boolean
+}
+
+const SECOND_US = 1_000_000
+
+/** The interval between checks. It is not a divisor of any worker's polling interval. */
+const POLL_US = 23_000
+
+/** How long `settle` waits. */
+const SETTLE_US_MAX = 60 * SECOND_US
+
+/** Work that has been unfinished for this long is taken to be waiting for a retry. */
+const BUSY_US_MAX = 12 * SECOND_US
+
+/** A skip ends this long before the next timer, so that overdue polls finish first. */
+const LEAD_US = 2 * SECOND_US
+
+/** An `advance` of at most this length skips nothing. */
+const UNSKIPPED_US_MAX = 60 * SECOND_US
+
+const SLOTS_MAX = 100
+
+const EVERY_EVENT = 'true'
+
+const RETRIES = `select (extract(epoch from due_at) * 1000)::float8 as ms
+  from hf.outbox where isfinite(due_at) and last_error is not null group by 1`
+
+/** The events, sagas, projections and schedules of one run. */
+export class BackgroundWork {
+  readonly #context: BackgroundContext
+  readonly #timers: DurableTimers
+  /** The last error of each saga that will retry a step, by the name of its timer. */
+  readonly #retryingSagas = new Map<string, string | undefined>()
+
+  constructor(context: BackgroundContext) {
+    this.#context = context
+    this.#timers = new DurableTimers(context.cluster.servers, EVERY_EVENT, context.system)
+  }
+
+  onTelemetry(event: TelemetryEvent): void {
+    if (event.type !== 'saga') return
+    const name = `saga ${event.saga} ${event.id}`
+    if (event.change === 'step-failed') this.#retryingSagas.set(name, event.detail)
+    else this.#retryingSagas.delete(name)
+  }
+
+  /** Waits until nothing is running, due or about to be retried. @throws after `SETTLE_US_MAX` */
+  async settle(): Promise<void> {
+    const busy = await this.#waitUntilIdle(SETTLE_US_MAX, { awaitsRetries: true })
+    if (busy.length === 0) return
+    throw new Error(
+      `the system did not settle within ${SETTLE_US_MAX / SECOND_US} s: ${busy.join('; ')}. If the test expects this, use \`advance\` instead`,
+    )
+  }
+
+  /** Moves time forward, and then waits for the work that has become due. */
+  async advance(us: number): Promise<void> {
+    const { scheduler, cluster, sleep, hasFailed } = this.#context
+    const targetUs = scheduler.nowUs + us
+    const slots = new Map<string, Set<number>>()
+    while (scheduler.nowUs < targetUs && !hasFailed()) {
+      await this.#waitUntilIdle(Math.min(BUSY_US_MAX, targetUs - scheduler.nowUs))
+      const canSkip = us > UNSKIPPED_US_MAX && this.#isQuiet
+      const toUs = canSkip ? this.#findSkipEnd(targetUs, slots) : 0
+      if (toUs > scheduler.nowUs) {
+        carryAllHeartbeats(cluster.servers.values(), toUs - scheduler.nowUs)
+        scheduler.skipTo(toUs)
+      }
+      await sleep(Math.min(LEAD_US + POLL_US, targetUs - scheduler.nowUs))
+    }
+    await this.#waitUntilIdle(BUSY_US_MAX)
+  }
+
+  /** Returns the work that is unfinished when the wait ends. */
+  async #waitUntilIdle(
+    withinUs: number,
+    { awaitsRetries = false } = {},
+  ): Promise<readonly string[]> {
+    const { scheduler, sleep, hasFailed } = this.#context
+    const untilUs = scheduler.nowUs + withinUs
+    let busy: readonly string[] = ['a transaction is open']
+    while (!hasFailed()) {
+      busy = this.#describeBusy(awaitsRetries) ?? busy
+      if (busy.length === 0 || scheduler.nowUs >= untilUs) return busy
+      await sleep(POLL_US)
+    }
+    return []
+  }
+
+  /** Returns `undefined` while a transaction is open, because the tables cannot be read then. */
+  #describeBusy(awaitsRetries: boolean): readonly string[] | undefined {
+    const { cluster, network, scheduler } = this.#context
+    // A service learns of its commit, and reports its effects, only when the response arrives.
+    const hasConnection = ({ alive }: Process): boolean =>
+      alive !== undefined &&
+      [...cluster.servers.values()].some((each) => each.countConnections(alive) > 0)
+    if (cluster.services.some(hasConnection)) return undefined
+    const work = findUnfinishedWork(cluster, network.describeInFlight(), EVERY_EVENT)
+    if (work === undefined) return undefined
+    const timers = this.#timers.list().flatMap(({ name, atUs }) => {
+      if (awaitsRetries && this.#retryingSagas.has(name) && atUs < Infinity)
+        return `${name} is retrying a step (${this.#retryingSagas.get(name)})`
+      return atUs <= scheduler.nowUs ? `${name} is unfinished` : []
+    })
+    return [...work.pending, ...timers]
+  }
+
+  /** True if no request is in flight and no transaction is open. */
+  get #isQuiet(): boolean {
+    const { cluster, network } = this.#context
+    const isIdle = findUnfinishedWork(cluster, [], EVERY_EVENT) !== undefined
+    return isIdle && network.describeInFlight().length === 0
+  }
+
+  /** Returns the time up to which nothing happens. `slots` collects the slots of each schedule. */
+  #findSkipEnd(targetUs: number, slots: Map<string, Set<number>>): number {
+    const { scheduler, cluster } = this.#context
+    const isOnTime = ({ database, name, isRecurring, slotMs }: DurableTimer): boolean => {
+      if (!isRecurring) return true
+      const seen = slots.get(`${database} ${name}`) ?? new Set()
+      slots.set(`${database} ${name}`, seen.add(slotMs))
+      return seen.size <= SLOTS_MAX
+    }
+    const stored = this.#timers.list().filter(isOnTime)
+    const inMemory = scheduler.listEvents().filter(({ event }) => event.recurs === undefined)
+    const retries = [...cluster.servers.values()].flatMap((server) =>
+      server.peekCommitted(RETRIES).map(({ ms }) => ({ atUs: server.toSimulatedUs(Number(ms)) })),
+    )
+    // Leaders lose their terms in a skip, and must be back when `advance` returns.
+    const endUs = targetUs - findElectionUs(cluster.servers.values(), scheduler.nowUs)
+    const nextUs = [...stored, ...inMemory, ...retries]
+      .filter(({ atUs }) => atUs > scheduler.nowUs - BUSY_US_MAX)
+      .reduce((earliest, { atUs }) => Math.min(earliest, atUs), endUs)
+    return nextUs - LEAD_US
+  }
+}

@@ -1,0 +1,624 @@
+/**
+ * Runs one seed through its startup, fault and recovery phases.
+ *
+ * In the fault phase, the workload runs, faults are injected, and the `always` checks run after
+ * commits. In the recovery phase, faults stop, links heal and crashed processes are restarted. A
+ * live system then becomes quiescent within simulated minutes, and the final checks run. If it
+ * only waits for a distant timer, the idle time is skipped, a short fault window opens around the
+ * timer, and recovery starts again.
+ *
+ * Invariants:
+ *   U1. A run is determined by the seed, the system and the options. Equal runs have equal hashes.
+ *   U2. A run terminates, because each phase is bounded (`run/recovery/recovery.ts`).
+ *   U3. A run stops at its first violation, so the trace ends at the failure.
+ */
+import { durationMs, type System, type TelemetryEvent, type Network } from 'holdfast/internal'
+import { SimulatedBroker } from '../network/broker.ts'
+import type { CheckFailure } from '../checks/invariants/invariants.ts'
+import { collectFaultTargets } from './fault-targets.ts'
+import { DatabaseContext } from '../database/server-clock.ts'
+import { type Standby, createStandbys } from '../database/standby.ts'
+import { Faults } from '../kernel/faults/fault.ts'
+import { findConnectionLeak } from '../checks/monitors/connection-leaks.ts'
+import { Monitors } from '../checks/monitors/monitors.ts'
+import type { MonitorViolation } from '../kernel/monitor.ts'
+import { ShutdownCheck } from '../checks/monitors/shutdown-leaks.ts'
+import { PendingTasks, createWorkloadContext, describeWorkloadError } from '../cluster/workload.ts'
+import { InvariantScheduler } from '../checks/invariants/invariant-scheduler.ts'
+import { startNemesis } from '../cluster/nemesis.ts'
+import { SimulatedNetwork } from '../network/network.ts'
+import type { SeedResult, SimulateOptions, Violation, ViolationKind } from './options.ts'
+import {
+  buildCluster,
+  type Cluster,
+  type PreparedDatabase,
+  type ClusterOptions,
+} from '../cluster/cluster.ts'
+import { CLIENT, type Incarnation } from '../kernel/process.ts'
+import {
+  allowedFaultKinds,
+  describeContractMismatch,
+  RollingDeploy,
+} from '../cluster/rolling-deploy.ts'
+import {
+  BOOT_MS_MAX,
+  DEFAULT_DURATIONS,
+  chooseIdlePeriodMs,
+  STOP_MS_MAX,
+  chooseFaultExtensionMs,
+  FAULTS_AFTER_TIMER_MS,
+  FAULTS_WHILE_ASLEEP_MS,
+  hasFaultWindow,
+} from './phases.ts'
+import { DurableTimers } from './recovery/durable-timers.ts'
+import { isLongOneShot } from './recovery/idle-time.ts'
+import { QUIESCENCE_CHECK_MS, Recovery } from './recovery/recovery.ts'
+import { Scheduler } from '../kernel/scheduler.ts'
+import {
+  type UnfinishedWork,
+  buildAwaitedCondition,
+  findRemovedSubscriptions,
+  findUnfinishedWork,
+} from '../checks/invariants/liveness.ts'
+import { ReadReplicas } from '../features/replicas/read-replicas.ts'
+import type { SagaTests } from '../features/sagas/cases.ts'
+import { SagaTester } from '../features/sagas/saga-tester.ts'
+import { type TraceStep, Trace } from '../kernel/trace.ts'
+import { RunningStubs } from '../cluster/external-stub.ts'
+import { OperationLimiter } from '../cluster/operation-limiter.ts'
+import { HandlerFailures } from '../checks/verdict/handler-failures.ts'
+import { WorkloadRecorder } from '../checks/verdict/workload-recorder.ts'
+
+/**
+ * The minimum age of a stuck request, in milliseconds. A long poll can be in flight for 30 seconds.
+ */
+const STUCK_MS_MIN = 30_000
+
+/** How often the fault phase checks whether the workload is asleep, in microseconds. */
+const SLEEP_CHECK_US = 1_000_000
+
+/** A process that has exited this many times during startup is not going to start. */
+const STARTS_MAX = 10
+
+/** Shorter than the delay after which a process that has exited is restarted, in ms. */
+const DISCONNECT_MS = 400
+
+/** The simulation of one seed. */
+export class Run {
+  readonly #seed: number
+  readonly #system: System
+  readonly #options: SimulateOptions
+  readonly #trace: Trace
+  readonly #scheduler: Scheduler
+  readonly #faults: Faults
+  readonly #network: SimulatedNetwork
+  readonly #monitors: Monitors
+  readonly #broker: SimulatedBroker | undefined
+  readonly #rollout: RollingDeploy
+  readonly #stubs: RunningStubs
+  readonly #cluster: Cluster
+  readonly #invariants: InvariantScheduler
+  readonly #readReplicas: ReadReplicas
+  readonly #standbys: readonly Standby[]
+  readonly #violations: Violation[] = []
+  readonly #limiter: OperationLimiter
+  readonly #failures: HandlerFailures
+  readonly #sagas: SagaTester
+  readonly #recorder: WorkloadRecorder
+  readonly #pendingTasks = new PendingTasks()
+  readonly #endUs: number
+  readonly #recovery: Recovery
+  /** The SQL condition for the outbox rows that the run must deliver. */
+  readonly #isAwaited: string
+  /** The start of the fault phase. */
+  #faultsStartedAtUs = 0
+  #clients = 0
+  #hasWorkloadReturned = false
+
+  constructor(
+    seed: number,
+    system: System,
+    prepared: readonly PreparedDatabase[],
+    options: SimulateOptions & { readonly sagaTests?: SagaTests },
+  ) {
+    this.#seed = seed
+    this.#system = system
+    this.#options = options
+    this.#limiter = new OperationLimiter(options.operationsMax ?? Infinity)
+    this.#endUs = (options.untilMs ?? Infinity) * 1_000
+    this.#trace = new Trace({ keepSteps: options.keepTrace === true })
+    const scheduler = new Scheduler(seed, this.#trace)
+    const faults = new Faults({
+      seed,
+      allowed: allowedFaultKinds(options),
+      only: options.onlyFaults,
+      plan: options.plan,
+      onInject: (name) => scheduler.note('*', 'fault', name),
+    })
+    const { previousVersion, broker: brokerMode } = options
+    this.#monitors = new Monitors({
+      system,
+      previousVersion,
+      nowMs: () => scheduler.nowUs / 1_000,
+      onViolation: (violation) => this.#reportMonitorViolation(violation),
+    })
+    const network = this.#createNetwork(scheduler, faults)
+    this.#rollout = new RollingDeploy(seed, scheduler, previousVersion)
+    this.#scheduler = scheduler
+    this.#faults = faults
+    this.#network = network
+    this.#broker =
+      brokerMode &&
+      new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
+    const violate = (check: string, detail: string): void =>
+      this.#reportViolation('handler', check, detail)
+    this.#failures = new HandlerFailures({ system, options, faults, violate })
+    this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
+    this.#readReplicas = this.#createReadReplicas()
+    this.#stubs = new RunningStubs(system, options.stubs, () => this.#invariants.markChanged())
+    this.#cluster = buildCluster({
+      ...options,
+      runningStubs: this.#stubs,
+      seed,
+      system,
+      prepared,
+      onTelemetry: (event) => this.#onTelemetry(event),
+      rollout: this.#rollout,
+      readReplicas: this.#readReplicas,
+      broker: this.#broker,
+      scheduler,
+      faults,
+      network,
+      onCommit: () => this.#invariants.markChanged(),
+      onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
+      onShardViolation: (kind, check, detail) => {
+        if (this.#violations.length === 0) this.#reportViolation(kind, check, detail)
+      },
+      surroundings: this.#createProcessHost(),
+    })
+    const { servers } = this.#cluster
+    this.#invariants = this.#createInvariantScheduler()
+    const onPromote = (name: string): void => this.#onPromote(name)
+    this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
+    this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
+    this.#recovery = this.#createRecovery()
+    this.#sagas = this.#createSagaTester(options.sagaTests)
+  }
+
+  #createInvariantScheduler(): InvariantScheduler {
+    const { servers, sharded } = this.#cluster
+    return new InvariantScheduler(this.#options, {
+      servers: new Map([...servers, ...sharded.flatMap((each) => each.views)]),
+      stubs: this.#stubs,
+      observer: new DatabaseContext('observer', this.#seed, this.#scheduler),
+      scheduler: this.#scheduler,
+    })
+  }
+
+  #createNetwork(scheduler: Scheduler, faults: Faults): SimulatedNetwork {
+    return new SimulatedNetwork({
+      seed: this.#seed,
+      scheduler,
+      faults,
+      monitor: this.#monitors,
+      intercept: (routed) => this.#sagas.intercept(routed),
+    })
+  }
+
+  #createReadReplicas(): ReadReplicas {
+    return new ReadReplicas({
+      seed: this.#seed,
+      system: this.#system,
+      scheduler: this.#scheduler,
+      faults: this.#faults,
+      replicaCount: this.#options.replicaCount,
+      onViolation: (violation) => {
+        if (this.#violations.length === 0) this.#reportMonitorViolation(violation)
+      },
+    })
+  }
+
+  #createSagaTester(tests: SagaTests = { steps: new Map(), cases: new Map() }): SagaTester {
+    return new SagaTester({
+      seed: this.#seed,
+      system: this.#system,
+      previousVersion: this.#options.previousVersion,
+      tests,
+      scheduler: this.#scheduler,
+      faults: this.#faults,
+      findDatabases: (service) =>
+        [...this.#cluster.servers.values()].filter(({ name }) => name.split('/')[0] === service),
+      violate: (check, detail) => {
+        if (this.#violations.length === 0) this.#reportViolation('saga', check, detail)
+      },
+    })
+  }
+
+  #createRecovery(): Recovery {
+    const { servers } = this.#cluster
+    return new Recovery({
+      seed: this.#seed,
+      scheduler: this.#scheduler,
+      servers,
+      timers: new DurableTimers(servers, this.#isAwaited, this.#system),
+      options: this.#options,
+      findUnfinishedWork: () => this.#findUnfinishedWork(),
+      workloadState: () => this.#workloadState,
+      checkEventually: async () => this.#invariants.checkEventually(),
+    })
+  }
+
+  #createProcessHost(): ClusterOptions['surroundings'] {
+    return {
+      seed: this.#seed,
+      scheduler: this.#scheduler,
+      connectNetwork: (incarnation) => this.#connectNetwork(incarnation),
+      onCrash: (incarnation) => {
+        this.#network.onCrash(incarnation)
+        this.#broker?.onCrash(incarnation)
+        for (const server of this.#cluster.servers.values()) server.onCrash(incarnation)
+      },
+      // Omit the incarnation number, which changes during shrinking although the failure is the
+      // same.
+      onViolation: (kind, processName, detail) =>
+        this.#reportViolation(
+          kind,
+          `${processName.replace(/#\d+$/, '')} ${PROCESS_CHECK_NAMES[kind]}`,
+          detail,
+        ),
+    }
+  }
+
+  /** Runs the seed to completion. Call it only once. */
+  async finish(): Promise<SeedResult> {
+    if (await this.#boot()) {
+      await this.#runFaultPhase()
+      if (!this.#isPastTimeLimit) await this.#runRecoveryPhase()
+      if (!this.#isPastTimeLimit) await this.#checkShutdown()
+    }
+    this.#tearDown()
+    return {
+      violations: this.#violations,
+      simulatedMs: this.#scheduler.nowUs / 1_000,
+      events: this.#scheduler.eventCount,
+      hash: this.#trace.hash,
+      faultsFired: this.#faults.fired,
+      faultsSuppressed: [...this.#faults.suppressed],
+      ...collectFaultTargets(
+        this.#system,
+        this.#cluster,
+        this.#network,
+        this.#broker !== undefined,
+      ),
+      reached: this.#invariants.reachability.reached,
+      unreachedReasons: this.#invariants.reachability.unreachedReasons,
+      trace: this.#trace.lines,
+      steps: this.#trace.steps,
+      injectionPoints: this.#faults.injectionPoints,
+      operations: this.#limiter.count,
+      outcomes: this.#recorder.outcomes,
+      clients: this.#clients,
+      sagas: this.#sagas.coverage,
+    }
+  }
+
+  /** Runs only the processes, without faults or a workload. Call it instead of `finish`. */
+  async runProcesses(
+    withinMs: number,
+    isDone: () => boolean,
+  ): Promise<{ readonly violations: readonly Violation[]; readonly steps: readonly TraceStep[] }> {
+    for (const process of this.#cluster.services) process.start()
+    await this.#runUntil(withinMs, isDone)
+    this.#tearDown()
+    // The database notices that the connections have closed, and ends their sessions.
+    await this.#runUntil(DISCONNECT_MS, () => false)
+    return { violations: this.#violations, steps: this.#trace.steps ?? [] }
+  }
+
+  #connectNetwork(incarnation: Incarnation): Network {
+    const network = this.#network.connect(incarnation)
+    const isWorkload = incarnation.process.name === CLIENT
+    return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
+  }
+
+  #onPromote(database: string): void {
+    this.#monitors.onFailover(database.split('/')[0] ?? database)
+    for (const each of this.#cluster.sharded) each.onFailover(database)
+    this.#sagas.onFailover()
+    this.#invariants.markChanged()
+  }
+
+  /**
+   * True once every client has finished or been stopped, including those that the workload did not
+   * await.
+   */
+  get #isWorkloadFinished(): boolean {
+    return this.#limiter.isClosed || (this.#hasWorkloadReturned && this.#pendingTasks.isEmpty)
+  }
+
+  /** The workload is asleep if it waits for nothing but timers that were set for over a minute. */
+  get #workloadState(): 'running' | 'asleep' | 'finished' {
+    if (this.#isWorkloadFinished) return 'finished'
+    const client = this.#cluster.processes.find(({ name }) => name === CLIENT)?.alive
+    if (client === undefined || this.#network.describeResources(client).length > 0) return 'running'
+    const timers = this.#scheduler
+      .listEvents()
+      .filter(({ event }) => event.actor === client && event.recurs === undefined)
+    return timers.length > 0 && timers.every(isLongOneShot) ? 'asleep' : 'running'
+  }
+
+  #onTelemetry(event: TelemetryEvent): void {
+    this.#options.onTelemetry?.(event)
+    this.#monitors.onTelemetry(event)
+    const detail = this.#options.previousVersion && describeContractMismatch(event)
+    if (detail !== undefined) {
+      this.#reportViolation('always', 'the two versions are compatible', detail)
+    } else if (this.#violations.length === 0) this.#failures.observe(event)
+    this.#sagas.onTelemetry(event)
+  }
+
+  async #boot(): Promise<boolean> {
+    for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
+    const isReady = (): boolean =>
+      this.#cluster.describeUnavailable().length === 0 &&
+      this.#cluster.sharded.every(({ isIdle }) => isIdle)
+    const isFailing = (): boolean =>
+      this.#cluster.services.some((each) => !each.alive && each.incarnationCount >= STARTS_MAX)
+    await this.#runUntil(BOOT_MS_MAX, () => isReady() || isFailing())
+    const down = this.#cluster.describeUnavailable()
+    if (down.length > 0 && !this.#isPastTimeLimit) {
+      this.#reportViolation(
+        'start',
+        'every service starts when no faults are injected',
+        down.join('; '),
+      )
+    }
+    return this.#violations.length === 0
+  }
+
+  async #runFaultPhase(): Promise<void> {
+    const { services } = this.#cluster
+    this.#faultsStartedAtUs = this.#scheduler.nowUs
+    if (!this.#isPastTimeLimit) for (const each of this.#cluster.sharded) each.begin()
+    this.#faults.begin()
+    this.#rollout.begin(services)
+    this.#cluster.startClient(async (incarnation) => {
+      const { world } = incarnation
+      const { resolve } = this.#cluster
+      const onTelemetry = this.#cluster.createTelemetryListener('client')
+      try {
+        const workloadDone = this.#options.workload(
+          createWorkloadContext({
+            system: this.#system,
+            world,
+            state: this.#stubs.state,
+            typedNetwork: this.#network.connect(incarnation),
+            watchClient: (network) => this.#readReplicas.watchClient(network),
+            record: (operation, outcome) => this.#recorder.record(operation, outcome),
+            resolve,
+            onTelemetry,
+            only: this.#options.onlyClients,
+            limiter: this.#limiter,
+            pendingTasks: this.#pendingTasks,
+            onClientCount: (clients) => {
+              this.#clients = Math.max(this.#clients, clients)
+            },
+          }),
+        )
+        this.#invariants.begin()
+        await workloadDone
+      } catch (error) {
+        this.#reportViolation(
+          'workload-error',
+          'the workload does not throw',
+          describeWorkloadError(error),
+        )
+      }
+      this.#hasWorkloadReturned = true
+    })
+    this.#startNemesis()
+    const isExplicit = this.#options.faultDuration !== undefined
+    await this.#runWhileWorkloadIsActive(isExplicit ? Infinity : FAULTS_WHILE_ASLEEP_MS)
+    const hasPlan = this.#options.plan !== undefined
+    await this.#runUntil(chooseFaultExtensionMs(this.#seed, hasPlan), () => false)
+  }
+
+  #startNemesis(): void {
+    const { services, stubs, processes, servers, replicas, sharded } = this.#cluster
+    const all = [...services, ...stubs, ...processes.filter(({ name }) => name === CLIENT)]
+    startNemesis({
+      seed: this.#seed,
+      scheduler: this.#scheduler,
+      faults: this.#faults,
+      network: this.#network,
+      crashable: [...services, ...stubs, ...sharded.flatMap(({ movers }) => movers)],
+      processes: all,
+      clocks: [...all, ...[...servers.values()].map(({ wallClock }) => wallClock)],
+      standbys: this.#standbys,
+      replicas,
+    })
+    this.#readReplicas.startFaults()
+  }
+
+  /**
+   * Runs for at most `faultDuration`, until the workload finishes or has been asleep for
+   * `asleepMs`.
+   */
+  async #runWhileWorkloadIsActive(asleepMs: number): Promise<void> {
+    const { faultDuration = DEFAULT_DURATIONS.faultDuration, skipIdleTime } = this.#options
+    const scheduler = this.#scheduler
+    const untilUs = scheduler.nowUs + durationMs(faultDuration) * 1_000
+    let activeAtUs = scheduler.nowUs
+    do {
+      const stepUs = Math.min(scheduler.nowUs + SLEEP_CHECK_US, untilUs)
+      await this.#runUntilUs(stepUs, () => this.#isWorkloadFinished)
+      if (this.#isOver || this.#isWorkloadFinished) return
+      if (skipIdleTime === false || this.#workloadState !== 'asleep') activeAtUs = scheduler.nowUs
+    } while (scheduler.nowUs < untilUs && scheduler.nowUs - activeAtUs < asleepMs * 1_000)
+  }
+
+  /** Injects faults until just after `wakeupUs`, and into the requests that follow. */
+  async #runFaultWindow(nth: number, wakeupUs: number): Promise<void> {
+    this.#faults.resume(nth)
+    for (const server of this.#cluster.servers.values()) server.renumber()
+    this.#startNemesis()
+    await this.#runUntilUs(wakeupUs + FAULTS_AFTER_TIMER_MS * 1_000, () => false)
+    if (this.#workloadState === 'running') await this.#runWhileWorkloadIsActive(1)
+    this.#heal()
+  }
+
+  #heal(): void {
+    this.#faults.heal()
+    this.#network.links.heal()
+    this.#scheduler.note('*', 'heal', `${this.#faults.fired.length} faults injected`)
+    this.#recovery.onHeal()
+    this.#rollout.finish(this.#cluster.services)
+    for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
+  }
+
+  /** Runs until the system is quiescent, idle or out of time. */
+  async #recover(): Promise<void> {
+    const recovery = this.#recovery
+    const isDone = (): boolean => recovery.isDone
+    // Pending work is visible in Holdfast services, but unmodified programs need an idle period to
+    // finish theirs.
+    if (this.#options.programs !== undefined && this.#workloadState !== 'asleep')
+      await this.#runUntil(chooseIdlePeriodMs(this.#seed), isDone)
+    recovery.begin()
+    while (!this.#isOver && !isDone() && this.#scheduler.nowUs < recovery.deadlineUs)
+      await this.#runUntilUs(recovery.deadlineUs, isDone)
+  }
+
+  async #runRecoveryPhase(): Promise<void> {
+    this.#heal()
+    for (let nth = 1; ; nth += 1) {
+      await this.#recover()
+      const wakeupUs = this.#isOver ? undefined : this.#recovery.skipIfIdle(this.#endUs)
+      if (wakeupUs === undefined || this.#isOver) break
+      if (hasFaultWindow(this.#seed, nth, this.#options.plan !== undefined))
+        await this.#runFaultWindow(nth, wakeupUs)
+    }
+    // A polling process may have a transaction open right now, so give it time to finish.
+    await this.#runUntil(
+      QUIESCENCE_CHECK_MS.interval,
+      () => this.#findUnfinishedWork() !== undefined,
+    )
+    if (this.#isOver) return
+    this.#checkLiveness()
+    this.#sagas.finish()
+    for (const each of this.#cluster.sharded) each.finish()
+    if (this.#violations.length > 0) return
+    const failure = await this.#invariants.runFinal()
+    if (failure !== undefined) this.#reportCheckFailure(failure.kind, failure)
+  }
+
+  /** Stops every service, as a deploy does, and checks for leaked resources. */
+  async #checkShutdown(): Promise<void> {
+    if (this.#violations.length > 0) return
+    const { servers, services } = this.#cluster
+    const wait = async (ms: number): Promise<void> => this.#runUntil(ms, () => false)
+    const leak = await findConnectionLeak(services, servers, {
+      sinceUs: this.#faultsStartedAtUs,
+      wait,
+    })
+    if (leak !== undefined && !this.#isPastTimeLimit) return this.#reportMonitorViolation(leak)
+    const resources = { scheduler: this.#scheduler, network: this.#network, servers }
+    const shutdown = new ShutdownCheck(this.#cluster.listRunning(), resources)
+    await this.#runUntil(STOP_MS_MAX, () => shutdown.isDone)
+    const { violation } = shutdown
+    if (violation !== undefined && !this.#isPastTimeLimit && this.#violations.length === 0)
+      this.#reportMonitorViolation(violation)
+  }
+
+  /** Returns the unfinished work. Requests count only if they started before `beforeUs`. */
+  #findUnfinishedWork(beforeUs?: number): UnfinishedWork | undefined {
+    const inFlight = [
+      ...this.#standbys
+        .filter((each) => each.isFailingOver)
+        .map(({ name }) => `${name} is failing over`),
+      ...(this.#broker?.pendingWork ?? []),
+      ...this.#cluster.sharded.flatMap(({ pendingWork }) => pendingWork),
+      ...this.#network.describeInFlight(beforeUs),
+    ]
+    return findUnfinishedWork(this.#cluster, inFlight, this.#isAwaited)
+  }
+
+  #checkLiveness(): void {
+    const work = this.#findUnfinishedWork(this.#scheduler.nowUs - STUCK_MS_MIN * 1_000)
+    const workload = this.#isWorkloadFinished ? [] : ['the workload is still running']
+    const problems =
+      work === undefined
+        ? ['an open transaction']
+        : [...work.dead, ...workload, ...work.pending, ...this.#recovery.describeTimers()]
+    if (problems.length === 0) return
+    const check = 'all work finishes after the faults stop'
+    this.#reportViolation('liveness', check, problems.join('; '))
+  }
+
+  /** True once the run has reached `untilMs`. */
+  get #isPastTimeLimit(): boolean {
+    return this.#scheduler.nowUs >= this.#endUs
+  }
+
+  get #isOver(): boolean {
+    return this.#violations.length > 0 || this.#isPastTimeLimit
+  }
+
+  async #runUntil(withinMs: number, isDone: () => boolean): Promise<void> {
+    await this.#runUntilUs(this.#scheduler.nowUs + withinMs * 1_000, isDone)
+  }
+
+  async #runUntilUs(untilUs: number, isDone: () => boolean): Promise<void> {
+    await this.#scheduler.run({
+      untilUs: Math.min(untilUs, this.#endUs),
+      isDone: () => this.#violations.length > 0 || isDone(),
+      afterEvent: () => (this.#invariants.hasDueChecks ? this.#runDueChecks() : undefined),
+    })
+  }
+
+  async #runDueChecks(): Promise<void> {
+    if (this.#violations.length > 0) return
+    const failure = await this.#invariants.runDue()
+    if (failure !== undefined) this.#reportCheckFailure('always', failure)
+  }
+
+  /**
+   * Traces the check's queries before the violation, so that diagnosis can find the relevant
+   * writes.
+   */
+  #reportCheckFailure(kind: ViolationKind, { check, detail, reads }: CheckFailure): void {
+    for (const { database, text } of reads) this.#scheduler.note(`db:${database}`, 'read', text)
+    this.#reportViolation(kind, check, detail)
+  }
+
+  #reportMonitorViolation({ edge, check, detail }: MonitorViolation): void {
+    this.#reportViolation('builtin-invariant', check, detail, edge)
+  }
+
+  #reportViolation(kind: ViolationKind, check: string, detail: string, edge?: string): void {
+    this.#scheduler.note('*', 'violation', `${kind}: ${check}: ${detail}`)
+    this.#violations.push({
+      seed: this.#seed,
+      kind,
+      check,
+      detail,
+      ...(edge === undefined ? {} : { edge }),
+      atMs: this.#scheduler.nowUs / 1_000,
+      faults: [...this.#faults.fired],
+      ...(this.#options.plan === undefined ? {} : { plan: this.#options.plan }),
+      ...(this.#trace.lines === undefined ? {} : { trace: this.#trace.lines }),
+    })
+  }
+
+  /** Crashes all processes so that nothing from this run affects the next one. */
+  #tearDown(): void {
+    this.#faults.heal()
+    for (const process of this.#cluster.processes) process.crash('end of run')
+    this.#readReplicas.dispose()
+  }
+}
+
+const PROCESS_CHECK_NAMES = {
+  uncaught: 'has no uncaught errors',
+  'unsimulated-io': 'performs no unsimulated I/O',
+}

@@ -1,0 +1,202 @@
+/**
+ * Runs a system with many seeds, one after another, and reports the violations.
+ *
+ * Invariants:
+ *   Z1. A Node.js process runs one simulation at a time, because the databases and globals are
+ *       shared.
+ *   Z2. All globals are restored when a simulation ends.
+ */
+import { checkOverrides, HoldfastError, isHoldfastError, type System } from 'holdfast/internal'
+import { installRealIoDetector } from '../node/patch/real-io-detector.ts'
+import { InstancePool } from '../database/instance-pool.ts'
+import type { SeedResult, SimulateOptionsWithEngine, SimulationResult } from './options.ts'
+import { installModuleHooks } from '../node/patch/modules.ts'
+import { installGlobals } from './install-globals.ts'
+import { switchToUtc } from '../node/patch/time-zone.ts'
+import { withWatchdog } from '../node/patch/watchdog.ts'
+import type { OpenPostgres } from '../database/postgres.ts'
+import type { PreparedDatabase } from '../cluster/cluster.ts'
+import { type DatabasePlan, planDatabases } from './plan-databases.ts'
+import { applySetup } from './program-setup.ts'
+import { resolveStubs } from '../cluster/external-stub.ts'
+import { stopwatchMs } from '../kernel/real-timers.ts'
+import { collectFrameworkStatements } from './warmup.ts'
+import { Run } from './run.ts'
+import { prepareSagaTests } from '../features/sagas/cases.ts'
+import { hasReachedViolationLimit, summarize } from './summary.ts'
+import { validateAllow } from '../checks/verdict/allow.ts'
+import { withResultCheck } from '../checks/verdict/outcomes.ts'
+import { validateScenario } from './validate-options.ts'
+
+const SEEDS_DEFAULT = 100
+
+const DATABASE_STARTUP = 'the databases to start and run their migrations'
+
+/** Unused database instances by engine. They are reused because starting one takes seconds. */
+const idlePools = new WeakMap<OpenPostgres, InstancePool[]>()
+let previousSimulation: Promise<unknown> = Promise.resolve()
+
+/**
+ * Simulates the system once for each seed. To reproduce a failing run exactly, pass `seeds:
+ * [seed]`.
+ *
+ * @throws HF_CONFIG_INVALID if the options do not match the system, HF_MIGRATION_* as in `holdfast
+ *   dev`, and HF_SIM_STALLED if a run stops advancing.
+ */
+export async function simulate(
+  system: System,
+  options: SimulateOptionsWithEngine,
+): Promise<SimulationResult> {
+  validateScenario(options)
+  const startedMs = stopwatchMs()
+  const results = await simulateEach(system, options)
+  const result = summarize(results, options, stopwatchMs() - startedMs)
+  const [firstSeed = 1] = parseSeeds(options.seeds ?? SEEDS_DEFAULT)
+  return withResultCheck(result, options, firstSeed)
+}
+
+/**
+ * Returns a separate result for each seed, so that results from several processes can be passed to
+ * `summarize`.
+ */
+export async function simulateEach(
+  system: System,
+  options: SimulateOptionsWithEngine,
+): Promise<readonly SeedResult[]> {
+  return runExclusively(async () => runSeeds(system, options))
+}
+
+async function runExclusively<T>(work: () => Promise<T>): Promise<T> {
+  const simulation = previousSimulation.then(work)
+  previousSimulation = Promise.allSettled([simulation])
+  return simulation
+}
+
+/** Runs `work` with the globals patched, once no other simulation is running (Z1, Z2). */
+export async function withSimulatedGlobals<T>(work: () => Promise<T>): Promise<T> {
+  const run = async (): Promise<T> => {
+    const restores = [switchToUtc(), installGlobals(), installRealIoDetector()]
+    try {
+      return await work()
+    } finally {
+      for (const restore of restores.toReversed()) restore()
+    }
+  }
+  return runExclusively(async () => withWatchdog('the test system', run))
+}
+
+/** Reserves database instances until they are passed to `returnPool`. */
+export function takePool(postgres: OpenPostgres): InstancePool {
+  return idlePools.get(postgres)?.pop() ?? new InstancePool(postgres)
+}
+
+/** Makes database instances available again. Nothing may still be using them. */
+export function returnPool(postgres: OpenPostgres, pool: InstancePool): void {
+  idlePools.set(postgres, [...(idlePools.get(postgres) ?? []), pool])
+}
+
+async function runSeeds(
+  system: System,
+  options: SimulateOptionsWithEngine,
+): Promise<readonly SeedResult[]> {
+  const seeds = parseSeeds(options.seeds ?? SEEDS_DEFAULT)
+  validateAllow(system, options)
+  checkOverrides(system, options.overrides)
+  validateModules(options.modules)
+  const isolatesModules = options.modules instanceof URL
+  if (!isolatesModules && (options.isolatedPackages ?? []).length > 0) {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail:
+        '`isolatedPackages` has no effect unless the modules of Holdfast services are loaded separately for each process',
+      fix: 'Set `modules` to the URL of the module that exports the system. For programs, remove the option: they never share a package.',
+    })
+  }
+  const stubs = await withWatchdog('the stubs to load', async () =>
+    resolveStubs(system, options.stubs),
+  )
+  const preparations = await withWatchdog('the migrations to be read', async () =>
+    planDatabases(system, options),
+  )
+  const sagaTests = await prepareSagaTests(system, options)
+  const results: SeedResult[] = []
+  const pool = takePool(options.postgres)
+  let isPoolReusable = true
+  const restoreTimeZone = switchToUtc()
+  const restoreGlobals = installGlobals()
+  const unwatch = installRealIoDetector()
+  const uninstallModules = isolatesModules
+    ? installModuleHooks(options.isolatedPackages ?? [])
+    : () => {}
+  try {
+    if (!pool.hasWarmupStatements && system.services.length > 0)
+      pool.setWarmupStatements(
+        await withWatchdog(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
+      )
+    for (const seed of seeds) {
+      const prepared = await withWatchdog(DATABASE_STARTUP, async () =>
+        resetDatabases(pool, preparations),
+      )
+      const run = new Run(seed, system, prepared, { ...options, stubs, sagaTests })
+      results.push(await withWatchdog(`seed ${seed} to finish`, async () => run.finish()))
+      if (hasReachedViolationLimit(results)) break
+    }
+  } catch (error) {
+    // The abandoned run may still be using the databases.
+    isPoolReusable = !isHoldfastError(error, 'HF_SIM_STALLED')
+    throw error
+  } finally {
+    if (isPoolReusable) returnPool(options.postgres, pool)
+    uninstallModules()
+    unwatch()
+    restoreGlobals()
+    restoreTimeZone()
+  }
+  return results
+}
+
+/** A sharded service needs an instance for each further shard, and one for their combined rows. */
+export async function resetDatabases(
+  pool: InstancePool,
+  plans: readonly DatabasePlan[],
+): Promise<readonly PreparedDatabase[]> {
+  const forShards = plans.flatMap(({ shardNames = [], migrations, features }) =>
+    shardNames.map(() => ({ migrations, features, isForService: true })),
+  )
+  const own = plans.map(({ migrations, features, users }) => ({
+    migrations,
+    features,
+    isForService: users.some((user) => 'service' in user),
+  }))
+  const all = await pool.resetDatabases([...own, ...forShards])
+  const spare = all.slice(plans.length)
+  const prepared = plans.flatMap((plan, index) => {
+    const { shardNames: names = [] } = plan
+    const [postgres, combined, ...others] = [all[index], ...spare.splice(0, names.length)]
+    const shards = combined && {
+      names,
+      others: others.filter((each) => each !== undefined),
+      combined,
+    }
+    return postgres === undefined ? [] : [{ ...plan, postgres, shards }]
+  })
+  for (const database of prepared) await applySetup(database)
+  return prepared
+}
+
+function validateModules(modules: unknown): void {
+  if (modules === undefined || modules === 'shared' || modules instanceof URL) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `modules must be a URL or 'shared'; got ${JSON.stringify(modules)}`,
+    fix: "Pass the URL of the module that exports the system, or 'shared' to turn module isolation off.",
+  })
+}
+
+function parseSeeds(seeds: number | readonly number[]): readonly number[] {
+  const all =
+    typeof seeds === 'number' ? Array.from({ length: seeds }, (_, index) => index + 1) : seeds
+  const invalid = all.find((seed) => !Number.isInteger(seed) || seed < 0 || seed > 2 ** 32)
+  if (invalid === undefined && all.length > 0) return all
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `seeds must contain at least one seed, and each must be an integer from 0 to 2^32; got ${invalid ?? 'none'}`,
+  })
+}

@@ -1,0 +1,106 @@
+/**
+ * Collects the framework's own SQL statements by running a small service, so that they can be
+ * prepared in advance.
+ *
+ * A freshly restored database has no prepared statements, so in every run the first use of each
+ * statement costs 1 to 4 ms of parsing, planning and catalog reads. Before the first seed, a
+ * warm-up service therefore handles a command, emits an event and consumes it. The statements that
+ * it sends are prepared in every later snapshot of a service's database.
+ *
+ * Invariants:
+ *   H1. The statements depend only on the framework, not on the user's system or on earlier seeds.
+ *       Otherwise the same seed could behave differently in two processes.
+ *   H2. The list contains no application statements, because the warm-up service sends none.
+ */
+import {
+  command,
+  contract,
+  event,
+  type Schema,
+  service,
+  sql,
+  type System,
+  system,
+  subscribe,
+} from 'holdfast/internal'
+import type { Postgres } from '../database/postgres.ts'
+import type { InstancePool } from '../database/instance-pool.ts'
+import { Run } from './run.ts'
+
+/** The seed of the warm-up run. Any value works, because no faults are injected. */
+const SEED = 1
+
+/** This exceeds every interval at which the framework maintains its tables while it is active. */
+const DURATION = '40s'
+
+/** The maximum number of statements to collect. The framework has about 30. */
+const STATEMENTS_MAX = 256
+
+const stringSchema: Schema<string> = {
+  '~standard': { version: 1, vendor: 'holdfast', validate: (value) => ({ value: String(value) }) },
+}
+
+/** This path is never read, because the warm-up database has only the framework's tables. */
+const UNUSED_MIGRATIONS = new URL('file:///nowhere/')
+
+const speaker = contract('speaker', {
+  speak: command({ input: stringSchema, idempotencyKey: (text) => text }),
+  said: event({ payload: stringSchema, orderingKey: (text) => text }),
+})
+
+const warmupSystem: System = system('rehearsal', {
+  services: [
+    service(speaker, sql({ migrations: UNUSED_MIGRATIONS }), {
+      handlers: {
+        speak: ({ input, emit }) => {
+          emit.said(input)
+        },
+      },
+      subscriptions: [subscribe(speaker.said, () => {})],
+    }),
+  ],
+})
+
+/** Runs the warm-up service and returns the text of its statements in order of first use. */
+export async function collectFrameworkStatements(pool: InstancePool): Promise<readonly string[]> {
+  const texts = new Set<string>()
+  const [database] = await pool.resetDatabases([{ migrations: [], isForService: true }])
+  const [warmupService] = warmupSystem.services
+  if (database === undefined || warmupService === undefined) return []
+  const { name } = warmupService
+  const users = [{ name, service: warmupService }]
+  const prepared = { name, migrations: [], users, postgres: recordQueries(database, texts) }
+  await new Run(SEED, warmupSystem, [prepared], {
+    faultDuration: DURATION,
+    faults: [],
+    workload: async (w) => {
+      const { speak } = w.client(speaker)
+      await speak('one')
+      // Repeat the idempotency key to exercise the lookup of a stored response.
+      await speak('one')
+      await w.sleep(DURATION)
+    },
+  }).finish()
+  return [...texts].slice(0, STATEMENTS_MAX)
+}
+
+/** Wraps a database so that the text of every parameterized statement is added to `texts`. */
+function recordQueries(postgres: Postgres, texts: Set<string>): Postgres {
+  return {
+    query: (text, params, shape) => {
+      texts.add(text)
+      return postgres.query(text, params, shape)
+    },
+    script: (text) => postgres.script(text),
+    get isInTransaction() {
+      return postgres.isInTransaction
+    },
+    takeNotifications: () => postgres.takeNotifications(),
+    provideExtensions: (text) => postgres.provideExtensions(text),
+    lateLibraries: [],
+    cancel: () => postgres.cancel(),
+    seed: (bits) => postgres.seed(bits),
+    takeSnapshot: async (statements) => postgres.takeSnapshot(statements),
+    restore: async (snapshot) => postgres.restore(snapshot),
+  }
+}
