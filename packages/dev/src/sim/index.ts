@@ -11,18 +11,11 @@ export { InteractiveSystem } from './run/interactive/interactive-system.ts'
 export type { Check, Checks, CheckContext, ReadSql } from './checks/invariants/invariants.ts'
 export { createSqlFunction } from './checks/invariants/invariants.ts'
 export { observeSimulation } from './run/observe-simulation.ts'
-export type {
-  Allow,
-  AllowedError,
-  Outcomes,
-  Scenario,
-  SeedResult,
-  SimulateOptions,
-  SimulateOptionsWithEngine,
-  SimulationResult,
-  Violation,
-  ViolationKind,
-} from './run/options.ts'
+export type { Scenario, SimulateOptions, SimulateOptionsWithEngine } from './run/options.ts'
+export type { SeedResult, SimulationResult } from './run/results.ts'
+export type { Outcomes } from './checks/verdict/outcomes.ts'
+export type { Violation, ViolationKind } from './checks/violation.ts'
+export type { Allow, AllowedError } from './checks/verdict/allow.ts'
 export { findWorkingDirectory, type LaunchOptions, type SetupScript } from './node/loader/launch.ts'
 export { findValidData } from './features/sagas/refusals.ts'
 export { sharedPackages } from './node/patch/modules.ts'
@@ -38,6 +31,6 @@ export { isSameCheck } from './explain/shrink/trial-runner.ts'
 export { simulate, simulateEach } from './run/simulate.ts'
 export { mergeSummaries, summarize } from './run/summary.ts'
 export { validateScenario } from './run/validate-options.ts'
-export { withResultCheck } from './checks/verdict/outcomes.ts'
+export { withResultCheck } from './run/result-check.ts'
 export type { Client, WorkloadContext } from './cluster/workload.ts'
 export { signWebhook, SIMULATED_WEBHOOK_SECRET, type WebhookToSign } from './cluster/public-http.ts'

@@ -12,24 +12,23 @@ import {
 } from 'holdfast/internal'
 import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { createTestIssuer } from '../../tokens/index.ts'
-import type { RunningService, Stoppable } from '../checks/monitors/shutdown-leaks.ts'
 import { FencingMonitor } from '../database/fencing-monitor.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
-import { withStandbyInstances } from '../kernel/faults/pause-leader.ts'
 import { never } from '../kernel/current-process.ts'
 import type { SimulatedBroker } from '../network/broker.ts'
 import { SimulatedDiscovery } from '../network/discovery.ts'
 import type { Faults } from '../kernel/faults/fault.ts'
 import { PORT, type RunningStubs, stubVariables } from './external-stub.ts'
 import { createInstruments, type InstrumentOptions } from './instruments.ts'
-import { instanceNames, drawInstanceCounts } from './instances.ts'
+import { drawInstanceCounts, instanceNames, withStandbyInstances } from './instances.ts'
 import { maybeCrashAtCommit } from './nemesis.ts'
 import { withWorkloadClient } from '../network/identity.ts'
 import type { SimulatedNetwork } from '../network/network.ts'
-import type { SimulateOptions, ViolationKind } from '../run/options.ts'
+import type { SimulateOptions } from '../run/options.ts'
+import type { ViolationKind } from '../checks/violation.ts'
 import { createProgramMain } from './program.ts'
 import type { Postgres } from '../database/postgres.ts'
-import type { DatabasePlan, DatabaseUser } from '../run/plan-databases.ts'
+import type { DatabasePlan, DatabaseUser, PreparedShards } from './prepared-database.ts'
 import { randomFor } from '../kernel/prng.ts'
 import {
   type ClockError,
@@ -46,20 +45,13 @@ import type { RollingDeploy, Version } from './rolling-deploy.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { type Primary, type Replica, createReplicas } from '../database/replica.ts'
 import type { ReadReplicas } from '../features/replicas/read-replicas.ts'
-import type { PreparedShards } from '../features/shards/shard-plan.ts'
 import {
   type ShardObserver,
   ShardedService,
   type ShardedServiceParts,
 } from '../features/shards/sharded-service.ts'
-import { withStatementStacks } from '../checks/verdict/source-line.ts'
+import { withStatementStacks } from '../database/statement-origin.ts'
 import { createConnectionPool, DatabaseServer } from '../database/server.ts'
-
-/** A migrated database, together with the services that use it. */
-export interface PreparedDatabase extends DatabasePlan {
-  readonly postgres: Postgres
-  readonly shards?: PreparedShards | undefined
-}
 
 type DatabaseSite = Pick<PreparedDatabase, 'name' | 'postgres'>
 
@@ -106,6 +98,17 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly onShardViolation: (kind: ViolationKind, check: string, detail: string) => void
 }
 
+/** A running service that can be stopped. */
+export interface Stoppable {
+  stop(): Promise<void>
+  stats(): HostStats
+}
+
+/** A running service together with its incarnation. */
+export interface RunningService extends Stoppable {
+  readonly incarnation: Incarnation
+}
+
 /** All processes and servers of one run. */
 export interface Cluster {
   readonly servers: ReadonlyMap<string, DatabaseServer>
@@ -143,7 +146,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const addProcess = (
     name: string,
     program: ProcessMain,
-    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost' | 'isFramework'> = {},
+    processOptions: Omit<ProcessOptions, 'clockError'> = {},
   ): Process => {
     const clockError = chooseClockError(name, options)
     const process = new Process(name, program, surroundings, { ...processOptions, clockError })
@@ -167,7 +170,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
       const kind = 'service' in tenant ? 'service' : 'program'
       const cpuCost = resolveCpuCost(options.cpu?.[tenant.name], kind)
       const names = instanceNames(tenant.name, instances[tenant.name])
-      const settings = { service: tenant.name, cpuCost, isFramework: kind === 'service' }
+      const settings = { service: tenant.name, cpuCost, isFramework: kind === 'service', isProgram: kind === 'program' }
       users.push(names.map((name) => addProcess(name, program, settings)))
     }
     return users.flat()

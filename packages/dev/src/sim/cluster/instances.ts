@@ -8,7 +8,7 @@
  *   I2. `Cluster.resolve` returns all instances. Each request to the bare service name goes to a
  *       randomly chosen instance, as with DNS load balancing.
  */
-import { HoldfastError } from 'holdfast/internal'
+import { HoldfastError, type System } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'
 
 /** The maximum number of instances of one service. More would not reveal additional bugs. */
@@ -19,6 +19,12 @@ const INSTANCES_MAX = 16
  * draws.
  */
 export type Instances = Readonly<Record<string, number | readonly [least: number, most: number]>>
+
+/** Gives each service with a leader a second instance to take over, unless the scenario decides. */
+export function withStandbyInstances({ services }: System, instances: Instances = {}): Instances {
+  const led = services.filter(({ leaders }) => leaders.length > 0)
+  return { ...Object.fromEntries(led.map(({ name }) => [name, 2])), ...instances }
+}
 
 /** Draws the instance counts for one run. */
 export function drawInstanceCounts(

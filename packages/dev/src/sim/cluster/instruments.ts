@@ -6,10 +6,10 @@ import {
   LocalTracer,
   type LogListener,
   type LogRecord,
+  type SpanListener,
   type TelemetryListener,
   withEventLog,
 } from 'holdfast/internal'
-import type { SimulateOptions } from '../run/options.ts'
 import { RandomStream } from '../kernel/prng.ts'
 import type { Incarnation } from '../kernel/process.ts'
 
@@ -17,8 +17,10 @@ import type { Incarnation } from '../kernel/process.ts'
 const LINE_CHARS_MAX = 500
 
 /** The options of a simulation that the instruments read. */
-export interface InstrumentOptions extends Pick<SimulateOptions, 'onSpan' | 'onLog'> {
+export interface InstrumentOptions {
   readonly seed: number
+  readonly onSpan?: SpanListener
+  readonly onLog?: LogListener
 }
 
 /** The host options that observe a service. */

@@ -21,7 +21,6 @@ import type { Service, System, TelemetryEvent } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'
 import { FAULT_KINDS, type FaultKind } from '../kernel/faults/fault.ts'
 import { WORKLOAD_NAME } from '../network/identity.ts'
-import type { SimulateOptions } from '../run/options.ts'
 import type { Process } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 
@@ -126,7 +125,7 @@ export function describeContractMismatch(event: TelemetryEvent): string | undefi
 export function allowedFaultKinds({
   faults = FAULT_KINDS,
   previousVersion,
-}: Pick<SimulateOptions, 'faults' | 'previousVersion'>): readonly FaultKind[] {
+}: { readonly faults?: readonly FaultKind[]; readonly previousVersion?: System }): readonly FaultKind[] {
   const misleading: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
   return previousVersion === undefined
     ? faults

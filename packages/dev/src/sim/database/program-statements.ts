@@ -9,7 +9,7 @@
  */
 import { findUserLocation } from 'holdfast/internal'
 import type { ExecutionContext } from '../kernel/current-process.ts'
-import { captureStack } from '../checks/verdict/source-line.ts'
+import { captureStack } from './statement-origin.ts'
 
 const TEXTS_MAX = 200
 const STACKS_PER_TEXT_MAX = 20

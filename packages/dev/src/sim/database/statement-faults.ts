@@ -2,10 +2,15 @@
  * Chooses the faults that can affect a statement and weights them by what it does. Commits have the
  * highest weight.
  */
+import { currentContext } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'
 import type { Faults } from '../kernel/faults/fault.ts'
+import { maybePauseLeader } from '../kernel/faults/pause-leader.ts'
+import type { Incarnation } from '../kernel/process.ts'
 import { SERIALIZATION_FAILURE, buildRaiseSql } from './sql-error.ts'
 import { classifyStatement } from './classify-statement.ts'
+import { isFenceStatement } from './fencing-monitor.ts'
+import type { Statement } from './statement.ts'
 import type { Query } from './transaction-state.ts'
 
 /** How many times more likely a commit is to lose its connection than another statement. */
@@ -61,4 +66,18 @@ export function chooseErrorQuery(
   const random = randomFor(seed, `sql-error how ${server}`, ordinal)
   const error = injectableErrors[Math.floor(random * injectableErrors.length)]
   return error && { text: buildRaiseSql(error), params: undefined }
+}
+
+/** May pause a leader that is sending a fence or a COMMIT. Returns the delay in microseconds. */
+export function maybePauseLeaderStatement(
+  sender: Incarnation,
+  faults: Faults,
+  { statement, ordinal }: { readonly statement: Statement; readonly ordinal: number },
+): number {
+  if (currentContext()?.lease === undefined) return 0
+  for (let next: Statement | undefined = statement; next !== undefined; next = next.next) {
+    if (isFenceStatement(next.text)) return maybePauseLeader(sender, faults, 'transaction', ordinal)
+    if (classifyStatement(next.text).commits) return maybePauseLeader(sender, faults, 'commit', ordinal)
+  }
+  return 0
 }

@@ -23,7 +23,7 @@ import {
 import { type ExecutionContext, bindTimers, never, runAs } from './current-process.ts'
 import { RandomStream } from './prng.ts'
 import { ZERO_CPU_COST, type CpuCost } from './cpu-model.ts'
-import { LONG_WAIT_US } from '../run/phases.ts'
+import { LONG_WAIT_US } from './scheduler.ts'
 import type { ScheduledEvent, Scheduler } from './scheduler.ts'
 
 /**
@@ -68,6 +68,8 @@ export interface ProcessOptions {
   readonly cpuCost?: CpuCost
   /** True if only the framework sets the timers of its `World`, as in a Holdfast service. */
   readonly isFramework?: boolean
+  /** True if it runs an unmodified program. */
+  readonly isProgram?: boolean
 }
 
 /** The name of the process that runs the workload. */
@@ -223,6 +225,7 @@ export class Process {
   readonly clockError: ClockError
   readonly cpuCost: CpuCost
   readonly isFramework: boolean
+  readonly isProgram: boolean
   readonly #program: ProcessMain
   readonly #host: ProcessHost
   #alive: Incarnation | undefined
@@ -239,6 +242,7 @@ export class Process {
       clockError = { offsetMs: 0, driftPpm: 0 },
       cpuCost = ZERO_CPU_COST,
       isFramework = false,
+      isProgram = false,
     }: ProcessOptions = {},
   ) {
     this.name = name
@@ -246,6 +250,7 @@ export class Process {
     this.clockError = clockError
     this.cpuCost = cpuCost
     this.isFramework = isFramework
+    this.isProgram = isProgram
     this.#program = program
     this.#host = host
   }

@@ -24,6 +24,9 @@ import { NOT_QUEUED, type QueueEntry, EventQueue } from './event-queue.ts'
 import { progress, flushMicrotasks } from './real-timers.ts'
 import type { StepInfo, Trace } from './trace.ts'
 
+/** A wait of at most this length is simulated in full. A longer one is skipped. */
+export const LONG_WAIT_US = 60_000_000
+
 /**
  * A scheduled event. If `run` returns a promise, time stands still until it settles, so `run` must
  * never return a promise from user code, which may itself be waiting for simulated time.

@@ -35,11 +35,10 @@ import { randomFor } from '../kernel/prng.ts'
 import { verifiedCaller } from './identity.ts'
 import { ConnectionReset, SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
 import { corruptResponse } from './corruption.ts'
-import { maybePauseLeaderCall } from '../kernel/faults/pause-leader.ts'
+import { maybePauseLeader } from '../kernel/faults/pause-leader.ts'
 import { maybePauseSender } from '../kernel/faults/pause-during-send.ts'
 import type { FaultKind, Faults } from '../kernel/faults/fault.ts'
 import type { Monitor } from '../kernel/monitor.ts'
-import { isProgram } from '../node/process-environment.ts'
 import type { Interception } from './interception.ts'
 import type { Links } from './links.ts'
 import { CLIENT, type Incarnation, type Process } from '../kernel/process.ts'
@@ -176,7 +175,7 @@ export class Exchange implements AbortListener {
   get isInFlight(): boolean {
     const settledAtUs = this.#settledAtUs
     // An unmodified program has no deadlines that end its work, so it may finish at any time.
-    if ([...this.#handlerRuns].some(({ owner }) => isProgram(owner))) return true
+    if ([...this.#handlerRuns].some(({ owner }) => owner.process.isProgram)) return true
     return (
       settledAtUs === undefined || this.#network.scheduler.nowUs - settledAtUs < ABANDONED_US_MAX
     )
@@ -273,7 +272,7 @@ export class Exchange implements AbortListener {
     const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
     const injectedDelayUs = isDelayed ? faults.scaleDuration(`delay:${this.#id}`, delayUs) : 0
     const pausedUs =
-      maybePauseLeaderCall(from, faults, ordinal) ||
+      maybePauseLeader(from, faults, 'call', ordinal) ||
       maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
     this.#transmit(this.#latencyUs('request') + injectedDelayUs + pausedUs, false)
   }

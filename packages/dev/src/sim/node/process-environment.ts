@@ -27,11 +27,6 @@ export function registerEnvironment(environment: ProcessEnvironment): void {
   environments.set(environment.actor, environment)
 }
 
-/** True if the actor is an incarnation of an unmodified program. */
-export function isProgram(actor: ExecutionContext): boolean {
-  return environments.has(actor)
-}
-
 /** Returns the environment of the current program, or `undefined` outside a program. */
 export function currentEnvironment(): ProcessEnvironment | undefined {
   const actor = currentExecutionContext()

@@ -10,7 +10,8 @@
  *       are sampled evenly and the result reports the total.
  */
 import type { System } from 'holdfast/internal'
-import type { SeedResult, SimulateOptionsWithEngine, SimulationResult } from './options.ts'
+import type { SimulateOptionsWithEngine } from './options.ts'
+import type { SeedResult, SimulationResult } from './results.ts'
 import { stopwatchMs } from '../kernel/real-timers.ts'
 import { simulateEach } from './simulate.ts'
 import { LEADER_PAUSE } from '../kernel/faults/pause-leader.ts'

@@ -4,7 +4,7 @@
  */
 import type { System } from 'holdfast/internal'
 import type { SimulatedNetwork } from '../network/network.ts'
-import type { SeedResult } from './options.ts'
+import type { SeedResult } from './results.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { findOperationName, listOperations } from '../checks/operations.ts'
 

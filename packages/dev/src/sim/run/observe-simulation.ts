@@ -8,7 +8,8 @@
  */
 import { type Observation, TelemetryAggregator } from '../../map/index.ts'
 import type { System } from 'holdfast/internal'
-import type { SimulateOptionsWithEngine, SimulationResult } from './options.ts'
+import type { SimulateOptionsWithEngine } from './options.ts'
+import type { SimulationResult } from './results.ts'
 import { stopwatchMs } from '../kernel/real-timers.ts'
 import { simulateEach } from './simulate.ts'
 import { summarize } from './summary.ts'

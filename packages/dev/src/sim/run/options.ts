@@ -1,5 +1,5 @@
 /**
- * The options and result types of a simulation.
+ * The options of a simulation.
  */
 import type { Environment, Override } from 'holdfast'
 import type {
@@ -10,8 +10,8 @@ import type {
   TelemetryListener,
 } from 'holdfast/internal'
 import type { BrokerMode } from '../network/broker.ts'
+import type { Allow } from '../checks/verdict/allow.ts'
 import type { Checks } from '../checks/invariants/invariants.ts'
-import type { FaultTargets, FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { FaultKind } from '../kernel/faults/fault.ts'
 import type { Stubs } from '../cluster/external-stub.ts'
 import type { WorkloadContext } from '../cluster/workload.ts'
@@ -20,53 +20,6 @@ import type { OpenPostgres } from '../database/postgres.ts'
 import type { ReplicaOptions } from '../database/replica.ts'
 import type { Instances } from '../cluster/instances.ts'
 import type { Cost } from '../kernel/cpu-model.ts'
-import type { SagaStepCoverage } from '../features/sagas/coverage.ts'
-import type { TraceStep } from '../kernel/trace.ts'
-
-/** A handler failure that is intended. */
-export interface AllowedError {
-  /**
-   * The operation, as the violation names it: `orders.place` for a command or query,
-   * `inventory<orders.placed` for a subscription, `orders@expire` for a schedule,
-   * `orders:checkout/reserve` for the functions of a saga's step,
-   * `shop POST /orders/:id` for an unmodified program.
-   */
-  readonly operation: string
-  /** Tested against the violation's `detail`, for example `/^RangeError: over the limit/`. */
-  readonly error: RegExp
-}
-
-/**
- * Exceptions to the checks that every simulation makes.
- *
- * @example
- * const allow: Allow = { errors: [{ operation: 'shipping<orders.paid', error: /no address yet/ }] }
- */
-export interface Allow {
-  /** Handler failures that are not violations. @defaultValue none */
-  readonly errors?: readonly AllowedError[]
-  /**
-   * Operations that are exempt from the `no-result` check, which requires each operation of the
-   * workload to return a success or a business error in at least one seed. Use the names that
-   * appear in `SimulationResult.outcomes`.
-   *
-   * @defaultValue none
-   */
-  readonly noResult?: readonly string[]
-  /**
-   * Allows the workload to send no requests, for programs that only do background work.
-   *
-   * @defaultValue false
-   */
-  readonly emptyWorkload?: boolean
-  /**
-   * Saga steps, such as `orders:checkout/ship`, whose declared business errors cannot occur at that
-   * point and are therefore not forced. A saga that gets stuck on a real one is still reported.
-   *
-   * @defaultValue none
-   */
-  readonly neverRefused?: readonly string[]
-}
 
 /** Describes what to simulate, with which seeds, and which invariants must hold. */
 export interface SimulateOptions {
@@ -281,131 +234,4 @@ export type Scenario = Omit<
 /** Simulation options together with the database engine that runs the services' SQL. */
 export interface SimulateOptionsWithEngine extends SimulateOptions {
   readonly postgres: OpenPostgres
-}
-
-/**
- * The reason why a seed failed.
- *
- * - `always`, `eventually`, `finally`: one of the scenario's checks failed.
- * - `liveness`: some work was still unfinished at the end of the recovery phase.
- * - `uncaught`: a process had an uncaught error.
- * - `unsimulated-io`: code performed real I/O.
- * - `workload-error`: the workload threw an error.
- * - `start`: a service failed to start although no fault was injected.
- * - `builtin-invariant`: an invariant that applies to every edge was violated, such as one effect
- *   per idempotency key.
- * - `handler`: a handler failed and no injected fault explains it, or it used the network inside
- *   its transaction.
- * - `saga`: a saga is stuck, or broke a guarantee about its compensations.
- * - `no-result`: across all seeds, an operation of the workload never returned a success or a
- *   business error, or the workload sent nothing.
- */
-export type ViolationKind =
-  | 'always'
-  | 'eventually'
-  | 'finally'
-  | 'liveness'
-  | 'uncaught'
-  | 'unsimulated-io'
-  | 'workload-error'
-  | 'start'
-  | 'builtin-invariant'
-  | 'handler'
-  | 'saga'
-  | 'no-result'
-
-/**
- * A failure found by the simulator. To reproduce it, pass `seeds: [seed]` with the same options.
- */
-export interface Violation {
-  readonly seed: number
-  readonly kind: ViolationKind
-  /** The name of the check that failed. */
-  readonly check: string
-  readonly detail: string
-  /** The edge on which a built-in invariant was violated. */
-  readonly edge?: string
-  /** The simulated time since the start of the run, in milliseconds. */
-  readonly atMs: number
-  /** The faults that had been injected by then. */
-  readonly faults: readonly string[]
-  /** The fault plan, if the run had one. */
-  readonly plan?: readonly string[]
-  readonly trace?: readonly string[]
-}
-
-/** The result of one seed. */
-export interface SeedResult {
-  readonly violations: readonly Violation[]
-  readonly simulatedMs: number
-  /**
-   * The number of scheduler events that ran, such as timers and message arrivals. It measures the
-   * cost of the run, and is not a count of the events that services emit.
-   */
-  readonly events: number
-  /** The hash of the run's trace. */
-  readonly hash: string
-  readonly faultsFired: readonly string[]
-  /** The faults that would have been injected in this run if `onlyFaults` had not excluded them. */
-  readonly faultsSuppressed: readonly string[]
-  /** The targets into which faults could have been injected. */
-  readonly faultTargets: FaultTargets
-  readonly reached: readonly string[]
-  /** The most recent failure detail of each unreached `sometimes` check that reported one. */
-  readonly unreachedReasons: Readonly<Record<string, string>>
-  readonly trace: readonly string[] | undefined
-  /** The trace as structured entries, if it was kept. */
-  readonly steps: readonly TraceStep[] | undefined
-  /** The names of all faults that a plan could contain. Recorded only in runs that have a plan. */
-  readonly injectionPoints: readonly string[]
-  /** The operations whose messages were hit by a fault, such as `response-loss payments.charge`. */
-  readonly operationsFaulted: readonly string[]
-  /** The number of operations that the clients started. */
-  readonly operations: number
-  /** How the requests of the workload ended, by operation. */
-  readonly outcomes: Outcomes
-  /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
-  readonly clients: number
-  /** What happened to each saga step. */
-  readonly sagas: readonly SagaStepCoverage[]
-}
-
-/**
- * Counts of each outcome by operation, such as `{ 'orders.place': { ok: 18, HF_CALL_TIMEOUT: 2 }
- * }`. An outcome is `ok`, `refused` (a declared business error), an error code, or an HTTP status.
- */
-export type Outcomes = Readonly<Record<string, Readonly<Record<string, number>>>>
-
-/** The combined result of all seeds. */
-export interface SimulationResult {
-  readonly seeds: number
-  readonly violations: readonly Violation[]
-  readonly simulatedMs: number
-  readonly wallMs: number
-  /** The number of scheduler events in all seeds. See `SeedResult.events`. */
-  readonly events: number
-  /**
-   * A hash of the traces. Barring collisions, two simulations have the same hash only if their
-   * traces are identical.
-   */
-  readonly traceHash: string
-  /** The number of injected faults of each kind. */
-  readonly faultsFired: Readonly<Record<string, number>>
-  /** How the requests of the workload ended, by operation. */
-  readonly outcomes: Outcomes
-  /** The number of faults of each kind injected into each target, including zeros. */
-  readonly coverage: readonly FaultCoverage[]
-  /** The cases that were observed at each call and local step of each declared saga. */
-  readonly sagas: readonly SagaStepCoverage[]
-  /** The names of the `sometimes` checks that were not true in any seed. */
-  readonly unreached: readonly string[]
-  /**
-   * The most recent failure detail of each unreached check that reported one. It can reveal a bug
-   * in the check.
-   */
-  readonly unreachedReasons: Readonly<Record<string, string>>
-  /** In exhaustive mode, the number of injection points that were tried and the total number. */
-  readonly injectionPoints?: { readonly tried: number; readonly all: number }
-  /** The trace of the last seed, if `keepTrace` is set. */
-  readonly trace?: readonly string[]
 }

@@ -23,9 +23,6 @@ export const DEFAULT_DURATIONS: Readonly<Record<'faultDuration' | 'recoveryTimeo
   recoveryTimeout: '600s',
 }
 
-/** A wait of at most this length is simulated in full. A longer one is skipped. */
-export const LONG_WAIT_US = 60_000_000
-
 /** How long the default fault phase continues once the workload only waits for long timers. */
 export const FAULTS_WHILE_ASLEEP_MS = 10_000
 

@@ -18,27 +18,8 @@ import type { SimulateOptions } from './options.ts'
 import { CLIENT } from '../kernel/process.ts'
 import { chooseShardNames } from '../features/shards/shard-plan.ts'
 import { validateLaunchOptions } from '../node/loader/launch.ts'
+import type { DatabasePlan } from '../cluster/prepared-database.ts'
 import type { Program } from '../cluster/program.ts'
-
-/**
- * A user of a database: either a Holdfast service, which has its own, or a program, which may share
- * one.
- */
-export type DatabaseUser =
-  | { readonly name: string; readonly service: Service }
-  | { readonly name: string; readonly program: Program }
-
-/** A database, its migrations and its users. */
-export interface DatabasePlan {
-  /** The name of the database. */
-  readonly name: string
-  readonly migrations: readonly Migration[]
-  /** @defaultValue none */
-  readonly features?: readonly FeatureTables[]
-  readonly users: readonly DatabaseUser[]
-  /** The shards of a sharded service, beginning with this database. */
-  readonly shardNames?: readonly string[]
-}
 
 /**
  * Reads the migrations and schemas of all services and programs, and validates their names.

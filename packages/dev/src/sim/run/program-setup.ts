@@ -7,7 +7,7 @@
  */
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { HoldfastError, system } from 'holdfast/internal'
-import type { PreparedDatabase } from '../cluster/cluster.ts'
+import type { PreparedDatabase } from '../cluster/prepared-database.ts'
 import { runAs } from '../kernel/current-process.ts'
 import type { DatabaseSnapshot, Postgres } from '../database/postgres.ts'
 import { DatabaseContext } from '../database/server-clock.ts'

@@ -27,13 +27,11 @@ import { PendingTasks, createWorkloadContext, describeWorkloadError } from '../c
 import { InvariantScheduler } from '../checks/invariants/invariant-scheduler.ts'
 import { startNemesis } from '../cluster/nemesis.ts'
 import { SimulatedNetwork } from '../network/network.ts'
-import type { SeedResult, SimulateOptions, Violation, ViolationKind } from './options.ts'
-import {
-  buildCluster,
-  type Cluster,
-  type PreparedDatabase,
-  type ClusterOptions,
-} from '../cluster/cluster.ts'
+import type { SimulateOptions } from './options.ts'
+import type { SeedResult } from './results.ts'
+import type { Violation, ViolationKind } from '../checks/violation.ts'
+import { buildCluster, type Cluster, type ClusterOptions } from '../cluster/cluster.ts'
+import type { PreparedDatabase } from '../cluster/prepared-database.ts'
 import { CLIENT, type Incarnation } from '../kernel/process.ts'
 import {
   allowedFaultKinds,

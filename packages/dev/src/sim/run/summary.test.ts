@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from '../../../../holdfast/src/model/index.ts'
-import type { SeedResult } from './options.ts'
+import type { SeedResult } from './results.ts'
 import { mergeSummaries, summarize } from './summary.ts'
 
 function createResult(seed: number): SeedResult {

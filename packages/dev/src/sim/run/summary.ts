@@ -6,7 +6,8 @@
  */
 import { fnv1aString } from 'holdfast/internal'
 import { computeCoverage, kindOf, type FaultCoverage } from '../kernel/faults/coverage.ts'
-import type { SeedResult, SimulateOptions, SimulationResult } from './options.ts'
+import type { SimulateOptions } from './options.ts'
+import type { SeedResult, SimulationResult } from './results.ts'
 import { allowedFaultKinds } from '../cluster/rolling-deploy.ts'
 import { sumSagaCoverage } from '../features/sagas/coverage.ts'
 import { sumOutcomes } from '../checks/verdict/outcomes.ts'

@@ -7,7 +7,6 @@
  */
 import type { ExecutionContext } from '../../kernel/current-process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
-import type { SimulateOptions } from '../../run/options.ts'
 import {
   type CheckedDatabase,
   type CheckFailure,
@@ -36,7 +35,7 @@ export class InvariantScheduler {
   #changedAtUs: number | undefined
 
   constructor(
-    { always = {}, finally: finalChecks = {}, eventually = {}, sometimes = {} }: SimulateOptions,
+    { always = {}, finally: finalChecks = {}, eventually = {}, sometimes = {} }: Partial<Record<'always' | 'finally' | 'eventually' | 'sometimes', Checks>>,
     context: CheckSources & {
       readonly observer: ExecutionContext
       readonly scheduler: Scheduler

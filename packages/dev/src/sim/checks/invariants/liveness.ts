@@ -5,7 +5,9 @@
  */
 import { declaredRoutes, subtractRoutes, type System } from 'holdfast/internal'
 import type { Cluster } from '../../cluster/cluster.ts'
-import { IS_DELAYED_EVENT } from '../../run/recovery/durable-timers.ts'
+
+/** Matches the outbox rows of delayed events that have not failed. Others are due or retrying. */
+export const IS_DELAYED_EVENT = 'coalesce(isfinite(due_at), false) and last_error is null'
 
 /**
  * Builds the condition for the outbox rows that a run must deliver. Events of `removed`

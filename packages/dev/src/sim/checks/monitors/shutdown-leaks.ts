@@ -12,23 +12,12 @@
  *   S3. Timers set by the program's own code are ignored, because an unused `AbortSignal.timeout`
  *       is harmless. Messages in transit to the process are also ignored.
  */
-import type { HostStats } from 'holdfast/internal'
+import type { RunningService } from '../../cluster/cluster.ts'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { SimulatedNetwork } from '../../network/network.ts'
 import { type Incarnation, PROGRAM_TIMER } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
 import type { MonitorViolation } from '../../kernel/monitor.ts'
-
-/** A running service that can be stopped. */
-export interface Stoppable {
-  stop(): Promise<void>
-  stats(): HostStats
-}
-
-/** A running service together with its incarnation. */
-export interface RunningService extends Stoppable {
-  readonly incarnation: Incarnation
-}
 
 /** The components that count the resources held by a process. */
 export interface ResourceCounters {

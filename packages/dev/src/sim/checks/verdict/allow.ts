@@ -2,9 +2,59 @@
  * The `allow` option of a scenario: failures that are intended and must not be reported.
  */
 import { HoldfastError, type System } from 'holdfast/internal'
-import type { Allow, SimulateOptions } from '../../run/options.ts'
 import { listDeclaredSteps } from '../saga-steps.ts'
 import { listHandlers } from '../operations.ts'
+
+/** A handler failure that is intended. */
+export interface AllowedError {
+  /**
+   * The operation, as the violation names it: `orders.place` for a command or query,
+   * `inventory<orders.placed` for a subscription, `orders@expire` for a schedule,
+   * `orders:checkout/reserve` for the functions of a saga's step,
+   * `shop POST /orders/:id` for an unmodified program.
+   */
+  readonly operation: string
+  /** Tested against the violation's `detail`, for example `/^RangeError: over the limit/`. */
+  readonly error: RegExp
+}
+
+/**
+ * Exceptions to the checks that every simulation makes.
+ *
+ * @example
+ * const allow: Allow = { errors: [{ operation: 'shipping<orders.paid', error: /no address yet/ }] }
+ */
+export interface Allow {
+  /** Handler failures that are not violations. @defaultValue none */
+  readonly errors?: readonly AllowedError[]
+  /**
+   * Operations that are exempt from the `no-result` check, which requires each operation of the
+   * workload to return a success or a business error in at least one seed. Use the names that
+   * appear in `SimulationResult.outcomes`.
+   *
+   * @defaultValue none
+   */
+  readonly noResult?: readonly string[]
+  /**
+   * Allows the workload to send no requests, for programs that only do background work.
+   *
+   * @defaultValue false
+   */
+  readonly emptyWorkload?: boolean
+  /**
+   * Saga steps, such as `orders:checkout/ship`, whose declared business errors cannot occur at that
+   * point and are therefore not forced. A saga that gets stuck on a real one is still reported.
+   *
+   * @defaultValue none
+   */
+  readonly neverRefused?: readonly string[]
+}
+
+/** The options of a simulation that say which handlers exist, and which of their failures are intended. */
+export interface AllowOptions {
+  readonly allow?: Allow
+  readonly previousVersion?: System
+}
 
 const KEYS: readonly string[] = [
   'errors',
@@ -24,7 +74,7 @@ export function isAllowed(allow: Allow | undefined, operation: string, detail: s
 /** Rejects an `allow` option that could never match. @throws HF_CONFIG_INVALID (effect none) */
 export function validateAllow(
   system: System,
-  options: Pick<SimulateOptions, 'allow' | 'previousVersion' | 'programs'>,
+  options: AllowOptions & { readonly programs?: Readonly<Record<string, unknown>> },
 ): void {
   const { allow = {}, previousVersion, programs = {} } = options
   const { errors = [], noResult = [] } = allow

@@ -21,13 +21,14 @@ import {
 import type { ExecutionContext } from '../../kernel/current-process.ts'
 import { kindOf } from '../../kernel/faults/coverage.ts'
 import type { Faults } from '../../kernel/faults/fault.ts'
-import type { SimulateOptions } from '../../run/options.ts'
+import { onNetworkAccess } from '../../node/sockets/network-access.ts'
 import { firstLine } from '../../kernel/process.ts'
 import { withoutIndexes } from '../saga-steps.ts'
 import { listHandlers } from '../operations.ts'
-import { isAllowed } from './allow.ts'
+import { type AllowOptions, isAllowed } from './allow.ts'
 import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
-import { captureStack, findSourceLine } from './source-line.ts'
+import { findSourceLine } from './source-line.ts'
+import { captureStack } from '../../database/statement-origin.ts'
 
 /**
  * The number of requests with a failed outgoing call that are tracked. The oldest is evicted first.
@@ -36,20 +37,10 @@ const FAILED_CALLS_MAX = 10_000
 
 const MESSAGE_CHARS_MAX = 300
 
-const checkers = new WeakMap<ExecutionContext, HandlerFailures>()
-
-/**
- * Reports a violation if `context` is inside a handler's transaction. Call it before a request is
- * sent.
- */
-export function checkNetworkAccess(context: ExecutionContext, urlOrHost: string): void {
-  checkers.get(context)?.checkNetworkAccess(urlOrHost)
-}
-
 /** Detects unexplained handler failures in one run. */
 export class HandlerFailures {
   readonly #system: System
-  readonly #options: Pick<SimulateOptions, 'allow' | 'previousVersion'>
+  readonly #options: AllowOptions
   readonly #faults: Faults
   readonly #violate: (check: string, detail: string, error?: unknown) => void
   readonly #operations: ReadonlySet<string>
@@ -62,7 +53,7 @@ export class HandlerFailures {
 
   constructor(run: {
     readonly system: System
-    readonly options: Pick<SimulateOptions, 'allow' | 'previousVersion'>
+    readonly options: AllowOptions
     readonly faults: Faults
     readonly violate: (check: string, detail: string, error?: unknown) => void
   }) {
@@ -96,18 +87,18 @@ export class HandlerFailures {
 
   /** Wraps the network of a service's process to detect requests sent inside a transaction. */
   watch(context: ExecutionContext, network: Network): Network {
-    checkers.set(context, this)
+    onNetworkAccess(context, (urlOrHost) => this.#checkNetworkAccess(urlOrHost))
     return {
       ...network,
       send: (origin, request) => {
-        this.checkNetworkAccess(origin)
+        this.#checkNetworkAccess(origin)
         return network.send(origin, request)
       },
     }
   }
 
   /** Reports a violation if the calling code is inside a handler's transaction. */
-  checkNetworkAccess(urlOrHost: string): void {
+  #checkNetworkAccess(urlOrHost: string): void {
     const operation = currentTransaction() && currentContext()?.operation
     if (operation === undefined) return
     const detail = `network access to ${URL.parse(urlOrHost)?.host || urlOrHost} inside a transaction, which cannot roll it back; move it to the prepare phase or emit an event`

@@ -1,11 +1,12 @@
 /**
- * Counts the outcomes of the workload's operations, and checks that each produced a result.
- *
- * Invariants hold trivially in a system that rejects every request, so a simulation in which an
- * operation never worked says nothing about that operation. The check applies to all seeds
- * together, because the faults of a single seed may defeat every request.
+ * Counts the outcomes of the workload's operations.
  */
-import type { Outcomes, SimulateOptions, SimulationResult, Violation } from '../../run/options.ts'
+
+/**
+ * Counts of each outcome by operation, such as `{ 'orders.place': { ok: 18, HF_CALL_TIMEOUT: 2 }
+ * }`. An outcome is `ok`, `refused` (a declared business error), an error code, or an HTTP status.
+ */
+export type Outcomes = Readonly<Record<string, Readonly<Record<string, number>>>>
 
 /**
  * The maximum number of distinct operations that are counted. Only raw HTTP paths can reach this
@@ -15,11 +16,6 @@ const OPERATIONS_MAX = 500
 
 /** Where operations beyond the limit are counted. */
 const OTHER_OPERATIONS = '(other requests)'
-
-/**
- * The HTTP statuses that count as business errors. Other 4xx statuses suggest a malformed workload.
- */
-const BUSINESS_ERRORS: ReadonlySet<string> = new Set(['402', '409', '410', '412', '422'])
 
 /** Counts outcomes. */
 export class OutcomeCounter {
@@ -45,43 +41,4 @@ export function sumOutcomes(all: readonly Outcomes[]): Outcomes {
   for (const [operation, counts] of all.flatMap((each) => Object.entries(each)))
     for (const [outcome, times] of Object.entries(counts)) sum.add(operation, outcome, times)
   return sum.outcomes
-}
-
-/**
- * Adds a `no-result` violation to a simulation's result for each operation that never produced a
- * success or a business error. The violations concern all seeds, and are attributed to `seed`.
- */
-export function withResultCheck(
-  result: SimulationResult,
-  options: Omit<SimulateOptions, 'workload'>,
-  seed: number,
-): SimulationResult {
-  const { onlyFaults, onlyClients, operationsMax, untilMs, plan, allow = {} } = options
-  // Skip the check if a run stopped at a violation or was narrowed down, as in shrinking. An
-  // operation may then lack a result only because its requests were never sent.
-  const isPartial = (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan) !== undefined
-  if (isPartial || result.seeds === 0 || result.violations.length > 0) return result
-  const violation = (check: string, detail: string): Violation => {
-    return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
-  }
-  const operations = Object.entries(result.outcomes)
-  if (operations.length === 0 && allow.emptyWorkload !== true) {
-    const detail =
-      'it completed none in any seed. Send requests from `workload`, or set `allow.emptyWorkload` if the system only does background work.'
-    return { ...result, violations: [violation('the workload sends requests', detail)] }
-  }
-  const violations = operations
-    .filter(
-      ([name, counts]) => !Object.keys(counts).some(isResult) && !allow.noResult?.includes(name),
-    )
-    .map(([name, counts]) => {
-      const got = Object.entries(counts).map(([outcome, times]) => `${outcome} ${times}×`)
-      const detail = `it never returned a success or a business error, only ${got.join(', ')}. Fix the request or the handler, run more seeds, or list it in \`allow.noResult\`.`
-      return violation(`${name} produces a result`, detail)
-    })
-  return { ...result, violations }
-}
-
-function isResult(outcome: string): boolean {
-  return /^(?:ok|refused|[23]\d\d)$/.test(outcome) || BUSINESS_ERRORS.has(outcome)
 }

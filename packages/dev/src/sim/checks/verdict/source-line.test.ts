@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findSenderLine } from './source-line.ts'
+import { findSenderLine } from '../../database/statement-origin.ts'
 
 const ORM_FRAME = '    at execute (file:///srv/node_modules/drizzle-orm/pg-proxy/session.js:81:5)'
 const USER_FRAME = '    at run (file:///srv/orders/service.ts:12:5)'

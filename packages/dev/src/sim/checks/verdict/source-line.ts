@@ -1,108 +1,18 @@
 /**
- * Finds the line of the user's code that a handler failure or a statement comes from.
+ * Finds the line of the user's code that a handler failure comes from.
  *
- * An exception usually has that line in its stack. A SQL error does not, because it is created when
- * the database responds, so the stack of each statement is captured when it is sent. An invalid
- * response has no line at all, and is reported at the definition of its handler.
+ * An exception usually has that line in its stack. For a SQL error, it is the line that sent the
+ * statement. An invalid response has no line at all, and is reported at the definition of its handler.
  */
 import {
-  type Rows,
-  type RowMode,
   leaderOperation,
   projectionOperation,
   scheduleOperation,
-  type Service,
-  type SqlExecutor,
   type System,
   findUserLocation,
-  currentContext,
-  currentTransaction,
 } from 'holdfast/internal'
-import type { Query } from '../../database/transaction-state.ts'
+import { findOwnLine, findStatementStack } from '../../database/statement-origin.ts'
 import { findFunctionLocation } from '../../node/patch/function-location.ts'
-import type { StepInfo } from '../../kernel/trace.ts'
-
-/** A query builder can put many frames between the handler and the executor. */
-const FRAMES_MAX = 40
-
-/** For the error of each failed statement, the stack at the time the statement was sent. */
-const statementStacks = new WeakMap<object, Error>()
-
-/** The handler that sent a statement. */
-export interface Sender {
-  readonly text: string
-  readonly stack: Error
-  readonly context: ReturnType<typeof currentContext>
-}
-
-/** A statement is recognized by its array of parameters, which reaches the server unchanged. */
-const senders = new WeakMap<readonly unknown[], Sender>()
-
-/** Returns the handler that sent a statement, if one did. A replay has the same sender. */
-export function findSender({ text, params }: Query): Sender | undefined {
-  const sender = params && senders.get(params)
-  return sender?.text === text ? sender : undefined
-}
-
-/**
- * Returns the user's line that sent a statement. A query builder that sends it only when it is
- * awaited, as Drizzle does, leaves no such line in the stack.
- */
-export function findSenderLine({ stack }: Sender): string | undefined {
-  return findOwnLine([stack])
-}
-
-/** Returns the first line of the user's code in these stacks, and never a line of a package. */
-function findOwnLine(errors: readonly Error[]): string | undefined {
-  const frames = errors.flatMap(({ stack = '' }) => stack.split('\n'))
-  return findUserLocation(frames.filter((frame) => !frame.includes('/node_modules/')).join('\n'))
-}
-
-/** Returns the handler and the line that sent a statement, or nothing if no handler sent it. */
-export function findStatementOrigin(query: Query): StepInfo {
-  const sender = findSender(query)
-  if (sender === undefined) return {}
-  const { context } = sender
-  const location = findSenderLine(sender)
-  return { operation: context?.operation, traceId: context?.trace.traceId, location }
-}
-
-/** Captures the current stack. V8 formats it only if `stack` is read. */
-export function captureStack(): Error {
-  const limit = Error.stackTraceLimit
-  Error.stackTraceLimit = FRAMES_MAX
-  const captured = new Error('captured stack')
-  Error.stackTraceLimit = limit
-  return captured
-}
-
-/** Wraps a service to record the stack from which each SQL statement is sent. */
-export function withStatementStacks(service: Service): Service {
-  const { db } = service
-  return {
-    ...service,
-    db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(withStackCapture(executor)) },
-  }
-}
-
-function withStackCapture(executor: SqlExecutor): SqlExecutor {
-  return {
-    '~schema': executor['~schema'],
-    // Returns the original promise, so that tracing does not change the order of execution.
-    query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
-      const stack = captureStack()
-      senders.set(params, { text, stack, context: currentContext() })
-      // The `catch` below marks a rejection as handled. Skip it once the transaction has ended, so
-      // that a rejection that the handler ignores is still reported as unhandled.
-      if (currentTransaction() === undefined) return executor.query<Row>(text, params, rowMode)
-      const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, rowMode)
-      rows.catch((error: unknown) => {
-        if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stack)
-      })
-      return rows
-    },
-  }
-}
 
 /**
  * Finds the user's source line for a chain of errors in an operation, such as
@@ -115,7 +25,7 @@ export function findSourceLine(
 ): string | undefined {
   const errors = chain.filter((each) => each instanceof Error).toReversed()
   const line = findOwnLine([
-    ...errors.flatMap((each) => statementStacks.get(each) ?? []),
+    ...errors.flatMap((each) => findStatementStack(each) ?? []),
     ...errors,
   ])
   if (line !== undefined) return line
@@ -135,13 +45,4 @@ function indexHandlers({ services }: System): ReadonlyMap<string, object> {
       ),
     ]),
   )
-}
-
-/** Adds the frames from which a failed statement was sent to the stack of its error. */
-export function addStatementStack(error: Error): void {
-  const sent = statementStacks.get(error)
-  if (sent?.stack === undefined) return
-  statementStacks.delete(error)
-  // The first lines are the placeholder message, `captureStack` and the capturing executor.
-  error.stack = [`${error.name}: ${error.message}`, ...sent.stack.split('\n').slice(3)].join('\n')
 }

@@ -5,8 +5,7 @@ import type { System, Network, OutgoingRequest, WireResponse } from 'holdfast/in
 import type { Process } from '../../kernel/process.ts'
 import { findOperationByRoute } from '../operations.ts'
 import type { HandlerFailures } from './handler-failures.ts'
-import { OutcomeCounter } from './outcomes.ts'
-import type { Outcomes } from '../../run/options.ts'
+import { OutcomeCounter, type Outcomes } from './outcomes.ts'
 import { outcomeOfError } from '../../cluster/workload.ts'
 
 /** How much of a response body or a log line a violation quotes, in characters. */

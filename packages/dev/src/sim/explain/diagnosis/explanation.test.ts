@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RACE_TRACE_DETAIL } from '../../database/interleaver.ts'
-import type { SeedResult } from '../../run/options.ts'
+import type { SeedResult } from '../../run/results.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import { summarizeFailure } from './explanation.ts'
 

@@ -12,7 +12,7 @@ import { kindOf } from '../../kernel/faults/coverage.ts'
 import { describeSagaFault, diagnoseSaga } from '../../features/sagas/describe.ts'
 import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
-import type { Violation } from '../../run/options.ts'
+import type { Violation } from '../../checks/violation.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
 
 /** The maximum number of faults that are described individually. The rest are only counted. */

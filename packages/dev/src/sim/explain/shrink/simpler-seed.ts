@@ -13,7 +13,8 @@
  *       if the faults were planned.
  */
 import type { System } from 'holdfast/internal'
-import type { SimulateOptionsWithEngine, Violation, ViolationKind } from '../../run/options.ts'
+import type { SimulateOptionsWithEngine } from '../../run/options.ts'
+import type { Violation, ViolationKind } from '../../checks/violation.ts'
 import { simulateEach } from '../../run/simulate.ts'
 import { isSameCheck } from './trial-runner.ts'
 import { TriedPoints } from './single-client.ts'

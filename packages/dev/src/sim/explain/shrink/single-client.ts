@@ -18,7 +18,9 @@
  */
 import type { System } from 'holdfast/internal'
 import { kindOf, parseFaultTargets } from '../../kernel/faults/coverage.ts'
-import type { SeedResult, SimulateOptionsWithEngine, Violation } from '../../run/options.ts'
+import type { SimulateOptionsWithEngine } from '../../run/options.ts'
+import type { SeedResult } from '../../run/results.ts'
+import type { Violation } from '../../checks/violation.ts'
 import { simulateEach } from '../../run/simulate.ts'
 
 /** The number of clients to try. Clients behave differently, but rarely in more ways than this. */

@@ -12,7 +12,9 @@
  */
 import type { System } from 'holdfast/internal'
 import { formatHalvings } from '../../kernel/faults/fault.ts'
-import type { SeedResult, SimulateOptionsWithEngine, Violation } from '../../run/options.ts'
+import type { SimulateOptionsWithEngine } from '../../run/options.ts'
+import type { SeedResult } from '../../run/results.ts'
+import type { Violation } from '../../checks/violation.ts'
 import { simulateEach } from '../../run/simulate.ts'
 import type { RunSubset } from './repro-token.ts'
 

@@ -26,7 +26,7 @@ import { hashResult, type Query, type QueryResult } from '../../database/transac
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
-import { findStatementOrigin } from '../../checks/verdict/source-line.ts'
+import { findStatementOrigin } from '../../database/statement-origin.ts'
 import type { Commit } from './commit-log.ts'
 import type { StreamingReplica } from './streaming-replica.ts'
 

@@ -17,7 +17,7 @@ import type { QueryRunner } from '../../database/execute.ts'
 import type { Postgres } from '../../database/postgres.ts'
 import type { QueryResult } from '../../database/transaction-state.ts'
 import { withoutIndexes } from '../../checks/saga-steps.ts'
-import { findSender, findSenderLine, type Sender } from '../../checks/verdict/source-line.ts'
+import { findSender, findSenderLine, type Sender } from '../../database/statement-origin.ts'
 import {
   findReadTables,
   findWrittenTables,

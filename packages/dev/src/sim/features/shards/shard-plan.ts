@@ -8,7 +8,6 @@ import {
   type Sharding,
   type System,
 } from 'holdfast/internal'
-import type { Postgres } from '../../database/postgres.ts'
 import type { DatabaseServer } from '../../database/server.ts'
 
 /** Each shard is a PostgreSQL instance. More of them would not reveal additional bugs. */
@@ -18,15 +17,6 @@ const SHARDS_MAX = 3
 export interface SimulatedShard {
   readonly name: string
   readonly server: DatabaseServer
-}
-
-/** The databases that a sharded service needs in addition to its first shard. */
-export interface PreparedShards {
-  readonly names: readonly string[]
-  /** One for each name except the first. */
-  readonly others: readonly Postgres[]
-  /** Holds the rows of all shards for the scenario's checks. */
-  readonly combined: Postgres
 }
 
 /**

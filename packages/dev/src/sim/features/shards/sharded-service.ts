@@ -25,22 +25,18 @@ import { createConnectionPool, type DatabaseServer } from '../../database/server
 import type { Faults } from '../../kernel/faults/fault.ts'
 import { chooseDownMs, maybeCrashAtCommit } from '../../cluster/nemesis.ts'
 import type { CheckedDatabase } from '../../checks/invariants/invariants.ts'
-import type { Allow, ViolationKind } from '../../run/options.ts'
+import type { ViolationKind } from '../../checks/violation.ts'
 import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
-import { isAllowed } from '../../checks/verdict/allow.ts'
+import { type Allow, isAllowed } from '../../checks/verdict/allow.ts'
 import { nameShardCheck } from './check-names.ts'
 import { CombinedDatabase } from './combined-database.ts'
 import { MoveNemesis } from './move-nemesis.ts'
 import { Operator } from './operator.ts'
 import { Ownership } from './ownership.ts'
 import { Rehearsal } from './rehearsal.ts'
-import {
-  applicationTablesOf,
-  type PreparedShards,
-  shardDatabaseName,
-  type SimulatedShard,
-} from './shard-plan.ts'
+import { applicationTablesOf, shardDatabaseName, type SimulatedShard } from './shard-plan.ts'
+import type { PreparedShards } from '../../cluster/prepared-database.ts'
 
 /** Scales the probability of a database's crash at a commit. The mover's commits are few. */
 const DATABASE_CRASH_WEIGHT = { service: 0.1, mover: 0.5 }

@@ -7,7 +7,7 @@
 import { Agent, ClientRequest } from 'node:http'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from '../patch/patch.ts'
-import { checkNetworkAccess } from '../../checks/verdict/handler-failures.ts'
+import { reportNetworkAccess } from './network-access.ts'
 import { patchInProcess } from './node-api.ts'
 
 const createPool = (): Record<string, unknown> => ({
@@ -24,7 +24,7 @@ export function agentPatches(): readonly Patch[] {
   return [
     patchInProcess(Agent.prototype, 'addRequest', (owner, agent, args, real) => {
       // A pooled socket is written to later, when the stack no longer shows the caller.
-      if (args[0] instanceof ClientRequest) checkNetworkAccess(owner, args[0].host)
+      if (args[0] instanceof ClientRequest) reportNetworkAccess(owner, args[0].host)
       if (!partitionedAgents.has(agent)) partition(agent)
       return Reflect.apply(real, agent, args)
     }),

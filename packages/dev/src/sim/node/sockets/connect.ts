@@ -9,7 +9,7 @@ import { hostsOf } from '../../network/hosts.ts'
 import type { Patch } from '../patch/patch.ts'
 import { captureDeepStack } from '../patch/real-io-detector.ts'
 import type { Incarnation } from '../../kernel/process.ts'
-import { checkNetworkAccess } from '../../checks/verdict/handler-failures.ts'
+import { reportNetworkAccess } from './network-access.ts'
 import { serveHttp } from './http-client.ts'
 import {
   CLIENT_PORT,
@@ -60,7 +60,7 @@ function toDestination({ host, port, path }: AddressOptions, isSecure: boolean):
 }
 
 function connect(owner: Incarnation, socket: Socket, destination: Destination): Socket {
-  checkNetworkAccess(owner, destination.host)
+  reportNetworkAccess(owner, destination.host)
   if (socket.destroyed) revive(socket)
   const stack = captureDeepStack()
   let served: SocketListener | undefined

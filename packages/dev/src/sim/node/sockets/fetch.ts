@@ -13,7 +13,7 @@ import { HTTP_PORT, HTTPS_PORT } from '../../network/hosts.ts'
 import { lowercaseHeaders } from '../../network/incoming-request.ts'
 import type { Patch } from '../patch/patch.ts'
 import type { Incarnation } from '../../kernel/process.ts'
-import { checkNetworkAccess } from '../../checks/verdict/handler-failures.ts'
+import { reportNetworkAccess } from './network-access.ts'
 import { withEncodedForm } from './form-data.ts'
 import { findHostProblem, listHeaders, toSystemError } from './http-client.ts'
 import { endToEndHeaders, hasResponseBody, MESSAGE_BYTES_MAX } from './http-message.ts'
@@ -64,7 +64,7 @@ export function fetchPatches(): readonly Patch[] {
     patchInProcess(globalThis, 'fetch', (owner, _, [input, init], real) => {
       if (owner.isDead) return never()
       const url = URL.parse(input instanceof Request ? input.url : String(input))
-      if (url?.host) checkNetworkAccess(owner, url.href)
+      if (url?.host) reportNetworkAccess(owner, url.href)
       performance.setResourceTimingBufferSize(TIMING_ENTRIES_MAX)
       performance.clearResourceTimings()
       const dispatcher =

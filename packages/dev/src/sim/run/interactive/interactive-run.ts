@@ -15,7 +15,8 @@ import {
   type WireHandler,
 } from 'holdfast/internal'
 import type { ReadState } from '../../../stubs/index.ts'
-import { buildCluster, type Cluster, type PreparedDatabase } from '../../cluster/cluster.ts'
+import { buildCluster, type Cluster } from '../../cluster/cluster.ts'
+import type { PreparedDatabase } from '../../cluster/prepared-database.ts'
 import { runAs } from '../../kernel/current-process.ts'
 import { Faults } from '../../kernel/faults/fault.ts'
 import { SimulatedNetwork } from '../../network/network.ts'
@@ -30,7 +31,7 @@ import { BOOT_MS_MAX } from '../phases.ts'
 import { Scheduler } from '../../kernel/scheduler.ts'
 import { Trace } from '../../kernel/trace.ts'
 import { HandlerFailures } from '../../checks/verdict/handler-failures.ts'
-import { addStatementStack } from '../../checks/verdict/source-line.ts'
+import { addStatementStack } from '../../database/statement-origin.ts'
 import { createWorkloadContext, PendingTasks, type WorkloadContext } from '../../cluster/workload.ts'
 import { BackgroundWork } from './background-work.ts'
 

@@ -7,6 +7,7 @@
  */
 import { projectionLabel, type System } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
+import { IS_DELAYED_EVENT } from '../../checks/invariants/liveness.ts'
 
 interface Conditions {
   readonly isAwaited: string
@@ -39,9 +40,6 @@ export interface TimerSource {
    */
   readonly recurring?: { readonly stop: string }
 }
-
-/** Matches the outbox rows of delayed events that have not failed. Others are due or retrying. */
-export const IS_DELAYED_EVENT = 'coalesce(isfinite(due_at), false) and last_error is null'
 
 /** A schedule that has failed more often than this no longer interrupts a skip. */
 const SCHEDULE_ATTEMPTS_MAX = 8

@@ -17,9 +17,8 @@ import type { DatabaseServer } from '../../database/server.ts'
 import type { DurableTimer, DurableTimers } from './durable-timers.ts'
 import { formatSpan } from '../../kernel/format-span.ts'
 import { watchHeartbeats } from './heartbeats.ts'
-import { LONG_WAIT_US } from '../phases.ts'
 import { SchedulePeriods, isFewRuns, isIntervalOnTime } from './recurring-work.ts'
-import type { PendingEvent, Scheduler } from '../../kernel/scheduler.ts'
+import { LONG_WAIT_US, type PendingEvent, type Scheduler } from '../../kernel/scheduler.ts'
 
 /** The idle time before a skip, in which every worker polls at least once. */
 const SETTLE_US = 2_000_000

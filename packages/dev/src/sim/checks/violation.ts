@@ -1,0 +1,54 @@
+/**
+ * The failures that the simulator reports.
+ */
+
+/**
+ * The reason why a seed failed.
+ *
+ * - `always`, `eventually`, `finally`: one of the scenario's checks failed.
+ * - `liveness`: some work was still unfinished at the end of the recovery phase.
+ * - `uncaught`: a process had an uncaught error.
+ * - `unsimulated-io`: code performed real I/O.
+ * - `workload-error`: the workload threw an error.
+ * - `start`: a service failed to start although no fault was injected.
+ * - `builtin-invariant`: an invariant that applies to every edge was violated, such as one effect
+ *   per idempotency key.
+ * - `handler`: a handler failed and no injected fault explains it, or it used the network inside
+ *   its transaction.
+ * - `saga`: a saga is stuck, or broke a guarantee about its compensations.
+ * - `no-result`: across all seeds, an operation of the workload never returned a success or a
+ *   business error, or the workload sent nothing.
+ */
+export type ViolationKind =
+  | 'always'
+  | 'eventually'
+  | 'finally'
+  | 'liveness'
+  | 'uncaught'
+  | 'unsimulated-io'
+  | 'workload-error'
+  | 'start'
+  | 'builtin-invariant'
+  | 'handler'
+  | 'saga'
+  | 'no-result'
+
+/**
+ * A failure found by the simulator. To reproduce it, pass `seeds: [seed]` with the same options.
+ */
+export interface Violation {
+  readonly seed: number
+  readonly kind: ViolationKind
+  /** The name of the check that failed. */
+  readonly check: string
+  readonly detail: string
+  /** The edge on which a built-in invariant was violated. */
+  readonly edge?: string
+  /** The simulated time since the start of the run, in milliseconds. */
+  readonly atMs: number
+  /** The faults that had been injected by then. */
+  readonly faults: readonly string[]
+  /** The fault plan, if the run had one. */
+  readonly plan?: readonly string[]
+  readonly trace?: readonly string[]
+}
