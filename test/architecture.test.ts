@@ -63,6 +63,23 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rejects: [runtime('unlisted/index.ts'), dev('model/index.ts')],
     accepts: [runtime('model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
   },
+  'imports inside the simulator follow its layers': {
+    rule: imports.simulatorFollowsLayers(layers),
+    rejects: [
+      dev('sim/kernel/a.ts', "import { x } from '../network/links.ts'"),
+      dev('sim/checks/verdict/a.ts', "import type { X } from '../../run/options.ts'"),
+      dev('sim/explain/a.ts', "import { x } from '../index.ts'"),
+      dev('sim/unlisted/a.ts'),
+      dev('sim/a.ts'),
+    ],
+    accepts: [
+      dev('sim/run/a.ts', "import { x } from '../kernel/faults/fault.ts'"),
+      dev('sim/node/patch/a.ts', "import { x } from '../loader/compile.ts'"),
+      dev('sim/kernel/a.ts', "import { x } from '../../check/index.ts'"),
+      dev('sim/kernel/a.test.ts', "import { x } from '../run/simulate.ts'"),
+      dev('sim/index.ts', "export { x } from './run/simulate.ts'"),
+    ],
+  },
   'a folder is imported only through its index.ts': {
     rule: imports.foldersAreImportedThroughIndex,
     rejects: [
@@ -273,6 +290,7 @@ for (const [name, { rule, rejects, accepts }] of Object.entries(ruleTests)) {
 test('ARCHITECTURE.md lists the layers of both packages, and each of them exists', () => {
   assert.equal(layers.get(`${RUNTIME}/base`), 0)
   assert.equal(layers.get(`${DEV}/check`), 0)
+  assert.equal(layers.get(`${DEV}/sim/kernel`), 0)
   assert.deepEqual(
     [...layers.keys()].filter((folder) => !existsSync(folder)),
     [],

@@ -4,17 +4,26 @@
  * The layers are read from ARCHITECTURE.md, so the document cannot differ from what is enforced.
  */
 import { basename, dirname, join } from 'node:path/posix'
-import { DEV, eachImport, isInFolder, isPackageSource, isTest, type Rule, RUNTIME } from './rule.ts'
+import {
+  allOf,
+  DEV,
+  eachImport,
+  isInFolder,
+  isPackageSource,
+  isTest,
+  type Rule,
+  RUNTIME,
+} from './rule.ts'
 import { importsOf, type Source, statementsOf } from './source.ts'
 
 /** Maps a folder, such as `packages/dev/src/map`, to its position in its table. The first row is 0. */
 export type Layers = ReadonlyMap<string, number>
 
-/** Reads the layer tables. Each follows a heading that names a package's `src`, and has one folder per row. */
+/** Reads the layer tables. Each follows a heading that names a folder, such as a package's `src`, and has one folder per row. */
 export function parseLayers(architecture: string): Layers {
   return new Map(
     architecture.split(/^#+ /m).flatMap((section) => {
-      const root = /^.*`(packages\/\w+\/src)`/.exec(section)?.[1]
+      const root = /^.*`(packages\/\w+\/src[\w/]*)`/.exec(section)?.[1]
       if (root === undefined) return []
       const rows = [...section.matchAll(/^\| `([a-z-]+)` +\|/gm)]
       return rows.map(([, folder], position) => [`${root}/${folder}`, position] as const)
@@ -45,6 +54,32 @@ export function importsFollowLayers(layers: Layers): Rule {
       const isAllowed = own !== undefined && other !== undefined && other < own
       return isAllowed ? undefined : `ARCHITECTURE.md does not list it before ${from}`
     }),
+  }
+}
+
+/**
+ * Inside the simulator, a folder imports only from the folders listed before it. Every file except `index.ts` is in
+ * a listed folder.
+ */
+export function simulatorFollowsLayers(layers: Layers): Rule {
+  const sim = `${DEV}/sim`
+  const layerOf = (path: string): number | undefined =>
+    layers.get(`${sim}/${path.slice(sim.length).split('/')[1]}`)
+  return {
+    appliesTo: (source) =>
+      isPackageSource(source) && isInFolder(source, [sim]) && source.path !== `${sim}/index.ts`,
+    check: allOf(
+      (sources) =>
+        sources
+          .filter(({ path }) => layerOf(path) === undefined)
+          .map(({ path }) => `${path}: move it to a folder that ARCHITECTURE.md lists`),
+      eachImport((source, specifier) => {
+        const target = resolve(source, specifier)
+        if (target === undefined || folderOf(target) !== sim) return undefined
+        const isAllowed = (layerOf(target) ?? Infinity) <= (layerOf(source.path) ?? Infinity)
+        return isAllowed ? undefined : 'ARCHITECTURE.md does not list it before this folder'
+      }),
+    ),
   }
 }
 

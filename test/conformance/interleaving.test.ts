@@ -18,7 +18,7 @@ import {
 } from '../../packages/dev/src/sim/database/interleaver.ts'
 import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/database/execute.ts'
 import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
-import { installGlobals } from '../../packages/dev/src/sim/run/install-globals.ts'
+import { installGlobals } from '../../packages/dev/src/sim/node/patch/install.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 const SCHEMA = `

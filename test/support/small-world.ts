@@ -6,7 +6,7 @@ import type { WireHandler, World } from '../../packages/holdfast/src/base/world/
 import { type FaultKind, Faults } from '../../packages/dev/src/sim/kernel/faults/fault.ts'
 import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
 import { installRealIoDetector } from '../../packages/dev/src/sim/node/patch/real-io-detector.ts'
-import { installGlobals } from '../../packages/dev/src/sim/run/install-globals.ts'
+import { installGlobals } from '../../packages/dev/src/sim/node/patch/install.ts'
 import { Process, type ProcessMain } from '../../packages/dev/src/sim/kernel/process.ts'
 import { Scheduler } from '../../packages/dev/src/sim/kernel/scheduler.ts'
 import { Trace } from '../../packages/dev/src/sim/kernel/trace.ts'

@@ -18,7 +18,7 @@ import type {
   TransactionState,
   Query,
 } from '../../../packages/dev/src/sim/database/transaction-state.ts'
-import { installGlobals } from '../../../packages/dev/src/sim/run/install-globals.ts'
+import { installGlobals } from '../../../packages/dev/src/sim/node/patch/install.ts'
 
 /** Opens the database before the tests of a suite and resets it after each test. */
 export class InterleaverFixture {

@@ -1,8 +1,10 @@
 /**
  * The simulated cluster: the processes, database servers and replicas of one run.
  */
+import type { Environment, Override } from 'holdfast'
 import {
   ServiceDiscovery,
+  type HostStats,
   createServiceHost,
   type System,
   type TelemetryEvent,
@@ -20,42 +22,48 @@ import { SimulatedDiscovery } from '../network/discovery.ts'
 import type { Faults } from '../kernel/faults/fault.ts'
 import { PORT, type RunningStubs, stubVariables } from './external-stub.ts'
 import { createInstruments, type InstrumentOptions } from './instruments.ts'
-import { drawInstanceCounts, instanceNames, withStandbyInstances } from './instances.ts'
+import {
+  drawInstanceCounts,
+  instanceNames,
+  type Instances,
+  withStandbyInstances,
+} from './instances.ts'
 import { maybeCrashAtCommit } from './nemesis.ts'
 import { withWorkloadClient } from '../network/identity.ts'
 import type { SimulatedNetwork } from '../network/network.ts'
-import type { SimulateOptions } from '../run/options.ts'
-import type { ViolationKind } from '../checks/violation.ts'
 import { createProgramMain } from './program.ts'
-import type { Postgres } from '../database/postgres.ts'
-import type { DatabasePlan, DatabaseUser, PreparedShards } from './prepared-database.ts'
+import type { DatabaseUser, PreparedDatabase } from './prepared-database.ts'
 import { randomFor } from '../kernel/prng.ts'
 import {
   type ClockError,
   describeError,
   type Incarnation,
-  type ProcessOptions,
   Process,
   type ProcessMain,
   type ProcessHost,
 } from '../kernel/process.ts'
 import { loadIsolatedVersion } from './module-isolation.ts'
-import { withCpuCost, resolveCpuCost } from '../kernel/cpu-model.ts'
+import { type Cost, withCpuCost, resolveCpuCost } from '../kernel/cpu-model.ts'
 import type { RollingDeploy, Version } from './rolling-deploy.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
-import { type Primary, type Replica, createReplicas } from '../database/replica.ts'
-import type { ReadReplicas } from '../features/replicas/read-replicas.ts'
 import {
-  type ShardObserver,
-  ShardedService,
-  type ShardedServiceParts,
-} from '../features/shards/sharded-service.ts'
+  type Primary,
+  type Replica,
+  type ReplicaOptions,
+  createReplicas,
+} from '../database/replica.ts'
+import type {
+  ClusterBuilder,
+  ClusterFeature,
+  ServerHooks,
+  ServiceParts,
+} from './cluster-feature.ts'
 import { withStatementStacks } from '../database/statement-origin.ts'
 import { createConnectionPool, DatabaseServer } from '../database/server.ts'
 
 type DatabaseSite = Pick<PreparedDatabase, 'name' | 'postgres'>
 
-/** The inputs from which a cluster is built. */
+/** The inputs from which a cluster is built. `SimulateOptions` documents those that a scenario sets. */
 export interface ClusterOptions extends InstrumentOptions {
   readonly system: System
   readonly prepared: readonly PreparedDatabase[]
@@ -68,20 +76,19 @@ export interface ClusterOptions extends InstrumentOptions {
     event: { readonly event: string; readonly payload: unknown },
   ) => void
   readonly onHostStarted?: (host: ServiceHost, incarnation: Incarnation) => void
-  readonly hosts?: SimulateOptions['hosts']
-  readonly environment?: SimulateOptions['environment']
-  readonly overrides?: SimulateOptions['overrides']
-  readonly instances?: SimulateOptions['instances']
+  readonly hosts?: Readonly<Record<string, string | null>>
+  readonly environment?: Environment | undefined
+  readonly overrides?: readonly Override[] | undefined
+  readonly instances?: Instances
   /** The connection limit of every database. @defaultValue Determined by the seed. */
   readonly connectionsMax?: number
-  readonly cpu?: SimulateOptions['cpu']
-  readonly modules?: SimulateOptions['modules']
-  readonly replicas?: SimulateOptions['replicas']
-  readonly readReplicas: ReadReplicas
-  readonly access?: SimulateOptions['access']
-  readonly allow?: SimulateOptions['allow']
-  readonly keepTrace?: SimulateOptions['keepTrace']
-  readonly onTelemetry: SimulateOptions['onTelemetry']
+  readonly cpu?: Readonly<Record<string, Cost>>
+  readonly modules?: URL | 'shared'
+  readonly replicas?: Readonly<Record<string, ReplicaOptions>>
+  readonly features: readonly ClusterFeature[]
+  readonly access?: 'enforce' | 'audit' | undefined
+  readonly keepTrace?: boolean
+  readonly onTelemetry: TelemetryListener
   /** Decides which version of a service each process runs. */
   readonly rollout: RollingDeploy
   /** The message broker, or `undefined` if events are pushed over HTTP. */
@@ -94,8 +101,6 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly onCommit: () => void
   /** Called when a server has accepted a stale fencing token. */
   readonly onFencingViolation: (violation: MonitorViolation) => void
-  /** Called when a built-in check of a sharded service has failed. */
-  readonly onShardViolation: (kind: ViolationKind, check: string, detail: string) => void
 }
 
 /** A running service that can be stopped. */
@@ -113,8 +118,6 @@ export interface RunningService extends Stoppable {
 export interface Cluster {
   readonly servers: ReadonlyMap<string, DatabaseServer>
   readonly replicas: readonly Replica[]
-  readonly readReplicas: ReadReplicas
-  readonly sharded: readonly ShardedService[]
   readonly services: readonly Process[]
   readonly stubs: readonly Process[]
   /** Every process created so far, including the client. */
@@ -131,23 +134,18 @@ export interface Cluster {
 
 /** Builds the cluster for a seed without starting any process. */
 export function buildCluster(options: ClusterOptions): Cluster {
-  const { seed, system, scheduler, faults, network, surroundings, readReplicas } = options
+  const { seed, system, scheduler, faults, network, surroundings, features } = options
   const ready = new WeakSet<Incarnation>()
   const started = new WeakMap<Incarnation, Stoppable>()
   const servers = new Map<string, DatabaseServer>()
   const primaries = new Map<string, Primary>()
   const replicas: Replica[] = []
   const processes: Process[] = []
-  const sharded: ShardedService[] = []
   const instances = drawInstanceCounts(seed, withStandbyInstances(system, options.instances))
   const instanceOrigins = listInstanceOrigins(instances)
   const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
   const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
-  const addProcess = (
-    name: string,
-    program: ProcessMain,
-    processOptions: Omit<ProcessOptions, 'clockError'> = {},
-  ): Process => {
+  const addProcess: ClusterBuilder['addProcess'] = (name, program, processOptions) => {
     const clockError = chooseClockError(name, options)
     const process = new Process(name, program, surroundings, { ...processOptions, clockError })
     network.register(process)
@@ -155,22 +153,23 @@ export function buildCluster(options: ClusterOptions): Cluster {
     return process
   }
   const createTelemetryListener = (name: string): TelemetryListener => traceTelemetry(name, options)
-  const shared = { replicas, readReplicas, discovery, createTelemetryListener, ready, started }
+  const shared = { replicas, features, discovery, createTelemetryListener, ready, started }
   const services = options.prepared.flatMap((prepared) => {
     const users: (readonly Process[])[] = []
-    const { server, shards } = createServers(options, prepared, { users, servers, addProcess })
-    if (shards !== undefined) sharded.push(shards)
-    if (shards === undefined) readReplicas.attach(server)
-    if (shards === undefined && canApplyPolicies(prepared, server, options))
-      server.applyForcedPolicies()
+    const server = addServers(options, prepared, { users, servers, addProcess })
     const { migrations, postgres } = prepared
     primaries.set(prepared.name, { server, postgres })
     for (const tenant of prepared.users) {
-      const program = createMain(tenant, options, { ...shared, migrations, server, shards })
+      const program = createMain(tenant, options, { ...shared, migrations, server })
       const kind = 'service' in tenant ? 'service' : 'program'
       const cpuCost = resolveCpuCost(options.cpu?.[tenant.name], kind)
       const names = instanceNames(tenant.name, instances[tenant.name])
-      const settings = { service: tenant.name, cpuCost, isFramework: kind === 'service', isProgram: kind === 'program' }
+      const settings = {
+        service: tenant.name,
+        cpuCost,
+        isFramework: kind === 'service',
+        isProgram: kind === 'program',
+      }
       users.push(names.map((name) => addProcess(name, program, settings)))
     }
     return users.flat()
@@ -183,8 +182,6 @@ export function buildCluster(options: ClusterOptions): Cluster {
   return {
     servers,
     replicas,
-    readReplicas,
-    sharded,
     services,
     stubs,
     processes,
@@ -201,6 +198,34 @@ export function buildCluster(options: ClusterOptions): Cluster {
   }
 }
 
+/** Adds the servers of a database to `servers`, and returns the one that has the database's name. */
+function addServers(
+  options: ClusterOptions,
+  prepared: PreparedDatabase,
+  cluster: Pick<ClusterBuilder, 'addProcess'> & {
+    readonly users: readonly (readonly Process[])[]
+    readonly servers: Map<string, DatabaseServer>
+  },
+): DatabaseServer {
+  const { users, servers, addProcess } = cluster
+  const addServer: ClusterBuilder['addServer'] = (database, hooks) => {
+    const added = createDatabaseServer(options, database, {
+      users,
+      databaseUsers: prepared.users,
+      hooks,
+    })
+    servers.set(database.name, added)
+    return added
+  }
+  for (const feature of options.features) feature.addServers?.(prepared, { addServer, addProcess })
+  const addedByFeature = servers.get(prepared.name)
+  if (addedByFeature !== undefined) return addedByFeature
+  const server = addServer(prepared)
+  for (const feature of options.features) feature.attach?.(server)
+  if (canApplyPolicies(prepared, server, options)) server.applyForcedPolicies()
+  return server
+}
+
 /** Programs log in as their own users, and simulated replicas need the superuser. */
 function canApplyPolicies(
   { name, users }: PreparedDatabase,
@@ -212,36 +237,13 @@ function canApplyPolicies(
   return !hasReplica && users.every((user) => 'service' in user)
 }
 
-/** Adds the server of a database to `servers`, and those of all shards if its service has any. */
-function createServers(
-  options: ClusterOptions,
-  prepared: PreparedDatabase,
-  cluster: Pick<ShardedServiceParts, 'addProcess'> & {
-    readonly users: readonly (readonly Process[])[]
-    readonly servers: Map<string, DatabaseServer>
-  },
-): { readonly server: DatabaseServer; readonly shards: ShardedService | undefined } {
-  const { users, servers, addProcess } = cluster
-  const { users: databaseUsers, postgres: first, shards: spare } = prepared
-  const createServer = (database: DatabaseSite, observer?: ShardObserver): DatabaseServer => {
-    const created = createDatabaseServer(options, database, { users, databaseUsers, observer })
-    servers.set(database.name, created)
-    return created
-  }
-  const service = databaseUsers.find((each) => 'service' in each)?.service
-  const sharding = service?.db.sharding
-  const parts = service && sharding && spare && { service, sharding, first, prepared: spare }
-  const shards = parts && new ShardedService(options, { ...parts, createServer, addProcess })
-  return { server: servers.get(prepared.name) ?? createServer(prepared), shards }
-}
-
 function traceTelemetry(
   name: string,
   { scheduler, onTelemetry }: ClusterOptions,
 ): TelemetryListener {
   return (event) => {
     scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
-    onTelemetry?.(event)
+    onTelemetry(event)
   }
 }
 
@@ -276,11 +278,11 @@ function createDatabaseServer(
   {
     users,
     databaseUsers,
-    observer,
+    hooks,
   }: {
     readonly users: readonly (readonly Process[])[]
     readonly databaseUsers: readonly DatabaseUser[]
-    readonly observer: ShardObserver | undefined
+    readonly hooks: ServerHooks | undefined
   },
 ): DatabaseServer {
   const { seed, scheduler, faults, connectionsMax } = clusterOptions
@@ -288,7 +290,7 @@ function createDatabaseServer(
   const isSynchronous = databaseUsers.some(needsQuorum)
   const onCommit = (ordinal: number, client: Incarnation): void => {
     clusterOptions.onCommit()
-    observer?.onCommit(ordinal, client)
+    hooks?.onCommit(ordinal, client)
     const serviceIndex = Math.floor(
       randomFor(seed, `commit target ${name}`, ordinal) * users.length,
     )
@@ -306,7 +308,7 @@ function createDatabaseServer(
     onCommit,
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     isSynchronous,
-    wrapRunner: observer?.wrapRunner,
+    wrapRunner: hooks?.wrapRunner,
     connectionsMax: hasProgram || isSynchronous ? POSTGRES_CONNECTIONS_MAX : connectionsMax,
   })
 }
@@ -343,10 +345,9 @@ type ServiceObservers = InstrumentOptions & Pick<ClusterOptions, 'onEmitted' | '
 interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
   readonly server: DatabaseServer
-  readonly shards: ShardedService | undefined
   /** The replicas of all databases. The list is filled before the first process starts. */
   readonly replicas: readonly Replica[]
-  readonly readReplicas: ReadReplicas
+  readonly features: readonly ClusterFeature[]
   readonly discovery: SimulatedDiscovery
   readonly createTelemetryListener: Cluster['createTelemetryListener']
   readonly ready: WeakSet<Incarnation>
@@ -416,12 +417,14 @@ function createServiceMain(
     await topology.start()
     const pool = createConnectionPool(server, incarnation)
     const costed = handlerUs === 0 ? service : withCpuCost(service, occupy)
-    const { watch, ...parts } = options.readReplicas.equip(costed, pool, incarnation)
+    const { watch, ...parts } = options.features.reduce<ServiceParts>(
+      (equipped, feature) => feature.equip?.(equipped, incarnation) ?? equipped,
+      { service: costed, world, connections: pool, watch: (handle) => handle },
+    )
     const host = createServiceHost({
       ...parts,
       service: withStatementStacks(parts.service),
       system: withWorkloadClient(system),
-      shards: service.db.sharding && options.shards?.connect(incarnation, parts.connections),
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),

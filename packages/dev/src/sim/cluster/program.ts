@@ -25,11 +25,7 @@ import {
 } from '../node/loader/launch.ts'
 import { HTTP_PORT } from '../network/hosts.ts'
 import { adaptNodeListener, type NodeListener } from '../node/sockets/http-server.ts'
-import {
-  describeErrorWithLocation,
-  type Incarnation,
-  type ProcessMain,
-} from '../kernel/process.ts'
+import { describeErrorWithLocation, type Incarnation, type ProcessMain } from '../kernel/process.ts'
 import type { Replica } from '../database/replica.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import { servePostgres } from '../database/postgres-wire/serve.ts'

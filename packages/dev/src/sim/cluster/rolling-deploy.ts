@@ -125,7 +125,10 @@ export function describeContractMismatch(event: TelemetryEvent): string | undefi
 export function allowedFaultKinds({
   faults = FAULT_KINDS,
   previousVersion,
-}: { readonly faults?: readonly FaultKind[]; readonly previousVersion?: System }): readonly FaultKind[] {
+}: {
+  readonly faults?: readonly FaultKind[]
+  readonly previousVersion?: System
+}): readonly FaultKind[] {
   const misleading: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
   return previousVersion === undefined
     ? faults

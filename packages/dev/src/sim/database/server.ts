@@ -39,7 +39,12 @@ import { type ClockError, EPOCH_MS, type Incarnation } from '../kernel/process.t
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
 import { Replication } from './replication.ts'
-import { chooseErrorQuery, connectionLossWeight, maybePauseLeaderStatement, pauseWeight } from './statement-faults.ts'
+import {
+  chooseErrorQuery,
+  connectionLossWeight,
+  maybePauseLeaderStatement,
+  pauseWeight,
+} from './statement-faults.ts'
 import { Notifications } from './notifications.ts'
 import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog } from './roles.ts'
 import { Session } from './session.ts'

@@ -77,7 +77,8 @@ export function maybePauseLeaderStatement(
   if (currentContext()?.lease === undefined) return 0
   for (let next: Statement | undefined = statement; next !== undefined; next = next.next) {
     if (isFenceStatement(next.text)) return maybePauseLeader(sender, faults, 'transaction', ordinal)
-    if (classifyStatement(next.text).commits) return maybePauseLeader(sender, faults, 'commit', ordinal)
+    if (classifyStatement(next.text).commits)
+      return maybePauseLeader(sender, faults, 'commit', ordinal)
   }
   return 0
 }

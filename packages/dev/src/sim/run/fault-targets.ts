@@ -4,6 +4,8 @@
  */
 import type { System } from 'holdfast/internal'
 import type { SimulatedNetwork } from '../network/network.ts'
+import type { SimulatedFeature } from '../features/simulated-feature.ts'
+import type { FaultTargets } from '../kernel/faults/coverage.ts'
 import type { SeedResult } from './results.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { findOperationName, listOperations } from '../checks/operations.ts'
@@ -11,11 +13,11 @@ import { findOperationName, listOperations } from '../checks/operations.ts'
 /** Returns the coverage fields of a seed's result. */
 export function collectFaultTargets(
   system: System,
-  { processes, servers, readReplicas, sharded }: Cluster,
+  { processes, servers, features }: Cluster & { readonly features: readonly SimulatedFeature[] },
   network: SimulatedNetwork,
   hasBroker: boolean,
 ): Pick<SeedResult, 'faultTargets' | 'operationsFaulted'> {
-  const faultTargets = {
+  const faultTargets: FaultTargets = {
     edges: network.edges,
     processes: processes.map(({ name }) => name),
     // Every program is given a database, even if it never connects.
@@ -23,8 +25,6 @@ export function collectFaultTargets(
     synchronous: [...servers.values()]
       .filter(({ replication }) => replication.isSynchronous)
       .map(({ name }) => name),
-    streamingReplicas: readReplicas.names,
-    shards: sharded.flatMap(({ shards }) => shards.map(({ server }) => server.name)),
     brokered: hasBroker ? system.eventEdges.map(({ name }) => name) : [],
     operations: listOperations(system),
     serviceOf: Object.fromEntries(
@@ -33,6 +33,7 @@ export function collectFaultTargets(
         .map(({ name, service }) => [name, service]),
     ),
   }
+  for (const feature of features) Object.assign(faultTargets, feature.faultTargets)
   const operationsFaulted = network.faultedMessages.flatMap(({ kind, target, request }) => {
     const operation = findOperationName(system, target, request)
     return operation === undefined ? [] : [`${kind} ${operation}`]

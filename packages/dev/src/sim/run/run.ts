@@ -61,6 +61,8 @@ import {
 import { ReadReplicas } from '../features/replicas/read-replicas.ts'
 import type { SagaTests } from '../features/sagas/cases.ts'
 import { SagaTester } from '../features/sagas/saga-tester.ts'
+import { Shards } from '../features/shards/shards.ts'
+import type { SimulatedFeature } from '../features/simulated-feature.ts'
 import { type TraceStep, Trace } from '../kernel/trace.ts'
 import { RunningStubs } from '../cluster/external-stub.ts'
 import { OperationLimiter } from '../cluster/operation-limiter.ts'
@@ -96,7 +98,7 @@ export class Run {
   readonly #stubs: RunningStubs
   readonly #cluster: Cluster
   readonly #invariants: InvariantScheduler
-  readonly #readReplicas: ReadReplicas
+  readonly #features: readonly SimulatedFeature[]
   readonly #standbys: readonly Standby[]
   readonly #violations: Violation[] = []
   readonly #limiter: OperationLimiter
@@ -152,7 +154,8 @@ export class Run {
       this.#reportViolation('handler', check, detail)
     this.#failures = new HandlerFailures({ system, options, faults, violate })
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
-    this.#readReplicas = this.#createReadReplicas()
+    this.#sagas = this.#createSagaTester(options.sagaTests)
+    this.#features = this.#createFeatures()
     this.#stubs = new RunningStubs(system, options.stubs, () => this.#invariants.markChanged())
     this.#cluster = buildCluster({
       ...options,
@@ -162,16 +165,13 @@ export class Run {
       prepared,
       onTelemetry: (event) => this.#onTelemetry(event),
       rollout: this.#rollout,
-      readReplicas: this.#readReplicas,
+      features: this.#features,
       broker: this.#broker,
       scheduler,
       faults,
       network,
       onCommit: () => this.#invariants.markChanged(),
       onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
-      onShardViolation: (kind, check, detail) => {
-        if (this.#violations.length === 0) this.#reportViolation(kind, check, detail)
-      },
       surroundings: this.#createProcessHost(),
     })
     const { servers } = this.#cluster
@@ -180,13 +180,12 @@ export class Run {
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
     this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
     this.#recovery = this.#createRecovery()
-    this.#sagas = this.#createSagaTester(options.sagaTests)
   }
 
   #createInvariantScheduler(): InvariantScheduler {
-    const { servers, sharded } = this.#cluster
+    const views = this.#features.flatMap((each) => each.views ?? [])
     return new InvariantScheduler(this.#options, {
-      servers: new Map([...servers, ...sharded.flatMap((each) => each.views)]),
+      servers: new Map([...this.#cluster.servers, ...views]),
       stubs: this.#stubs,
       observer: new DatabaseContext('observer', this.#seed, this.#scheduler),
       scheduler: this.#scheduler,
@@ -203,17 +202,32 @@ export class Run {
     })
   }
 
-  #createReadReplicas(): ReadReplicas {
-    return new ReadReplicas({
+  /** If the final checks of several features fail, the first in this list is reported. */
+  #createFeatures(): readonly SimulatedFeature[] {
+    const { allow, replicaCount } = this.#options
+    const run = {
       seed: this.#seed,
       system: this.#system,
       scheduler: this.#scheduler,
       faults: this.#faults,
-      replicaCount: this.#options.replicaCount,
-      onViolation: (violation) => {
-        if (this.#violations.length === 0) this.#reportMonitorViolation(violation)
-      },
-    })
+    }
+    return [
+      this.#sagas,
+      new Shards({
+        ...run,
+        allow,
+        onViolation: (kind, check, detail) => {
+          if (this.#violations.length === 0) this.#reportViolation(kind, check, detail)
+        },
+      }),
+      new ReadReplicas({
+        ...run,
+        replicaCount,
+        onViolation: (violation) => {
+          if (this.#violations.length === 0) this.#reportMonitorViolation(violation)
+        },
+      }),
+    ]
   }
 
   #createSagaTester(tests: SagaTests = { steps: new Map(), cases: new Map() }): SagaTester {
@@ -284,7 +298,7 @@ export class Run {
       faultsSuppressed: [...this.#faults.suppressed],
       ...collectFaultTargets(
         this.#system,
-        this.#cluster,
+        { ...this.#cluster, features: this.#features },
         this.#network,
         this.#broker !== undefined,
       ),
@@ -321,8 +335,7 @@ export class Run {
 
   #onPromote(database: string): void {
     this.#monitors.onFailover(database.split('/')[0] ?? database)
-    for (const each of this.#cluster.sharded) each.onFailover(database)
-    this.#sagas.onFailover()
+    for (const feature of this.#features) feature.onFailover?.(database)
     this.#invariants.markChanged()
   }
 
@@ -352,14 +365,14 @@ export class Run {
     if (detail !== undefined) {
       this.#reportViolation('always', 'the two versions are compatible', detail)
     } else if (this.#violations.length === 0) this.#failures.observe(event)
-    this.#sagas.onTelemetry(event)
+    for (const feature of this.#features) feature.onTelemetry?.(event)
   }
 
   async #boot(): Promise<boolean> {
     for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
     const isReady = (): boolean =>
       this.#cluster.describeUnavailable().length === 0 &&
-      this.#cluster.sharded.every(({ isIdle }) => isIdle)
+      !this.#features.some(({ isStarting }) => isStarting)
     const isFailing = (): boolean =>
       this.#cluster.services.some((each) => !each.alive && each.incarnationCount >= STARTS_MAX)
     await this.#runUntil(BOOT_MS_MAX, () => isReady() || isFailing())
@@ -377,7 +390,7 @@ export class Run {
   async #runFaultPhase(): Promise<void> {
     const { services } = this.#cluster
     this.#faultsStartedAtUs = this.#scheduler.nowUs
-    if (!this.#isPastTimeLimit) for (const each of this.#cluster.sharded) each.begin()
+    if (!this.#isPastTimeLimit) for (const feature of this.#features) feature.begin?.()
     this.#faults.begin()
     this.#rollout.begin(services)
     this.#cluster.startClient(async (incarnation) => {
@@ -391,7 +404,11 @@ export class Run {
             world,
             state: this.#stubs.state,
             typedNetwork: this.#network.connect(incarnation),
-            watchClient: (network) => this.#readReplicas.watchClient(network),
+            watchClient: (network) =>
+              this.#features.reduce(
+                (each, feature) => feature.watchClient?.(each) ?? each,
+                network,
+              ),
             record: (operation, outcome) => this.#recorder.record(operation, outcome),
             resolve,
             onTelemetry,
@@ -422,20 +439,20 @@ export class Run {
   }
 
   #startNemesis(): void {
-    const { services, stubs, processes, servers, replicas, sharded } = this.#cluster
+    const { services, stubs, processes, servers, replicas } = this.#cluster
     const all = [...services, ...stubs, ...processes.filter(({ name }) => name === CLIENT)]
     startNemesis({
       seed: this.#seed,
       scheduler: this.#scheduler,
       faults: this.#faults,
       network: this.#network,
-      crashable: [...services, ...stubs, ...sharded.flatMap(({ movers }) => movers)],
+      crashable: [...services, ...stubs, ...this.#features.flatMap((each) => each.crashable ?? [])],
       processes: all,
       clocks: [...all, ...[...servers.values()].map(({ wallClock }) => wallClock)],
       standbys: this.#standbys,
       replicas,
     })
-    this.#readReplicas.startFaults()
+    for (const feature of this.#features) feature.startFaults?.()
   }
 
   /**
@@ -503,8 +520,7 @@ export class Run {
     )
     if (this.#isOver) return
     this.#checkLiveness()
-    this.#sagas.finish()
-    for (const each of this.#cluster.sharded) each.finish()
+    for (const feature of this.#features) feature.finish?.()
     if (this.#violations.length > 0) return
     const failure = await this.#invariants.runFinal()
     if (failure !== undefined) this.#reportCheckFailure(failure.kind, failure)
@@ -535,7 +551,7 @@ export class Run {
         .filter((each) => each.isFailingOver)
         .map(({ name }) => `${name} is failing over`),
       ...(this.#broker?.pendingWork ?? []),
-      ...this.#cluster.sharded.flatMap(({ pendingWork }) => pendingWork),
+      ...this.#features.flatMap((each) => each.pendingWork ?? []),
       ...this.#network.describeInFlight(beforeUs),
     ]
     return findUnfinishedWork(this.#cluster, inFlight, this.#isAwaited)
@@ -612,7 +628,7 @@ export class Run {
   #tearDown(): void {
     this.#faults.heal()
     for (const process of this.#cluster.processes) process.crash('end of run')
-    this.#readReplicas.dispose()
+    for (const feature of this.#features) feature.dispose?.()
   }
 }
 

@@ -8,11 +8,12 @@
  */
 import { checkOverrides, HoldfastError, isHoldfastError, type System } from 'holdfast/internal'
 import { installRealIoDetector } from '../node/patch/real-io-detector.ts'
+import { pgPoolPatches } from '../database/postgres-wire/pg-pool.ts'
 import { InstancePool } from '../database/instance-pool.ts'
 import type { SimulateOptionsWithEngine } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
 import { installModuleHooks } from '../node/patch/modules.ts'
-import { installGlobals } from './install-globals.ts'
+import { installGlobals } from '../node/patch/install.ts'
 import { switchToUtc } from '../node/patch/time-zone.ts'
 import { withWatchdog } from '../node/patch/watchdog.ts'
 import type { OpenPostgres } from '../database/postgres.ts'
@@ -76,7 +77,7 @@ async function runExclusively<T>(work: () => Promise<T>): Promise<T> {
 /** Runs `work` with the globals patched, once no other simulation is running (Z1, Z2). */
 export async function withSimulatedGlobals<T>(work: () => Promise<T>): Promise<T> {
   const run = async (): Promise<T> => {
-    const restores = [switchToUtc(), installGlobals(), installRealIoDetector()]
+    const restores = [switchToUtc(), installGlobals(pgPoolPatches()), installRealIoDetector()]
     try {
       return await work()
     } finally {
@@ -123,7 +124,7 @@ async function runSeeds(
   const pool = takePool(options.postgres)
   let isPoolReusable = true
   const restoreTimeZone = switchToUtc()
-  const restoreGlobals = installGlobals()
+  const restoreGlobals = installGlobals(pgPoolPatches())
   const unwatch = installRealIoDetector()
   const uninstallModules = isolatesModules
     ? installModuleHooks(options.isolatedPackages ?? [])

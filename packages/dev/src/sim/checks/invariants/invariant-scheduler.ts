@@ -10,6 +10,7 @@ import type { Scheduler } from '../../kernel/scheduler.ts'
 import {
   type CheckedDatabase,
   type CheckFailure,
+  type Checks,
   type CheckSources,
   InvariantRunner,
 } from './invariants.ts'
@@ -35,7 +36,12 @@ export class InvariantScheduler {
   #changedAtUs: number | undefined
 
   constructor(
-    { always = {}, finally: finalChecks = {}, eventually = {}, sometimes = {} }: Partial<Record<'always' | 'finally' | 'eventually' | 'sometimes', Checks>>,
+    {
+      always = {},
+      finally: finalChecks = {},
+      eventually = {},
+      sometimes = {},
+    }: Partial<Record<CheckKind | 'sometimes', Checks>>,
     context: CheckSources & {
       readonly observer: ExecutionContext
       readonly scheduler: Scheduler

@@ -15,7 +15,12 @@ import type { System, TelemetryEvent, WireResponse } from 'holdfast/internal'
 import { DeadlineMonitor } from './deadlines.ts'
 import { IdempotencyMonitor } from './idempotency.ts'
 import { RetryMonitor } from './retry-budget.ts'
-import type { MonitorViolation, Monitor, Participant, ObservedMessage } from '../../kernel/monitor.ts'
+import type {
+  MonitorViolation,
+  Monitor,
+  Participant,
+  ObservedMessage,
+} from '../../kernel/monitor.ts'
 
 /** Forwards each observation to all monitors of one run. */
 export class Monitors implements Monitor {

@@ -15,7 +15,7 @@
 import type { RunningService } from '../../cluster/cluster.ts'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { SimulatedNetwork } from '../../network/network.ts'
-import { type Incarnation, PROGRAM_TIMER } from '../../kernel/process.ts'
+import { PROGRAM_TIMER } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
 import type { MonitorViolation } from '../../kernel/monitor.ts'
 

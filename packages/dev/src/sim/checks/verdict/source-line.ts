@@ -24,10 +24,7 @@ export function findSourceLine(
   operation: string,
 ): string | undefined {
   const errors = chain.filter((each) => each instanceof Error).toReversed()
-  const line = findOwnLine([
-    ...errors.flatMap((each) => findStatementStack(each) ?? []),
-    ...errors,
-  ])
+  const line = findOwnLine([...errors.flatMap((each) => findStatementStack(each) ?? []), ...errors])
   if (line !== undefined) return line
   const handler = indexHandlers(system).get(operation)
   return handler && findUserLocation(findFunctionLocation(handler))

@@ -20,15 +20,16 @@ import {
   type Service,
   type System,
   type WalState,
-  type WireHandler,
-  type World,
 } from 'holdfast/internal'
+import type { ServiceParts } from '../../cluster/cluster-feature.ts'
 import { classifyStatement } from '../../database/classify-statement.ts'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { Session } from '../../database/session.ts'
 import type { Query } from '../../database/transaction-state.ts'
+import type { FaultTargets } from '../../kernel/faults/coverage.ts'
 import type { MonitorViolation } from '../../kernel/monitor.ts'
 import type { Incarnation } from '../../kernel/process.ts'
+import type { SimulatedFeature } from '../simulated-feature.ts'
 import { Causality, type Sender, type ServedRequest } from './causality.ts'
 import { type Commit, CommitLog, latestHandlerCommit } from './commit-log.ts'
 import { checkLinearizable, checkRead } from './consistency-levels.ts'
@@ -50,15 +51,6 @@ export interface ReadReplicasOptions extends FaultContext {
   readonly onViolation: (violation: MonitorViolation) => void
 }
 
-/** The parts of a service's process that replicas affect. */
-export interface ServiceParts {
-  readonly service: Service
-  readonly world: World
-  readonly connections: ConnectionPool
-  readonly replicas?: ReadonlyMap<string, ConnectionPool>
-  readonly watch: (handle: WireHandler) => WireHandler
-}
-
 interface Database {
   readonly log: CommitLog
   readonly servers: ReplicaServer[]
@@ -67,7 +59,7 @@ interface Database {
 }
 
 /** The replicas and the consistency checks of one run. */
-export class ReadReplicas {
+export class ReadReplicas implements SimulatedFeature {
   readonly #options: ReadReplicasOptions
   readonly #causality: Causality | undefined
   readonly #databases = new Map<string, Database>()
@@ -84,9 +76,8 @@ export class ReadReplicas {
     if (system.services.some(isChecked)) this.#causality = new Causality(system, scheduler)
   }
 
-  /** The names of all replicas. */
-  get names(): readonly string[] {
-    return this.#replicas.map(({ name }) => name)
+  get faultTargets(): Partial<FaultTargets> {
+    return { streamingReplicas: this.#replicas.map(({ name }) => name) }
   }
 
   /** Creates the replicas of a server, if it belongs to a service that can use them. */
@@ -116,10 +107,10 @@ export class ReadReplicas {
   }
 
   /** Adds replicas and the tracking of callers to one incarnation of a service. */
-  equip(service: Service, connections: ConnectionPool, incarnation: Incarnation): ServiceParts {
+  equip(parts: ServiceParts, incarnation: Incarnation): ServiceParts {
     const causality = this.#causality
-    const { world } = incarnation
-    if (causality === undefined) return { service, world, connections, watch: (handle) => handle }
+    if (causality === undefined) return parts
+    const { service, world, connections } = parts
     const database = this.#databases.get(service.name)
     const pools = (database?.servers ?? []).map(
       (server) => [server.replica.name, createReplicaPool(server, incarnation)] as const,
@@ -127,25 +118,23 @@ export class ReadReplicas {
     const onSuccess = (request: ServedRequest): void =>
       database && this.#onSuccess(database, request)
     return {
+      ...parts,
       service: database === undefined ? service : causality.watchStatements(service),
       world: { ...world, network: causality.watchService(world.network) },
       connections: database === undefined ? connections : this.#withReadWal(connections),
       ...(pools.length > 0 && canUseReplicas(service) && { replicas: new Map(pools) }),
-      watch: (handle) => causality.watchRequests(service, handle, onSuccess),
+      watch: (handle) => causality.watchRequests(service, parts.watch(handle), onSuccess),
     }
   }
 
-  /** Wraps the network of one workload client. */
   watchClient(network: Network): Network {
     return this.#causality?.watchClient(network) ?? network
   }
 
-  /** Injects outages until the current fault window ends. */
   startFaults(): void {
     for (const replica of this.#replicas) startReplicaFaults(this.#options, replica)
   }
 
-  /** Call it at the end of the run. */
   dispose(): void {
     this.#causality?.dispose()
   }

@@ -8,7 +8,7 @@
  */
 import type { System, WireResponse } from 'holdfast/internal'
 import type { FaultKind } from '../../kernel/faults/fault.ts'
-import type { SimulateOptions } from '../../run/options.ts'
+import type { AllowOptions } from '../../checks/verdict/allow.ts'
 import { allowedFaultKinds } from '../../cluster/rolling-deploy.ts'
 import { SAGA_CASES, type SagaCase } from './coverage.ts'
 import { type DeclaredStep, listDeclaredSteps } from '../../checks/saga-steps.ts'
@@ -78,11 +78,13 @@ export interface SagaTests {
   readonly cases: ReadonlyMap<string, readonly (readonly string[])[]>
 }
 
+/** The options of a simulation that decide which cases apply. */
+interface CaseOptions extends AllowOptions {
+  readonly faults?: readonly FaultKind[]
+}
+
 /** Works out the cases of all sagas. */
-export async function prepareSagaTests(
-  system: System,
-  options: SimulateOptions,
-): Promise<SagaTests> {
+export async function prepareSagaTests(system: System, options: CaseOptions): Promise<SagaTests> {
   const steps = await Promise.all(
     listDeclaredSteps(system).map(async (declared): Promise<TestedStep> => {
       const { step } = declared
@@ -150,7 +152,7 @@ function listCases(steps: readonly TestedStep[]): readonly (readonly string[])[]
 /** A local step without a compensation is canceled too, because the omission may be a mistake. */
 function listCancellations(
   steps: readonly TestedStep[],
-  options: SimulateOptions,
+  options: CaseOptions,
 ): readonly (readonly string[])[] {
   if (!allowedFaultKinds(options).includes(FAULTS.cancel.kind)) return []
   return steps
@@ -179,7 +181,7 @@ function explainInapplicable(name: SagaCase, { saga, step }: DeclaredStep): stri
 function explainDisabled(
   name: SagaCase,
   step: Omit<TestedStep, 'exclusions'>,
-  options: SimulateOptions,
+  options: CaseOptions,
 ): string | undefined {
   const allowed = allowedFaultKinds(options)
   const missing = FAULTS_BY_CASE[name].find(({ kind }) => !allowed.includes(kind))

@@ -15,6 +15,7 @@ import type { RoutedRequest } from '../../network/exchange.ts'
 import type { Interception } from '../../network/interception.ts'
 import { Incarnation } from '../../kernel/process.ts'
 import { findOperationByRoute } from '../../checks/operations.ts'
+import type { SimulatedFeature } from '../simulated-feature.ts'
 import { CallAttempt, type KeyState } from './call-attempt.ts'
 import { chooseFaults, FAULTS, type SagaTests, type TestedStep } from './cases.ts'
 import { SagaCoverageCounter, type SagaStepCoverage } from './coverage.ts'
@@ -39,7 +40,7 @@ export interface SagaTesterOptions extends Pick<
 }
 
 /** Tests the sagas of one run. */
-export class SagaTester {
+export class SagaTester implements SimulatedFeature {
   readonly #options: SagaTesterOptions
   readonly #context: SagaRunContext
   readonly #sagas = new Map<string, ObservedSaga>()

@@ -18,15 +18,16 @@ import {
   type Service,
   type Sharding,
 } from 'holdfast/internal'
-import { createQueryRunner, type QueryRunner } from '../../database/execute.ts'
+import { createQueryRunner } from '../../database/execute.ts'
 import type { Postgres } from '../../database/postgres.ts'
 import { DatabaseContext } from '../../database/server-clock.ts'
 import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import type { Faults } from '../../kernel/faults/fault.ts'
+import type { ClusterBuilder } from '../../cluster/cluster-feature.ts'
 import { chooseDownMs, maybeCrashAtCommit } from '../../cluster/nemesis.ts'
 import type { CheckedDatabase } from '../../checks/invariants/invariants.ts'
 import type { ViolationKind } from '../../checks/violation.ts'
-import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../../kernel/process.ts'
+import type { Incarnation, Process } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
 import { type Allow, isAllowed } from '../../checks/verdict/allow.ts'
 import { nameShardCheck } from './check-names.ts'
@@ -41,45 +42,30 @@ import type { PreparedShards } from '../../cluster/prepared-database.ts'
 /** Scales the probability of a database's crash at a commit. The mover's commits are few. */
 const DATABASE_CRASH_WEIGHT = { service: 0.1, mover: 0.5 }
 
-/** The hooks of a shard's server. */
-export interface ShardObserver {
-  readonly wrapRunner: (run: QueryRunner, postgres: Postgres) => QueryRunner
-  readonly onCommit: (ordinal: number, client: Incarnation) => void
-}
-
 /** The parts of a run that a sharded service uses. */
 export interface ShardRunContext {
   readonly seed: number
   readonly scheduler: Scheduler
   readonly faults: Faults
   readonly allow?: Allow | undefined
-  readonly onShardViolation: (kind: ViolationKind, check: string, detail: string) => void
+  readonly onViolation: (kind: ViolationKind, check: string, detail: string) => void
 }
 
 /** A sharded service with its migrated databases, and the cluster's factories. */
-export interface ShardedServiceParts {
+export interface ShardedServiceParts extends ClusterBuilder {
   readonly service: Service
   readonly sharding: Sharding
   readonly first: Postgres
   readonly prepared: PreparedShards
-  readonly createServer: (
-    database: { readonly name: string; readonly postgres: Postgres },
-    observer: ShardObserver,
-  ) => DatabaseServer
-  readonly addProcess: (
-    name: string,
-    main: ProcessMain,
-    options: Pick<ProcessOptions, 'isFramework'>,
-  ) => Process
 }
 
 /** The shards of one service in one run. */
 export class ShardedService {
+  readonly name: string
   readonly shards: readonly SimulatedShard[]
   /** The databases that checks can read, by name. */
   readonly views: readonly (readonly [string, CheckedDatabase])[]
   readonly #run: ShardRunContext
-  readonly #name: string
   readonly #ownership: Ownership
   readonly #operators: readonly Operator[]
   readonly #crashed = new Set<DatabaseServer>()
@@ -88,14 +74,14 @@ export class ShardedService {
     const { service, sharding, prepared } = parts
     const { name } = service
     this.#run = run
-    this.#name = name
+    this.name = name
     const rehearsal = new Rehearsal({
       service: name,
       tables: applicationTablesOf(sharding),
       onBucketUsed: (bucket) => nemesis.onBucketUsed(bucket),
       report: (operation, detail) => {
         if (isAllowed(run.allow, operation, detail)) return
-        run.onShardViolation('handler', nameShardCheck(operation, 'ownRows'), detail)
+        run.onViolation('handler', nameShardCheck(operation, 'ownRows'), detail)
       },
     })
     const shards = this.#createShards(parts, rehearsal)
@@ -183,8 +169,8 @@ export class ShardedService {
     const { names, others } = parts.prepared
     return [parts.first, ...others].map((postgres, index) => {
       const name = names[index] ?? ''
-      const server: DatabaseServer = parts.createServer(
-        { name: shardDatabaseName(this.#name, names, name), postgres },
+      const server: DatabaseServer = parts.addServer(
+        { name: shardDatabaseName(this.name, names, name), postgres },
         {
           wrapRunner: (run) => rehearsal.wrap(run, postgres),
           onCommit: (ordinal, client) => this.#onCommit(server, ordinal, client),
@@ -212,7 +198,7 @@ export class ShardedService {
   /** The simulated mover uses `held`, but one in production refuses more tables. */
   #onChecked({ problems, logicalProblems }: MoveCheck): void {
     const reported = logicalProblems.filter(
-      (each) => !isAllowed(this.#run.allow, `${this.#name} move`, each),
+      (each) => !isAllowed(this.#run.allow, `${this.name} move`, each),
     )
     if (reported.length > 0) this.#violate('movable', [...problems, ...reported].join('; '))
   }
@@ -249,6 +235,6 @@ export class ShardedService {
 
   #violate(check: Parameters<typeof nameShardCheck>[1], detail: string | undefined): void {
     if (detail !== undefined)
-      this.#run.onShardViolation('builtin-invariant', nameShardCheck(this.#name, check), detail)
+      this.#run.onViolation('builtin-invariant', nameShardCheck(this.name, check), detail)
   }
 }

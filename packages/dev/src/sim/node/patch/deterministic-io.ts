@@ -16,7 +16,11 @@ import nodeCrypto from 'node:crypto'
 import nodeFs from 'node:fs'
 import { devNull } from 'node:os'
 import { findUserLocation } from 'holdfast/internal'
-import { currentExecutionContext, never, runOutsideSimulation } from '../../kernel/current-process.ts'
+import {
+  currentExecutionContext,
+  never,
+  runOutsideSimulation,
+} from '../../kernel/current-process.ts'
 import { Incarnation } from '../../kernel/process.ts'
 import { withWatchdog } from './watchdog.ts'
 import type { Patch } from './patch.ts'

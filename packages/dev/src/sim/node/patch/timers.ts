@@ -4,7 +4,11 @@
 import nodeTimers from 'node:timers'
 import nodeTimersPromises from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { type ExecutionContext, currentExecutionContext, never } from '../../kernel/current-process.ts'
+import {
+  type ExecutionContext,
+  currentExecutionContext,
+  never,
+} from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
 
 type Callback = (...args: unknown[]) => void

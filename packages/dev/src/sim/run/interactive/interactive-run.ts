@@ -24,7 +24,7 @@ import type { SimulateOptions } from '../options.ts'
 import { RunningStubs } from '../../cluster/external-stub.ts'
 import { EPOCH_MS, type Incarnation, type ProcessHost } from '../../kernel/process.ts'
 import { RollingDeploy } from '../../cluster/rolling-deploy.ts'
-import { ReadReplicas } from '../../features/replicas/read-replicas.ts'
+import { Shards } from '../../features/shards/shards.ts'
 import { OperationLimiter } from '../../cluster/operation-limiter.ts'
 import { withSimulatedGlobals } from '../simulate.ts'
 import { BOOT_MS_MAX } from '../phases.ts'
@@ -32,7 +32,11 @@ import { Scheduler } from '../../kernel/scheduler.ts'
 import { Trace } from '../../kernel/trace.ts'
 import { HandlerFailures } from '../../checks/verdict/handler-failures.ts'
 import { addStatementStack } from '../../database/statement-origin.ts'
-import { createWorkloadContext, PendingTasks, type WorkloadContext } from '../../cluster/workload.ts'
+import {
+  createWorkloadContext,
+  PendingTasks,
+  type WorkloadContext,
+} from '../../cluster/workload.ts'
 import { BackgroundWork } from './background-work.ts'
 
 /** What an interactive run consists of. */
@@ -74,6 +78,7 @@ export class InteractiveRun {
   readonly #system: System
   readonly #scheduler = new Scheduler(SEED, new Trace({ keepSteps: false }))
   readonly #network: SimulatedNetwork
+  readonly #shards: Shards
   readonly #cluster: Cluster
   readonly #handlerFailures: HandlerFailures
   readonly #background: BackgroundWork
@@ -97,6 +102,11 @@ export class InteractiveRun {
       options,
       violate: (check, detail, error) => this.#fail(`expected that ${check}: ${detail}`, error),
     })
+    this.#shards = new Shards({
+      ...shared,
+      allow: options.allow,
+      onViolation: (_kind, check, detail) => this.#fail(`expected that ${check}: ${detail}`),
+    })
     this.#cluster = buildCluster({
       ...options,
       ...shared,
@@ -107,13 +117,8 @@ export class InteractiveRun {
       network: this.#network,
       broker: undefined,
       rollout: new RollingDeploy(SEED, scheduler, undefined),
-      readReplicas: new ReadReplicas({
-        ...shared,
-        // Every query reads the primary.
-        system: { ...system, services: [] },
-        replicaCount: undefined,
-        onViolation: ignore,
-      }),
+      // Without simulated replicas, every query reads the primary.
+      features: [this.#shards],
       surroundings: this.#createProcessHost(),
       onTelemetry: (event) => {
         options.onTelemetry?.(event)
@@ -127,7 +132,6 @@ export class InteractiveRun {
         }),
       onCommit: ignore,
       onFencingViolation: ({ check, detail }) => this.#fail(`expected that ${check}: ${detail}`),
-      onShardViolation: (_kind, check, detail) => this.#fail(`expected that ${check}: ${detail}`),
     })
     this.#background = new BackgroundWork({
       system,
@@ -146,7 +150,7 @@ export class InteractiveRun {
 
   /** Starts every process and waits until all are ready. */
   async start(): Promise<void> {
-    const { services, stubs, sharded } = this.#cluster
+    const { services, stubs } = this.#cluster
     const processes = [...services, ...stubs]
     for (const process of processes) process.start()
     this.#cluster.startClient(async (incarnation) => this.#onClientStarted(incarnation))
@@ -154,7 +158,7 @@ export class InteractiveRun {
       const isReady = (): boolean =>
         this.#client !== undefined &&
         this.#cluster.describeUnavailable().length === 0 &&
-        sharded.every(({ isIdle }) => isIdle)
+        !this.#shards.isStarting
       while (!isReady() && this.#failure === undefined) {
         const exited = processes.find(({ lastExitReason }) => lastExitReason.startsWith('exited'))
         if (exited !== undefined) throw new Error(`${exited.name} ${exited.lastExitReason}`)
@@ -184,8 +188,8 @@ export class InteractiveRun {
 
   /** Runs a statement on the database of a service or shard, once no transaction is open there. */
   async query(name: string, text: string, params: readonly unknown[]): Promise<Row[]> {
-    const { servers, sharded } = this.#cluster
-    const databases = new Map([...servers, ...sharded.flatMap(({ views }) => views)])
+    const { servers } = this.#cluster
+    const databases = new Map([...servers, ...this.#shards.views])
     const database = databases.get(name)
     if (database === undefined)
       throw new Error(
@@ -219,7 +223,6 @@ export class InteractiveRun {
     await this.#driving
     await withSimulatedGlobals(async () => {
       for (const process of this.#cluster.processes) process.crash('end of test')
-      this.#cluster.readReplicas.dispose()
     })
   }
 

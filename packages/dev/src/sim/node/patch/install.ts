@@ -16,22 +16,21 @@ import { syncBuiltinESMExports } from 'node:module'
 // The first import of this module opens the standard streams, which a simulated process must not do.
 // oxlint-disable-next-line import/no-unassigned-import -- as above.
 import 'node:process'
-import { socketPatches } from '../node/sockets/patches.ts'
-import { deterministicIoPatches } from '../node/patch/deterministic-io.ts'
-import { measurementPatches } from '../node/patch/measurements.ts'
-import { zlibPatches } from '../node/patch/zlib.ts'
-import { removeProgramGlobals } from '../node/loader/global-object.ts'
-import { pgPoolPatches } from '../database/postgres-wire/pg-pool.ts'
-import { processPatches } from '../node/patch/process.ts'
-import { randomPatches } from '../node/patch/random.ts'
-import { forbiddenApiPatches } from '../node/patch/forbidden-apis.ts'
-import { timePatches } from '../node/patch/time.ts'
-import { timerPatches } from '../node/patch/timers.ts'
-import { installUnhandledErrorListeners } from '../node/patch/unhandled.ts'
-import type { Patch } from '../node/patch/patch.ts'
+import { socketPatches } from '../sockets/patches.ts'
+import { deterministicIoPatches } from './deterministic-io.ts'
+import { measurementPatches } from './measurements.ts'
+import { zlibPatches } from './zlib.ts'
+import { removeProgramGlobals } from '../loader/global-object.ts'
+import { processPatches } from './process.ts'
+import { randomPatches } from './random.ts'
+import { forbiddenApiPatches } from './forbidden-apis.ts'
+import { timePatches } from './time.ts'
+import { timerPatches } from './timers.ts'
+import { installUnhandledErrorListeners } from './unhandled.ts'
+import type { Patch } from './patch.ts'
 
-/** Patches the globals and returns a function that restores them. */
-export function installGlobals(): () => void {
+/** Patches the globals, also for any database drivers, and returns a function that restores them. */
+export function installGlobals(driverPatches: readonly Patch[] = []): () => void {
   const patches = [
     ...timePatches(),
     ...timerPatches(),
@@ -41,7 +40,7 @@ export function installGlobals(): () => void {
     ...measurementPatches(),
     ...forbiddenApiPatches(),
     ...socketPatches(),
-    ...pgPoolPatches(),
+    ...driverPatches,
     ...processPatches(),
   ]
   const restores = [

@@ -1,0 +1,49 @@
+/**
+ * The hooks through which a feature, such as sharding, changes how a cluster is built.
+ */
+import type { ConnectionPool, Service, WireHandler, World } from 'holdfast/internal'
+import type { QueryRunner } from '../database/execute.ts'
+import type { Postgres } from '../database/postgres.ts'
+import type { DatabaseServer } from '../database/server.ts'
+import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../kernel/process.ts'
+import type { PreparedDatabase } from './prepared-database.ts'
+
+/** The hooks of a server that a feature creates. */
+export interface ServerHooks {
+  readonly wrapRunner: (run: QueryRunner, postgres: Postgres) => QueryRunner
+  readonly onCommit: (ordinal: number, client: Incarnation) => void
+}
+
+/** Adds servers and processes to the cluster that is being built. */
+export interface ClusterBuilder {
+  readonly addServer: (
+    database: Pick<PreparedDatabase, 'name' | 'postgres'>,
+    hooks?: ServerHooks,
+  ) => DatabaseServer
+  readonly addProcess: (
+    name: string,
+    main: ProcessMain,
+    options?: Omit<ProcessOptions, 'clockError'>,
+  ) => Process
+}
+
+/** The parts of a service's process that a feature can wrap or add. */
+export interface ServiceParts {
+  readonly service: Service
+  readonly world: World
+  readonly connections: ConnectionPool
+  readonly replicas?: ReadonlyMap<string, ConnectionPool>
+  readonly shards?: ReadonlyMap<string, ConnectionPool>
+  /** Wraps the handler of the service's requests. */
+  readonly watch: (handle: WireHandler) => WireHandler
+}
+
+/** A feature, as the cluster sees it. */
+export interface ClusterFeature {
+  /** May add the servers of a database. If no feature does, the database gets one plain server. */
+  addServers?(database: PreparedDatabase, builder: ClusterBuilder): void
+  /** Called with each plain server. */
+  attach?(server: DatabaseServer): void
+  /** Returns the parts from which one incarnation of a service creates its host. */
+  equip?(parts: ServiceParts, incarnation: Incarnation): ServiceParts
+}
