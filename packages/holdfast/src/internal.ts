@@ -169,7 +169,17 @@ export {
   type CallStep,
   type LocalStep,
 } from './model/index.ts'
-export { declaredRoutes, type Partition, subtractRoutes } from './execution/outbox/index.ts'
+export { SELECT_LEADER_EXPIRIES } from './db/leases/index.ts'
+export { CORE_HEARTBEATS, type DueWork } from './execution/background/index.ts'
+export {
+  declaredRoutes,
+  delayedEventWork,
+  type Partition,
+  type Route as EventRoute,
+  SELECT_RETRY_TIMES,
+  selectUndelivered,
+  subtractRoutes,
+} from './execution/outbox/index.ts'
 export {
   EVENTS_PATH,
   explain,
@@ -185,7 +195,7 @@ export {
   serializeRefusal,
 } from './rpc/index.ts'
 export { definitionOf, findIncompatibilities } from './features/sagas/index.ts'
-export { ON_COMPENSATED, WAKE_SQL } from './features/sagas/index.ts'
+export { buildSimulatedCancel, ON_COMPENSATED } from './features/sagas/index.ts'
 export { validate } from './model/serialization/index.ts'
 export {
   addFrameworkFolder,
@@ -267,7 +277,7 @@ export { connectionsPerInstance, userName } from './cli/index.ts'
 export { parseTimestamp } from './base/world/index.ts'
 export { FEATURES, type MethodResults, SAGA_STATUSES } from './features/index.ts'
 export { type Projection, projectionLabel, projectionOperation } from './model/index.ts'
-export { isHeldSql } from './db/index.ts'
+export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export type { Sharding } from './model/index.ts'
 export { type BucketTable, bucketTablesOf } from './features/sharding/routing/index.ts'
 export {

@@ -4,7 +4,7 @@
  * It is internal, and every member has a caller. `features/index.ts` lists the implementations.
  */
 import type { ConnectionPool, FeatureTables, MigrateResult, Migration } from '../db/index.ts'
-import type { BackgroundWorker } from '../execution/background/index.ts'
+import type { BackgroundWorker, DueWork, Heartbeat } from '../execution/background/index.ts'
 import type { ReplicaRouter, ServiceContext, ServiceHooks } from '../execution/context/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
@@ -28,6 +28,10 @@ export interface Feature {
   readonly migrations: readonly Migration[]
   /** Runs when an operator announces a restore, if the feature's tables exist. */
   readonly afterRestoreSql?: string
+  /** Tells the simulator when the work in its tables is due. */
+  readonly dueWork?: DueWork
+  /** The timestamp that the simulator has to renew when it skips time. */
+  readonly heartbeat?: Heartbeat
   /** Called once for each database of every service. It must do no I/O. */
   attach?(context: ServiceContext): FeatureInstance
   /** Returns the databases of a service, if this feature spreads it over several. */

@@ -12,7 +12,13 @@
  *   U2. A run terminates, because each phase is bounded (`run/recovery/recovery.ts`).
  *   U3. A run stops at its first violation, so the trace ends at the failure.
  */
-import { durationMs, type System, type TelemetryEvent, type Network } from 'holdfast/internal'
+import {
+  durationMs,
+  type EventRoute,
+  type System,
+  type TelemetryEvent,
+  type Network,
+} from 'holdfast/internal'
 import { SimulatedBroker } from '../network/broker.ts'
 import type { CheckFailure } from '../checks/invariants/invariants.ts'
 import { collectFaultTargets } from './fault-targets.ts'
@@ -54,7 +60,6 @@ import { QUIESCENCE_CHECK_MS, Recovery } from './recovery/recovery.ts'
 import { Scheduler } from '../kernel/scheduler.ts'
 import {
   type UnfinishedWork,
-  buildAwaitedCondition,
   findRemovedSubscriptions,
   findUnfinishedWork,
 } from '../checks/invariants/liveness.ts'
@@ -108,8 +113,7 @@ export class Run {
   readonly #pendingTasks = new PendingTasks()
   readonly #endUs: number
   readonly #recovery: Recovery
-  /** The SQL condition for the outbox rows that the run must deliver. */
-  readonly #isAwaited: string
+  readonly #removedSubscriptions: readonly EventRoute[]
   /** The start of the fault phase. */
   #faultsStartedAtUs = 0
   #clients = 0
@@ -178,7 +182,7 @@ export class Run {
     this.#invariants = this.#createInvariantScheduler()
     const onPromote = (name: string): void => this.#onPromote(name)
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
-    this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
+    this.#removedSubscriptions = findRemovedSubscriptions(system, previousVersion)
     this.#recovery = this.#createRecovery()
   }
 
@@ -252,7 +256,7 @@ export class Run {
       seed: this.#seed,
       scheduler: this.#scheduler,
       servers,
-      timers: new DurableTimers(servers, this.#isAwaited, this.#system),
+      timers: new DurableTimers(servers, this.#removedSubscriptions, this.#system),
       options: this.#options,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
       workloadState: () => this.#workloadState,
@@ -554,7 +558,7 @@ export class Run {
       ...this.#features.flatMap((each) => each.pendingWork ?? []),
       ...this.#network.describeInFlight(beforeUs),
     ]
-    return findUnfinishedWork(this.#cluster, inFlight, this.#isAwaited)
+    return findUnfinishedWork(this.#cluster, inFlight, this.#removedSubscriptions)
   }
 
   #checkLiveness(): void {

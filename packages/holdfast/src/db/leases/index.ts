@@ -10,4 +10,5 @@ export {
   localDeadline,
   type LeaseStore,
   expireAllLeases,
+  SELECT_LEADER_EXPIRIES,
 } from './lease.ts'

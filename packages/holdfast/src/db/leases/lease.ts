@@ -154,6 +154,10 @@ export async function expireAllLeases(database: Database): Promise<number> {
   return rowCount
 }
 
+/** Selects when the leases of leaders expire, as `ms` since the Unix epoch. The simulator uses it. */
+export const SELECT_LEADER_EXPIRIES = `select (extract(epoch from expires_at) * 1000)::float8 as ms
+  from hf.lease where name not like 'relay:%' and isfinite(expires_at)`
+
 // Rows are locked in name order so that two processes cannot deadlock.
 const buildAcquireSql = (timelineBits: string): string => `
   with timeline as (select ${timelineBits} + $4::bigint as base),

@@ -13,6 +13,7 @@ import {
   projectAppended,
   PROJECTION_MIGRATIONS,
 } from './projections/index.ts'
+import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
 import {
   bindStreamReader,
   bindStreamWriter,
@@ -67,6 +68,7 @@ export const projectionsFeature: Feature = {
   isUsedBy: ({ service }) => service.projections.length > 0,
   requires: [streamsFeature],
   migrations: PROJECTION_MIGRATIONS,
+  dueWork: PROJECTION_DUE_WORK,
   attach: (context) => ({
     createWorker: () => createProjectionWorker(context),
     async measure(timeoutMs) {
@@ -82,6 +84,7 @@ export const followersFeature: Feature = {
   name: 'followers',
   isUsedBy: ({ service }) => service.followers.length > 0,
   migrations: FOLLOWER_MIGRATIONS,
+  dueWork: FOLLOWER_DUE_WORK,
   attach: ({ service, database }) =>
     service.followers.length === 0
       ? {}

@@ -5,6 +5,7 @@ import type { Feature } from '../../host/index.ts'
 import { sagaHooks } from './hooks.ts'
 import { measureSagas } from './measure.ts'
 import { SagaRuntime } from './runtime.ts'
+import { SAGA_DUE_WORK, SAGA_HEARTBEAT } from './simulator-sql.ts'
 import { SagaWorker } from './worker.ts'
 import { SAGA_MIGRATIONS } from './tables.ts'
 
@@ -13,6 +14,8 @@ export const sagasFeature: Feature = {
   name: 'sagas',
   isUsedBy: ({ service }) => service.sagas.length > 0,
   migrations: SAGA_MIGRATIONS,
+  dueWork: SAGA_DUE_WORK,
+  heartbeat: SAGA_HEARTBEAT,
   attach(context) {
     const runtime = new SagaRuntime(context)
     return {

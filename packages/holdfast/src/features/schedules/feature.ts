@@ -3,6 +3,7 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { createScheduler } from './scheduler.ts'
+import { SCHEDULE_DUE_WORK } from './simulator-sql.ts'
 import { SCHEDULE_MIGRATIONS } from './tables.ts'
 
 /** Cron schedules. */
@@ -10,5 +11,6 @@ export const schedulesFeature: Feature = {
   name: 'schedules',
   isUsedBy: ({ service }) => service.schedules.length > 0,
   migrations: SCHEDULE_MIGRATIONS,
+  dueWork: SCHEDULE_DUE_WORK,
   attach: () => ({ createServiceWorker: createScheduler }),
 }

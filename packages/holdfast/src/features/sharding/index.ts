@@ -4,3 +4,4 @@
  */
 export { SHARD_METHODS, type ShardMethodResults } from './admin-methods.ts'
 export { shardingFeature } from './feature.ts'
+export { SHARD_SIMULATOR_SQL } from './simulator-sql.ts'

@@ -3,43 +3,25 @@
  *
  * The scenario's own checks cover safety. This check is the same for every system.
  */
-import { declaredRoutes, subtractRoutes, type System } from 'holdfast/internal'
+import {
+  declaredRoutes,
+  type EventRoute,
+  selectUndelivered,
+  subtractRoutes,
+  type System,
+} from 'holdfast/internal'
 import type { Cluster } from '../../cluster/cluster.ts'
 
-/** Matches the outbox rows of delayed events that have not failed. Others are due or retrying. */
-export const IS_DELAYED_EVENT = 'coalesce(isfinite(due_at), false) and last_error is null'
-
 /**
- * Builds the condition for the outbox rows that a run must deliver. Events of `removed`
- * subscriptions (`edge event`) do not count, because they accumulate by design until an operator
- * retires the subscription.
- */
-export const buildAwaitedCondition = (removed: readonly string[]): string =>
-  `concat(edge, ' ', headers ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')`
-
-/**
- * Builds a query that counts outbox rows by edge. A row that is never due is a dead letter. Delayed
- * events are left to `durable-timers.ts`.
- */
-const buildOutboxQuery = (isAwaited: string): string => `
-  select edge, due_at is not distinct from 'infinity' as dead, count(*)::int as messages,
-    max(attempts) as attempts, max(last_error) as error
-  from hf.outbox
-  where ${isAwaited} and not (${IS_DELAYED_EVENT})
-  group by 1, 2 order by 1, 2`
-
-/**
- * Returns the subscriptions of the previous version that the current one no longer declares, as
- * `edge event`.
+ * Returns the subscriptions of the previous version that the current one no longer declares. A run
+ * need not deliver their events, which accumulate by design until an operator retires the subscription.
  */
 export function findRemovedSubscriptions(
   system: System,
   previousVersion: System | undefined,
-): readonly string[] {
+): readonly EventRoute[] {
   if (previousVersion === undefined) return []
-  return subtractRoutes(declaredRoutes(previousVersion), declaredRoutes(system)).map(
-    ({ edge, event }) => `${edge} ${event}`,
-  )
+  return subtractRoutes(declaredRoutes(previousVersion), declaredRoutes(system))
 }
 
 /** Descriptions of the work that is unfinished. */
@@ -57,11 +39,11 @@ export interface UnfinishedWork {
 export function findUnfinishedWork(
   cluster: Cluster,
   inFlight: readonly string[],
-  isAwaited: string,
+  removed: readonly EventRoute[],
 ): UnfinishedWork | undefined {
   const servers = [...cluster.servers.values()]
   if (!servers.every((server) => server.isIdle && !server.hasUncommittedWrites)) return undefined
-  const outboxes = servers.flatMap((server) => server.peekCommitted(buildOutboxQuery(isAwaited)))
+  const outboxes = servers.flatMap((server) => server.peekCommitted(selectUndelivered(removed)))
   return {
     pending: [
       ...cluster.describeUnavailable(),

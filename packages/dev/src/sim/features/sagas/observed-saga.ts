@@ -6,7 +6,7 @@
  *   S2. A fault changes only what the outside world could change: a message, a process, or the
  *       request to cancel that an operator can make at any time.
  */
-import { isHeldSql, openDatabase, WAKE_SQL } from 'holdfast/internal'
+import { buildSimulatedCancel, openDatabase } from 'holdfast/internal'
 import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'
@@ -17,11 +17,6 @@ import { SagaHistory, type SagaProblem } from './history.ts'
 
 /** How long a crashed process stays down, in milliseconds. */
 const DOWN_MS = 200
-
-const CANCEL_SQL = `
-  update hf.saga as saga set cancel_reason = 'Canceled by the simulator', ${WAKE_SQL}
-  where name = $1 and id = $2 and status = 'running' and cancel_reason is null
-    and progress ->> 'pivot' is distinct from 'passed'`
 
 /** What the sagas of one run share. */
 export interface SagaRunContext {
@@ -119,7 +114,7 @@ export class ObservedSaga {
   /** Cancels the saga over a connection of its own process, as a handler would. */
   cancel(worker: Incarnation, { saga }: TestedStep): void {
     const servers = this.context.findDatabases(saga.service)
-    const text = servers.length > 1 ? `${CANCEL_SQL} and ${isHeldSql()}` : CANCEL_SQL
+    const text = buildSimulatedCancel({ isSharded: servers.length > 1 })
     const queries = servers.map((server) => {
       const pool = createConnectionPool(server, worker)
       return openDatabase(pool, worker.world).query(text, [saga.name, this.identity.id])

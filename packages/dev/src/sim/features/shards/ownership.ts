@@ -5,19 +5,14 @@
  *   W1. Ownership is read from a shard at each of its commits, so no moment is missed.
  *   W2. Owners are what the fence reads, whatever the directory or the mover has recorded.
  */
-import { bucketTablesOf, type Sharding } from 'holdfast/internal'
+import { bucketTablesOf, SHARD_SIMULATOR_SQL as SQL, type Sharding } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { SimulatedShard } from './shard-plan.ts'
 
 /** The states in which a shard has the current rows of a bucket, in order of precedence. */
 const HOLDING_STATES = ['owned', 'sealed', 'incoming'] as const
 
-const STATES_SQL = `select ${HOLDING_STATES.map(
-  (state) =>
-    `array_to_string(array_agg(bucket order by bucket) filter (where state = '${state}'), ',') as ${state}`,
-).join(', ')} from hf.shard_bucket`
-
-const HELD_EVENTS_SQL = 'select from hf.move_outbox union all select from hf.move_cancelable_event'
+const STATES_SQL = SQL.selectBuckets(HOLDING_STATES)
 
 type States = Readonly<Record<(typeof HOLDING_STATES)[number], ReadonlySet<number>>>
 
@@ -61,12 +56,11 @@ export class Ownership {
 
   /** Describes an unfinished move, or what one has left closed or wrongly routed. Needs idle shards. */
   findUnsettled(): string | undefined {
-    const [move] =
-      this.#shards[0]?.server.peek('select id from hf.move where finished_at is null') ?? []
+    const [move] = this.#shards[0]?.server.peek(SQL.selectUnfinishedMoves) ?? []
     if (move !== undefined) return `move ${String(move['id'])} has not ended`
-    const holding = this.#shards.find(({ server }) => server.peek(HELD_EVENTS_SQL).length > 0)
+    const holding = this.#shards.find(({ server }) => server.peek(SQL.selectHeldEvents).length > 0)
     if (holding !== undefined) return `shard ${holding.name} still holds back events for a cut-over`
-    const routes = this.#shards[0]?.server.peek('select bucket::int, shard from hf.shard_route')
+    const routes = this.#shards[0]?.server.peek(SQL.selectRoutes)
     const routeOf = new Map(routes?.map(({ bucket, shard }) => [bucket, String(shard)]))
     for (const bucket of this.#buckets) {
       const [owner] = this.#listIn('owned', bucket)

@@ -16,6 +16,7 @@ import {
   type MoveCheck,
   openDatabase,
   type Service,
+  SHARD_SIMULATOR_SQL as SQL,
   type Sharding,
 } from 'holdfast/internal'
 import { createQueryRunner } from '../../database/execute.ts'
@@ -141,14 +142,9 @@ export class ShardedService {
   begin(): void {
     const [first, ...others] = this.shards
     if (first !== undefined && others.length > 0 && this.#run.seed % 2 === 1) {
-      for (const { server } of others) server.write(`update hf.shard_bucket set state = 'moved'`)
-      first.server.write(
-        'update hf.shard_route set shard = $1, epoch = epoch + 1 where shard <> $1',
-        [first.name],
-      )
-      first.server.write(`insert into hf.shard_bucket (bucket, state, epoch)
-        select bucket, 'owned', epoch from hf.shard_route
-        on conflict (bucket) do update set state = excluded.state, epoch = excluded.epoch`)
+      for (const { server } of others) server.write(SQL.disownAllBuckets)
+      first.server.write(SQL.routeAllBuckets, [first.name])
+      first.server.write(SQL.ownAllBuckets)
     }
     for (const { server } of this.shards.toReversed()) this.#refresh(server)
   }

@@ -8,7 +8,7 @@
  *   B1. A skip never passes a delayed event, a retry, a saga's timer or an application's timeout.
  *   B2. In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
  */
-import type { System, TelemetryEvent } from 'holdfast/internal'
+import { SELECT_RETRY_TIMES, type System, type TelemetryEvent } from 'holdfast/internal'
 import type { Cluster } from '../../cluster/cluster.ts'
 import { findUnfinishedWork } from '../../checks/invariants/liveness.ts'
 import type { SimulatedNetwork } from '../../network/network.ts'
@@ -48,11 +48,6 @@ const UNSKIPPED_US_MAX = 60 * SECOND_US
 
 const SLOTS_MAX = 100
 
-const EVERY_EVENT = 'true'
-
-const RETRIES = `select (extract(epoch from due_at) * 1000)::float8 as ms
-  from hf.outbox where isfinite(due_at) and last_error is not null group by 1`
-
 /** The events, sagas, projections and schedules of one run. */
 export class BackgroundWork {
   readonly #context: BackgroundContext
@@ -62,7 +57,7 @@ export class BackgroundWork {
 
   constructor(context: BackgroundContext) {
     this.#context = context
-    this.#timers = new DurableTimers(context.cluster.servers, EVERY_EVENT, context.system)
+    this.#timers = new DurableTimers(context.cluster.servers, [], context.system)
   }
 
   onTelemetry(event: TelemetryEvent): void {
@@ -123,7 +118,7 @@ export class BackgroundWork {
       alive !== undefined &&
       [...cluster.servers.values()].some((each) => each.countConnections(alive) > 0)
     if (cluster.services.some(hasConnection)) return undefined
-    const work = findUnfinishedWork(cluster, network.describeInFlight(), EVERY_EVENT)
+    const work = findUnfinishedWork(cluster, network.describeInFlight(), [])
     if (work === undefined) return undefined
     const timers = this.#timers.list().flatMap(({ name, atUs }) => {
       if (awaitsRetries && this.#retryingSagas.has(name) && atUs < Infinity)
@@ -136,7 +131,7 @@ export class BackgroundWork {
   /** True if no request is in flight and no transaction is open. */
   get #isQuiet(): boolean {
     const { cluster, network } = this.#context
-    const isIdle = findUnfinishedWork(cluster, [], EVERY_EVENT) !== undefined
+    const isIdle = findUnfinishedWork(cluster, [], []) !== undefined
     return isIdle && network.describeInFlight().length === 0
   }
 
@@ -152,7 +147,9 @@ export class BackgroundWork {
     const stored = this.#timers.list().filter(isOnTime)
     const inMemory = scheduler.listEvents().filter(({ event }) => event.recurs === undefined)
     const retries = [...cluster.servers.values()].flatMap((server) =>
-      server.peekCommitted(RETRIES).map(({ ms }) => ({ atUs: server.toSimulatedUs(Number(ms)) })),
+      server
+        .peekCommitted(SELECT_RETRY_TIMES)
+        .map(({ ms }) => ({ atUs: server.toSimulatedUs(Number(ms)) })),
     )
     // Leaders lose their terms in a skip, and must be back when `advance` returns.
     const endUs = targetUs - findElectionUs(cluster.servers.values(), scheduler.nowUs)

@@ -9,14 +9,11 @@
  *       and only by the skipped time. The lease of a holder that has crashed or stopped renewing
  *       therefore expires.
  */
+import { CORE_HEARTBEATS, FEATURES } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 
 /** The timestamps that a running process advances every few seconds. */
-const HEARTBEATS = [
-  { table: 'hf.lease', key: 'name', column: 'expires_at' },
-  { table: 'hf.subscription', key: `concat(edge, ' ', event)`, column: 'declared_at' },
-  { table: 'hf.saga_definition', key: `concat(name, ' ', hash)`, column: 'last_seen_at' },
-] as const
+const HEARTBEATS = [...CORE_HEARTBEATS, ...FEATURES.flatMap(({ heartbeat }) => heartbeat ?? [])]
 
 /**
  * Records the current heartbeats. Returns a function that moves those that have advanced since then

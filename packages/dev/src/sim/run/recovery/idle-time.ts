@@ -13,6 +13,7 @@
  *
  * The rejected alternatives are in ADR 0041.
  */
+import { SELECT_LEADER_EXPIRIES } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { DurableTimer, DurableTimers } from './durable-timers.ts'
 import { formatSpan } from '../../kernel/format-span.ts'
@@ -42,9 +43,6 @@ const SKIP_US_MIN = 10_000_000
 const POLL_US_MAX = 1_800_000_000
 
 const ELECTION_US_MAX = 600_000_000
-
-const LEADER_LEASES = `select (extract(epoch from expires_at) * 1000)::float8 as ms
-  from hf.lease where name not like 'relay:%' and isfinite(expires_at)`
 
 /** A time at which the system has something to do. */
 interface Wakeup {
@@ -185,7 +183,9 @@ export class IdleTime {
  */
 export function findElectionUs(servers: Iterable<DatabaseServer>, nowUs: number): number {
   const remainingUs = [...servers].flatMap((server) =>
-    server.peekCommitted(LEADER_LEASES).map(({ ms }) => server.toSimulatedUs(Number(ms)) - nowUs),
+    server
+      .peekCommitted(SELECT_LEADER_EXPIRIES)
+      .map(({ ms }) => server.toSimulatedUs(Number(ms)) - nowUs),
   )
   return Math.min(Math.max(0, ...remainingUs), ELECTION_US_MAX)
 }

@@ -30,7 +30,7 @@ import { fetchPage } from './live.ts'
 const PAGE_TIMEOUT_MS = 30_000
 
 /** Another instance takes over this long after the last page began. */
-const CLAIM_MS = 10_000
+export const CLAIM_MS = 10_000
 
 /** How often an instance checks on a backfill that another one has claimed. */
 const STANDBY_MS = 5_000

@@ -1,0 +1,34 @@
+/**
+ * The SQL with which the simulator waits for projections and followers.
+ */
+import type { DueWork } from '../../execution/background/index.ts'
+import { projectionLabel } from '../../model/index.ts'
+import { CLAIM_MS } from './followers/index.ts'
+
+/** A projection that has failed more often than this needs an operator. */
+const PROJECTION_ATTEMPTS_MAX = 5
+
+/** The declared versions of projections that are being built or have a backlog. */
+export const PROJECTION_DUE_WORK: DueWork = {
+  table: 'hf.projection',
+  query(services) {
+    const labels = services.flatMap(({ projections }) => projections.map(projectionLabel))
+    return `
+      select concat('projection ', name, '@', version) as name, 1 as timers, last_error as detail,
+        case when attempts <= ${PROJECTION_ATTEMPTS_MAX}
+          then coalesce(retry_at, oldest, target_at, pg_postmaster_start_time()) end as due_at
+      from hf.projection p, lateral (
+        select min(recorded_at) as oldest from hf.projection_backlog(p, 1, is_inline)) as backlog
+      where (oldest is not null or state = 'building')
+        and concat(name, '@', version) = any('{${labels.join(',')}}')`
+  },
+}
+
+/** The incomplete backfills. Each has been due since its last claim. */
+export const FOLLOWER_DUE_WORK: DueWork = {
+  table: 'hf.follower',
+  query: () => `
+    select concat('backfill of the follower ', name) as name, 1 as timers, last_error as detail,
+      claimed_until - interval '${CLAIM_MS} milliseconds' as due_at
+    from hf.follower where completed_at is null`,
+}

@@ -1,0 +1,33 @@
+/**
+ * The SQL with which the simulator waits for sagas and cancels them.
+ */
+import { isHeldSql } from '../../db/index.ts'
+import type { DueWork, Heartbeat } from '../../execution/background/index.ts'
+import { WAKE_SQL } from './store.ts'
+
+/** The sagas that are running, waiting for a time, or stuck. */
+export const SAGA_DUE_WORK: DueWork = {
+  table: 'hf.saga',
+  // A claimed saga is running now. Its `wake_at` is only the expiry of the claim.
+  query: () => `
+    select concat('saga ', name, ' ', id) as name, 1 as timers, stuck_reason as detail,
+      case when owner is null then wake_at else least(wake_at, updated_at) end as due_at
+    from hf.saga
+    where expires_at is null and not is_paused
+      and coalesce(isfinite(wake_at), stuck_reason is not null)`,
+}
+
+/** Shows which definitions the running releases have. */
+export const SAGA_HEARTBEAT: Heartbeat = {
+  table: 'hf.saga_definition',
+  key: `concat(name, ' ', hash)`,
+  column: 'last_seen_at',
+}
+
+/** Returns a statement that cancels the saga with the name `$1` and the ID `$2`, if it still can. */
+export function buildSimulatedCancel({ isSharded }: { readonly isSharded: boolean }): string {
+  return `
+    update hf.saga as saga set cancel_reason = 'Canceled by the simulator', ${WAKE_SQL}
+    where name = $1 and id = $2 and status = 'running' and cancel_reason is null
+      and progress ->> 'pivot' is distinct from 'passed'${isSharded ? ` and ${isHeldSql()}` : ''}`
+}
