@@ -65,14 +65,18 @@ export {
   type ConnectionPool,
   currentTransaction,
   type FeatureTables,
+  INBOX_TABLE,
   INSPECT_QUORUM,
+  LOCKING_FUNCTIONS,
   migrate,
   type Migration,
   openDatabase,
   REQUIRE_QUORUM,
   type ScriptStatement,
   splitScript,
+  sqlTag,
   STANDBY_WAIT_MS_MAX,
+  type StatementTag,
 } from './db/index.ts'
 export { type LookupResult, type Lookup, ServiceDiscovery } from './rpc/discovery/index.ts'
 export {
@@ -169,7 +173,7 @@ export {
   type CallStep,
   type LocalStep,
 } from './model/index.ts'
-export { SELECT_LEADER_EXPIRIES } from './db/leases/index.ts'
+export { LEADER_LEASE_PREFIX, SELECT_LEADER_EXPIRIES } from './db/leases/index.ts'
 export { CORE_HEARTBEATS, type DueWork } from './execution/background/index.ts'
 export {
   declaredRoutes,

@@ -16,11 +16,12 @@
  * them can starve the seal (ADR 0060).
  */
 import { assert } from '../base/errors/index.ts'
+import { sqlTag } from './statement-tags.ts'
 
 /** Returns the first statement of a transaction on a bucket. */
 export function fenceStatement(schema: string, bucket: number): string {
   assert(Number.isInteger(bucket) && bucket >= 0, 'a bucket is a number that is safe in SQL')
-  return `select ${schema}.enter_bucket(${bucket})`
+  return `select ${schema}.enter_bucket(${bucket}) ${sqlTag('enter-bucket')}`
 }
 
 /** The first key of the advisory lock of a bucket. Services that share a database differ in it. */

@@ -55,3 +55,4 @@ export {
   type FeatureTables,
   listInstalledFeatures,
 } from './migrations/framework-migrations.ts'
+export { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from './statement-tags.ts'

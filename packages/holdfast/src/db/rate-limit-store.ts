@@ -19,6 +19,7 @@
  * second was rejected because it allows twice the rate around a window boundary.
  */
 import type { Database } from './database.ts'
+import { sqlTag } from './statement-tags.ts'
 
 /** Identifies a caller and its rate limit. */
 export interface QuotaRequest {
@@ -35,7 +36,8 @@ const TAKE_QUOTA_SQL = `
       where kept.full_at <= now() + $3 * interval '1 second'
     returning true)
   select exists (select from taken) as "isTaken",
-    (select extract(epoch from full_at - now())::float8 from hf.quota where caller = $1) as "fullInS"`
+    (select extract(epoch from full_at - now())::float8 from hf.quota where caller = $1) as "fullInS"
+  ${sqlTag('unlogged')}`
 
 /**
  * Takes one request from the caller's quota. Returns 0 if it is allowed, otherwise the time in ms
@@ -64,5 +66,5 @@ export async function takeQuota(
  * Deletes the rows of callers whose bucket is full. A missing row is equivalent to a full bucket.
  */
 export async function purgeQuotas(database: Database): Promise<void> {
-  await database.query('delete from hf.quota where full_at < now()')
+  await database.query(`delete from hf.quota where full_at < now() ${sqlTag('unlogged')}`)
 }

@@ -7,6 +7,7 @@
  * Invariants:
  *   T1. The classification depends only on the text, so the state of the cache never affects a run.
  */
+import { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from 'holdfast/internal'
 import { listInjectableErrors, type InjectedError } from './sql-error.ts'
 
 /** The properties of a statement that can be determined from its text. */
@@ -100,9 +101,8 @@ const CONTROL =
 const SETS =
   /^\s*(?:reset\s+|set\s+(?:session\s+)?(?!(?:local|transaction|constraints)\b))[\w"]|\bset_config\s*\((?![^)]*\btrue\s*\))/i
 const SESSION_LOCK = /\bpg_(?:try_)?advisory_(?!xact)\w*\s*\(/i
-const EMITS = /^insert\s+into\s+hf\.outbox\b.*\bpg_advisory_xact_lock\b/is
 const ROLLBACK_TO_SAVEPOINT = /^\s*rollback\b.*\bto\b/is
-const CLAIM = /^\s*(?:insert\s+into\s+hf\.inbox|select\s+hf\.enter_bucket)\b/i
+const INSERT_TARGET = /^\s*insert\s+into\s+([\w.]+)/i
 const LOCKS =
   /^\s*(?:insert|update|delete|merge|truncate|create|alter|drop|lock)\b|\bfor\s+(?:(?:no\s+)?key\s+)?(?:update|share)\b/i
 
@@ -110,8 +110,10 @@ const LOCKS =
  * Matches calls that acquire a lock or use a sequence. On replay, the result shows whether the call
  * had the same effect.
  */
-const LOCK_OR_SEQUENCE_CALL =
-  /\b(?:pg_(?:try_)?advisory_xact|nextval|setval|hf\.(?:fence|accept_token|enter_bucket|try_hold_bucket))\w*\s*\(/i
+const LOCK_OR_SEQUENCE_CALL = /\b(?:pg_(?:try_)?advisory_xact|nextval|setval)\w*\s*\(/i
+
+/** Matches the name in each call of a function that has a schema. */
+const QUALIFIED_CALLS = /\b\w+\.\w+(?=\s*\()/g
 
 /**
  * Matches DDL and what PostgreSQL cannot prepare, such as notifications and session-level locks.
@@ -127,8 +129,7 @@ const WRITES_WHAT_IT_READS =
   /^\s*(?:merge\b|(?:insert|update|delete)\b.*\b(?:select|using)\b|update\b.*\bfrom\b|with\b.*\b(?:insert|update|delete|merge)\b)/is
 
 /** Matches writes to the framework's tables, which do not depend on any other rows. */
-const FRAMEWORK_WRITE =
-  /^\s*(?:insert\s+into|update|delete\s+from)\s+hf\.|^\s*with\s+head\s+as\s+\(\s*insert\s+into\s+hf\.stream\b/i
+const FRAMEWORK_WRITE = /^\s*(?:insert\s+into|update|delete\s+from)\s+hf\./i
 
 /** Matches a call to any function except these pure functions and keywords. */
 const CALLS =
@@ -141,13 +142,13 @@ const CALLS =
 const USER_WRITE =
   /\b(?:insert\s+into|update(?!\s+set\b)|delete\s+from|merge\s+into|truncate)\s+(?!"?hf"?\.)/i
 
-/** Matches reading, locking and appending to a stream. Streams hold the application's data. */
-const STREAM_DATA = /\bhf\.read_stream\b|\binsert\s+into\s+hf\.stream(?:_event)?\b/i
-
 /** Matches transaction control, advisory locks and statements on the framework's tables. */
 const FRAMEWORK = /^\s*(?:begin|set|savepoint|release|commit|rollback)\b|\bhf\.|\bpg_advisory_/i
 
 const TIMEOUT_SETTINGS = /;\s*set local \w+_timeout = \d+/g
+
+/** Matches the comments that `sqlTag` returns. */
+const TAGS = / ?\/\* hf:[a-z-]+ \*\//g
 
 const cache = new Map<string, StatementInfo>()
 
@@ -161,6 +162,11 @@ export function classifyStatement(text: string): StatementInfo {
   return info
 }
 
+/** True if the framework has given the statement this tag. */
+export function hasTag(text: string, tag: StatementTag): boolean {
+  return text.includes(sqlTag(tag))
+}
+
 function classify(original: string): StatementInfo {
   const text = normalize(original)
   const isolation = ISOLATION.exec(text)?.[1]?.toLowerCase()
@@ -168,8 +174,10 @@ function classify(original: string): StatementInfo {
   const isScript =
     SECOND_STATEMENT.test(text) && (isolation === 'repeatable' || !CONTROL_SEQUENCE.test(text))
   const isOpaque = isScript || !KNOWN_KEYWORD.test(text)
-  const isUnsafeToReplay = !FRAMEWORK_WRITE.test(text) && WRITES_WHAT_IT_READS.test(text)
-  const keepsBackend = isOpaque || (!FRAMEWORK_WRITE.test(text) && KEEPS_BACKEND.test(text))
+  const isFrameworkWrite = FRAMEWORK_WRITE.test(text) || hasTag(original, 'independent-write')
+  const calls = text.toLowerCase().match(QUALIFIED_CALLS) ?? []
+  const isUnsafeToReplay = !isFrameworkWrite && WRITES_WHAT_IT_READS.test(text)
+  const keepsBackend = isOpaque || (!isFrameworkWrite && KEEPS_BACKEND.test(text))
   return {
     begins: BEGIN.test(text) && !isScript,
     isSerializable: isolation === 'serializable',
@@ -177,14 +185,18 @@ function classify(original: string): StatementInfo {
     takesSnapshot: !NO_SNAPSHOT.test(text),
     isControl: CONTROL.test(text) && !isScript,
     changesSettings: SETS.test(text),
-    emitsEvents: EMITS.test(text),
+    emitsEvents: hasTag(original, 'emit'),
     usesSessionLock: SESSION_LOCK.test(text),
     rollsBackToSavepoint: ROLLBACK_TO_SAVEPOINT.test(text),
-    claimsInboxKey: CLAIM.test(text),
+    claimsInboxKey:
+      INSERT_TARGET.exec(text)?.[1] === INBOX_TABLE ||
+      (hasTag(original, 'enter-bucket') && !isScript),
     writes:
       isUnsafeToReplay ||
       keepsBackend ||
-      [FRAMEWORK_WRITE, LOCKS, LOCK_OR_SEQUENCE_CALL].some((each) => each.test(text)),
+      isFrameworkWrite ||
+      calls.some((name) => LOCKING_FUNCTIONS.includes(name)) ||
+      [LOCKS, LOCK_OR_SEQUENCE_CALL].some((each) => each.test(text)),
     isUnsafeToReplay,
     keepsBackend,
     callsFunction: !NO_SNAPSHOT.test(text) && CALLS.test(text),
@@ -199,11 +211,13 @@ function classify(original: string): StatementInfo {
     ends: /^\s*(?:commit|end|rollback|abort)\b/i.test(text),
     rollsBack: /^(?:rollback|abort)(?:\s+(?:work|transaction))?$/i.test(text),
     commitsNothing: !isScript && /^\s*(?:select|rollback|abort)\b/i.test(text),
-    isUserStatement: USER_WRITE.test(text) || STREAM_DATA.test(text) || !FRAMEWORK.test(text),
+    isUserStatement:
+      USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
     injectableErrors: listInjectableErrors(text),
     textWithoutTimeouts: original.replaceAll(TIMEOUT_SETTINGS, ''),
     summary: original
       .replace(LEADING_COMMENTS, '')
+      .replaceAll(TAGS, '')
       .replaceAll(/\s+/g, ' ')
       .trim()
       .slice(0, SUMMARY_LENGTH_MAX),

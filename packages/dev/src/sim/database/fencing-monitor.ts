@@ -5,15 +5,11 @@
  * It watches the statements as the server executes them, so it sees the true commit order and does
  * not rely on what the fence decides.
  */
+import { LEADER_LEASE_PREFIX } from 'holdfast/internal'
 import { checkFencing, type FencingEntry } from '../../check/index.ts'
-import { classifyStatement } from './classify-statement.ts'
+import { classifyStatement, hasTag } from './classify-statement.ts'
 import type { Query, QueryResult } from './transaction-state.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
-
-/** True for the statement that fences a transaction. Its parameters are name, token and holder. */
-export function isFenceStatement(text: string): boolean {
-  return text.startsWith('select hf.fence($1')
-}
 
 /** Watches the leaders of one database. */
 export class FencingMonitor {
@@ -37,16 +33,16 @@ export class FencingMonitor {
     const { commits, rollsBack } = classifyStatement(text)
     if (result === undefined || rollsBack) {
       this.#open.delete(session)
-    } else if (isFenceStatement(text)) {
+    } else if (hasTag(text, 'fence')) {
       const [name, token, holder] = params
       this.#open.set(session, toEntry('accepted', { name, token, holder }))
     } else if (commits) {
       const fenced = this.#open.get(session)
       this.#open.delete(session)
       if (fenced !== undefined) this.#record(fenced)
-    } else if (text.includes('insert into hf.lease as old (name, holder,')) {
+    } else if (hasTag(text, 'acquire-leases')) {
       for (const { name, token } of result.rows) {
-        if (String(name).startsWith('leader:'))
+        if (String(name).startsWith(LEADER_LEASE_PREFIX))
           this.#record(toEntry('granted', { name, token, holder: params[1] }))
       }
     }

@@ -33,6 +33,7 @@
  *       locks, and its writes stay invisible, until the commit is durable. Two transactions that
  *       each write only if the other has not can therefore both write.
  */
+import { INBOX_TABLE } from 'holdfast/internal'
 import { StoredRoutines } from './stored-routines.ts'
 import { SessionStateSwitcher } from './session-state.ts'
 import { PreparedTransactions } from './prepared-transactions.ts'
@@ -577,7 +578,7 @@ const HELD_LOCKS_SQL = `
   left join pg_namespace n on n.oid = c.relnamespace
   where l.pid = pg_backend_pid() and (l.locktype = 'advisory'
      or l.locktype = 'relation' and l.mode <> 'AccessShareLock'
-        and not coalesce(n.nspname = 'hf' and c.relname like 'inbox%', false))
+        and not coalesce(starts_with(n.nspname || '.' || c.relname, '${INBOX_TABLE}'), false))
   limit 1`
 
 /**

@@ -18,7 +18,7 @@ import {
 } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
-import { classifyStatement } from './classify-statement.ts'
+import { classifyStatement, hasTag } from './classify-statement.ts'
 import type { Session } from './session.ts'
 import type { Query } from './transaction-state.ts'
 
@@ -27,7 +27,6 @@ const CANCEL_PROBABILITY = 0.3
 
 const WAL_FILE = 'pg_walfile_name(pg_current_wal_lsn())'
 const TURNS_SYNC_OFF = /\bsynchronous_commit\W+(?:to\W+)?(?:off|local)\b/i
-const WRITES_UNLOGGED_TABLE = /\bhf\.quota\b/
 
 /** The two ways in which the wait of a commit ends. */
 export interface Reply {
@@ -75,8 +74,7 @@ export class Replication {
     const { writes, rollsBack } = classifyStatement(text)
     // The row count of a statement that starts with WITH says nothing about its writes.
     const hasChangedRows = writes && (rowCount !== 0 || /^\s*with\b/i.test(text))
-    state.hasWal ||=
-      text === REQUIRE_QUORUM || (hasChangedRows && !WRITES_UNLOGGED_TABLE.test(text))
+    state.hasWal ||= text === REQUIRE_QUORUM || (hasChangedRows && !hasTag(text, 'unlogged'))
     state.isAsync = text !== REQUIRE_QUORUM && (state.isAsync || TURNS_SYNC_OFF.test(text))
     if (session.transaction.state !== 'none') return void this.#transactions.set(session, state)
     this.#transactions.delete(session)

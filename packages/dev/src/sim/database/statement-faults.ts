@@ -8,8 +8,7 @@ import type { Faults } from '../kernel/faults/fault.ts'
 import { maybePauseLeader } from '../kernel/faults/pause-leader.ts'
 import type { Incarnation } from '../kernel/process.ts'
 import { SERIALIZATION_FAILURE, buildRaiseSql } from './sql-error.ts'
-import { classifyStatement } from './classify-statement.ts'
-import { isFenceStatement } from './fencing-monitor.ts'
+import { classifyStatement, hasTag } from './classify-statement.ts'
 import type { Statement } from './statement.ts'
 import type { Query } from './transaction-state.ts'
 
@@ -76,7 +75,7 @@ export function maybePauseLeaderStatement(
 ): number {
   if (currentContext()?.lease === undefined) return 0
   for (let next: Statement | undefined = statement; next !== undefined; next = next.next) {
-    if (isFenceStatement(next.text)) return maybePauseLeader(sender, faults, 'transaction', ordinal)
+    if (hasTag(next.text, 'fence')) return maybePauseLeader(sender, faults, 'transaction', ordinal)
     if (classifyStatement(next.text).commits)
       return maybePauseLeader(sender, faults, 'commit', ordinal)
   }

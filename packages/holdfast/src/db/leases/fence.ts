@@ -14,16 +14,20 @@
 import { inFrameworkSchema, STALE_TOKEN_SQLSTATE, type Statement } from '../index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { LeaderLease, SqlExecutor } from '../../model/index.ts'
+import { sqlTag } from '../statement-tags.ts'
+
+/** Distinguishes the leases of leaders from those of relays. */
+export const LEADER_LEASE_PREFIX = 'leader:'
 
 /** Returns the name of a leader's row in `hf.lease`. */
 export function leaseNameOf(leaderName: string): string {
-  return `leader:${leaderName}`
+  return `${LEADER_LEASE_PREFIX}${leaderName}`
 }
 
 /** Returns the statement that fences a transaction whose duration is already limited. */
 export function fenceStatement({ name, token, holder }: LeaderLease): Statement {
   return {
-    text: 'select hf.fence($1::text, $2::text::bigint, $3::text)::text',
+    text: `select hf.fence($1::text, $2::text::bigint, $3::text)::text ${sqlTag('fence')}`,
     params: [leaseNameOf(name), String(token), holder],
   }
 }

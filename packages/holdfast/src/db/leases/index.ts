@@ -1,7 +1,7 @@
 /**
  * Leases with fencing tokens, and their store in the database.
  */
-export { acceptToken, fence, fenceStatement, leaseNameOf } from './fence.ts'
+export { acceptToken, fence, fenceStatement, LEADER_LEASE_PREFIX, leaseNameOf } from './fence.ts'
 export { HeldLeases, type LeaseChange, RENEWALS_PER_TTL } from './held-leases.ts'
 export {
   createLeaseStore,

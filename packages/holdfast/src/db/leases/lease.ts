@@ -35,6 +35,7 @@ import { Deadline } from '../../base/time/index.ts'
 import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../index.ts'
 import type { Clock, World } from '../../base/world/index.ts'
+import { sqlTag } from '../statement-tags.ts'
 
 /** Grants the exclusive right to the named work until `deadline`. */
 export interface Lease {
@@ -188,7 +189,8 @@ const buildAcquireSql = (timelineBits: string): string => `
       where old.expires_at < clock_timestamp()
     returning name, token)
   select name, token::text, false as "isInherited" from renewed
-  union all select name, token::text, is_inherited from taken join vacant using (name)`
+  union all select name, token::text, is_inherited from taken join vacant using (name)
+  ${sqlTag('acquire-leases')}`
 
 const ACQUIRE = buildAcquireSql(
   `coalesce(('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint << 32, 0)`,

@@ -29,7 +29,7 @@ import {
   reportError,
   type Trace,
 } from '../../telemetry/index.ts'
-import type { Statement, Transaction } from '../../db/index.ts'
+import { sqlTag, type Statement, type Transaction } from '../../db/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import type { PendingEvent, ServiceContext } from '../context/index.ts'
 import { backlogOf, adjustBacklog, undeclaredEdgesOf } from './backlog.ts'
@@ -459,7 +459,7 @@ const INSERT = `${INSERT_INTO} ${COLUMNS} from ${ROWS}`
 // acquired.
 const INSERT_LOCKED = `${INSERT_INTO} ${COLUMNS}
   from (select count(pg_advisory_xact_lock(space, slot))
-    from unnest($11::int[], $12::int[]) as wanted(space, slot)) as held, ${ROWS}`
+    from unnest($11::int[], $12::int[]) as wanted(space, slot)) as held, ${ROWS} ${sqlTag('emit')}`
 
 // Without array parameters and sorting, one message costs the server much less.
 const INSERT_ONE = `
@@ -469,7 +469,7 @@ const INSERT_ONE = `
 
 // As in `INSERT_LOCKED`, the join produces the row only after the lock is acquired.
 const INSERT_ONE_LOCKED = `${INSERT_ONE},
-    (select count(pg_advisory_xact_lock($9::int, $10::int))) as held`
+    (select count(pg_advisory_xact_lock($9::int, $10::int))) as held ${sqlTag('emit')}`
 
 function reportDropped(serviceContext: WriterContext, error: HoldfastError): void {
   reportError(serviceContext, `drop ${error.edge}`, error)

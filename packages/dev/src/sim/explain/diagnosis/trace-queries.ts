@@ -11,7 +11,7 @@
  */
 import { RACE_TRACE_DETAIL } from '../../database/interleaver.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
-import { EVENTS_PATH } from 'holdfast/internal'
+import { EVENTS_PATH, INBOX_TABLE } from 'holdfast/internal'
 import { nameRequest } from '../report/message-text.ts'
 import { calleeOf, edgeOf, openExchangesAt, servedExchange, statementsOf } from './attribution.ts'
 
@@ -39,7 +39,7 @@ const WRITE_STATEMENT =
  * These match the idempotency key of a request, and the statement with which an inbox claims a key.
  */
 const IDEMPOTENCY_KEY = / key \w+$/
-const INBOX_CLAIM = /^insert into hf\.inbox\b/i
+const INBOX_CLAIM = `insert into ${INBOX_TABLE} `
 
 /** Matches an error in a service's log. */
 const ERROR_EVENT = /^type=error operation=(\S+) .*?\berror=(.*) traceId=(\w+)$/s
@@ -61,7 +61,7 @@ export function findRepeatedRequests(steps: readonly TraceStep[]): readonly Repe
   const sent = new Map<string, string>()
   const served = new Map<string, string[]>()
   const databases = new Set(
-    steps.filter(({ detail }) => INBOX_CLAIM.test(detail)).map(({ source }) => source),
+    steps.filter(({ detail }) => detail.startsWith(INBOX_CLAIM)).map(({ source }) => source),
   )
   const known = new Set<string>()
   for (const step of steps) {

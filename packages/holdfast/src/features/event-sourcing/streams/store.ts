@@ -2,7 +2,7 @@
  * The statements that read and write streams. Each one names the tenant, so none can reach another
  * tenant's stream.
  */
-import type { Statement, Transaction } from '../../../db/index.ts'
+import { sqlTag, type Statement, type Transaction } from '../../../db/index.ts'
 import { formatTimestamp } from '../../../base/world/index.ts'
 import type { EventRow, StreamKey } from './stored-event.ts'
 
@@ -156,11 +156,12 @@ export function deleteIfEmptyStatement(key: StreamKey): Statement {
 
 const LOCK = `
   insert into hf.stream (stream, tenant, stream_id) values ($1, $2, $3)
-  on conflict (stream, tenant, stream_id) do update set version = 0 where false`
+  on conflict (stream, tenant, stream_id) do update set version = 0 where false
+  ${sqlTag('application-data')}`
 
 const SELECT_PAGE = `
   select current_version as "currentVersion", snapshot_version as "snapshotVersion", snapshot as state, events
-  from hf.read_stream($1, $2, $3, $4, $5, $6, ${PAGE_BYTES_MAX}, $7)`
+  from hf.read_stream($1, $2, $3, $4, $5, $6, ${PAGE_BYTES_MAX}, $7) ${sqlTag('application-data')}`
 
 const INSERT_EVENTS = `
   insert into hf.stream_event (stream, tenant, stream_id, version, id, type, payload_version,
@@ -170,7 +171,8 @@ const INSERT_EVENTS = `
 const setVersion = (version: string): string => `
   with head as (
     insert into hf.stream (stream, tenant, stream_id, version) values ($1, $2, $3, ${version})
-    on conflict (stream, tenant, stream_id) do update set version = excluded.version)`
+    on conflict (stream, tenant, stream_id) do update set version = excluded.version)
+  ${sqlTag('application-data')} ${sqlTag('independent-write')}`
 
 const APPEND_ONE = `
   ${setVersion('$4')}

@@ -1,0 +1,43 @@
+/**
+ * Tells the simulator what the framework's statements do, so that it does not depend on their text.
+ *
+ * A tag is a SQL comment, because only the text reaches a database on every path. It may stand
+ * anywhere after the first keyword, so a fragment can carry the tag of the statements that contain it.
+ */
+
+/**
+ * What a statement does.
+ *
+ * - `emit`: inserts events into the outbox after locking their ordering keys.
+ * - `enter-bucket`: is the fence of a transaction on a bucket.
+ * - `fence`: fences a leader's transaction. Its parameters are the lease's name, token and holder.
+ * - `acquire-leases`: returns the name and token of each lease that the holder `$2` now has.
+ * - `application-data`: uses a table of the framework that holds the application's data.
+ * - `independent-write`: starts with WITH, but what it writes does not depend on other rows.
+ * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
+ */
+export type StatementTag =
+  | 'emit'
+  | 'enter-bucket'
+  | 'fence'
+  | 'acquire-leases'
+  | 'application-data'
+  | 'independent-write'
+  | 'unlogged'
+
+/** Returns the comment that gives a statement a tag. */
+export function sqlTag(tag: StatementTag): string {
+  return `/* hf:${tag} */`
+}
+
+/** Every insert into this table claims a key, so those statements need no tag. */
+export const INBOX_TABLE = 'hf.inbox'
+
+/** The functions that acquire a lock. An application can call some of them in its own, untagged SQL. */
+export const LOCKING_FUNCTIONS: readonly string[] = [
+  'hf.fence',
+  'hf.accept_token',
+  'hf.enter_bucket',
+  'hf.enter_bucket_to_project',
+  'hf.try_hold_bucket',
+]
