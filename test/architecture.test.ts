@@ -9,6 +9,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path/posix'
 import { test } from 'node:test'
 import * as determinism from './architecture/determinism.ts'
+import { devNamesNoFrameworkTable } from './architecture/framework-sql.ts'
 import * as imports from './architecture/imports.ts'
 import { DEV, findViolations, type Rule, RUNTIME } from './architecture/rule.ts'
 import { codeOf, commentsOf, importsOf, read, type Source } from './architecture/source.ts'
@@ -150,6 +151,20 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
         dev('sim/b.ts', "import { c } from './c.ts'"),
         dev('sim/c.ts'),
       ],
+    ],
+  },
+  'the development tools name no table of the framework': {
+    rule: devNamesNoFrameworkTable,
+    rejects: [
+      dev('sim/run/a.ts', 'server.peek(`select id from hf.saga where ${condition}`)'),
+      dev('cli/a.ts', String.raw`const POLL = /^delete from hf\.saga/`),
+      dev('sim/database/a.ts', String.raw`const LOCKS = /\bhf\.(?:fence|accept_token)/`),
+    ],
+    accepts: [
+      dev('sim/database/a.ts', String.raw`const FRAMEWORK = /\bhf\./`, "name.startsWith('hf.')"),
+      dev('sim/run/a.ts', '// The rows of `hf.saga`.'),
+      dev('sim/run/a.test.ts', "server.peek('select id from hf.saga')"),
+      runtime('db/a.ts', "database.query('select name from hf.lease')"),
     ],
   },
   'only designated folders use files, sockets and the process': {

@@ -153,3 +153,15 @@ async function runOnce(options: SimulateOptions) {
 async function placeOne(w: WorkloadContext): Promise<void> {
   await w.client(shop).place({ orderId: 'o0', amount: 5 })
 }
+
+test('a printed trace hides the purge of expired sagas', async () => {
+  const { trace = [] } = await runOnce({
+    plan: [],
+    skipIdleTime: false,
+    workload: async (w) => w.sleep('65s'),
+    finally: {},
+  })
+
+  assert.match(trace.join('\n'), /delete from hf\.saga/)
+  assert.doesNotMatch(foldSagaPolling(trace).join('\n'), /delete from hf\.saga/)
+})

@@ -15,6 +15,7 @@
  * - `application-data`: uses a table of the framework that holds the application's data.
  * - `independent-write`: starts with WITH, but what it writes does not depend on other rows.
  * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
+ * - `saga-poll`: looks for sagas that are due or expired. A printed trace hides it.
  */
 export type StatementTag =
   | 'emit'
@@ -24,6 +25,7 @@ export type StatementTag =
   | 'application-data'
   | 'independent-write'
   | 'unlogged'
+  | 'saga-poll'
 
 /** Returns the comment that gives a statement a tag. */
 export function sqlTag(tag: StatementTag): string {

@@ -2,9 +2,8 @@
  * Hides the saga worker's polling in a printed trace, where it would bury the steps.
  */
 
-/** Matches the statements that look for due sagas, unless they failed. */
-const POLLING =
-  /^\s*\S+\s+db:\S+\s+sql\s+(?:with due as \( select name, id from hf\.saga|with recursive keys\(key, position\)|delete from hf\.saga using).* -> \d/
+/** Matches the statements that the trace labels as polls, unless they failed. */
+const POLLING = /^\s*\S+\s+db:\S+\s+sql\s+\[saga poll\] .* -> \d/
 const STATEMENT_EVENT = /\sevent\s+(?:statement|commit|reply) (\S+#\d+)$/
 const CONNECTED_EVENT = /\sevent\s+connected \S+$/
 

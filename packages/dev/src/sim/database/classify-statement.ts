@@ -66,7 +66,7 @@ export interface StatementInfo {
    * time.
    */
   readonly textWithoutTimeouts: string
-  /** The start of the text, for the trace. */
+  /** The start of the text, for the trace. A label marks the polls of saga workers. */
   readonly summary: string
 }
 
@@ -215,13 +215,14 @@ function classify(original: string): StatementInfo {
       USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
     injectableErrors: listInjectableErrors(text),
     textWithoutTimeouts: original.replaceAll(TIMEOUT_SETTINGS, ''),
-    summary: original
-      .replace(LEADING_COMMENTS, '')
-      .replaceAll(TAGS, '')
-      .replaceAll(/\s+/g, ' ')
-      .trim()
-      .slice(0, SUMMARY_LENGTH_MAX),
+    summary: summarize(original),
   }
+}
+
+function summarize(original: string): string {
+  const text = original.replace(LEADING_COMMENTS, '').replaceAll(TAGS, '').replaceAll(/\s+/g, ' ')
+  const label = hasTag(original, 'saga-poll') ? '[saga poll] ' : ''
+  return label + text.trim().slice(0, SUMMARY_LENGTH_MAX)
 }
 
 /**

@@ -10,7 +10,7 @@
  *   E2. An entry for all sagas with a name is kept until 90 days after the next such entry, so the
  *       entry that explains the current setting is never deleted.
  */
-import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/index.ts'
+import { type Database, isHeldSql, isOwnedSql, queryByIndex, sqlTag } from '../../db/index.ts'
 import { BATCH_ROWS } from './store.ts'
 
 const AUDIT_CUTOFF = `now() - interval '90 days'`
@@ -51,6 +51,9 @@ const PURGE_SQL = `
  * batch, which is `BATCH_ROWS` if more may have expired.
  */
 export async function purgeExpired(database: Database): Promise<number> {
-  const { rows } = await queryByIndex<{ count: number }>(database, { text: PURGE_SQL, params: [] })
+  const { rows } = await queryByIndex<{ count: number }>(database, {
+    text: `${PURGE_SQL} ${sqlTag('saga-poll')}`,
+    params: [],
+  })
   return rows[0]?.count ?? 0
 }

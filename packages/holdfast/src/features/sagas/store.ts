@@ -22,6 +22,7 @@ import {
   isOwnedSql,
   queryByIndex,
   type Statement,
+  sqlTag,
 } from '../../db/index.ts'
 import type { Principal, Saga, SagaStatus } from '../../model/index.ts'
 import type { Progress, StoredSignal } from './progress.ts'
@@ -137,7 +138,8 @@ export async function poll(database: Database, names: readonly string[]): Promis
          order by key limit 1) is not null as "hasReady",
        (select true from hf.saga where saga.name = wanted.name and is_ready and key > ''
         order by key limit 1) is not null as "hasKeys"
-     from unnest($1::text[]) as wanted(name) left join hf.saga_control using (name)`,
+     from unnest($1::text[]) as wanted(name) left join hf.saga_control using (name)
+     ${sqlTag('saga-poll')}`,
     params: [names],
   })
   return rows
@@ -165,7 +167,7 @@ export async function findReadyKeys(
        union all
        select ${firstReadyKey('saga.key > keys.key')}, position + 1 from keys
        where key is not null and position < $3)
-     select key from keys where key is not null order by position`,
+     select key from keys where key is not null order by position ${sqlTag('saga-poll')}`,
     params: [name, after ?? '', limit],
     isPlannedOnce: true,
   })
