@@ -64,8 +64,29 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rejects: [runtime('unlisted/index.ts'), dev('model/index.ts')],
     accepts: [runtime('model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
   },
+  'the core imports no feature': {
+    rule: imports.coreImportsNoFeature,
+    rejects: [
+      runtime('host/a.ts', "import { FEATURES } from '../features/index.ts'"),
+      runtime('rpc/server/a.ts', "import type { X } from '../../features/sagas/index.ts'"),
+      runtime('host/a.ts', "await import('../adapters/index.ts')"),
+    ],
+    accepts: [
+      runtime('host/a.ts', "import type { Saga } from '../model/index.ts'"),
+      runtime('adapters/a.ts', "import { FEATURES } from '../features/index.ts'"),
+    ],
+  },
+  'a feature imports only the features listed before it': {
+    rule: imports.subfoldersFollowLayers(`${RUNTIME}/features`, layers),
+    rejects: [
+      runtime('features/leaders/a.ts', "import { x } from '../reconciliation/index.ts'"),
+      runtime('features/sagas/a.ts', "import { FEATURES } from '../index.ts'"),
+      runtime('features/a.ts'),
+    ],
+    accepts: [runtime('features/sharding/moves/a.ts', "import { x } from '../../sagas/index.ts'")],
+  },
   'imports inside the simulator follow its layers': {
-    rule: imports.simulatorFollowsLayers(layers),
+    rule: imports.subfoldersFollowLayers(`${DEV}/sim`, layers),
     rejects: [
       dev('sim/kernel/a.ts', "import { x } from '../network/links.ts'"),
       dev('sim/checks/verdict/a.ts', "import type { X } from '../../run/options.ts'"),
@@ -310,6 +331,12 @@ test('ARCHITECTURE.md lists the layers of both packages, and each of them exists
     [...layers.keys()].filter((folder) => !existsSync(folder)),
     [],
   )
+})
+
+test('the runtime has at most 12 top-level folders', () => {
+  const folders = [...layers.keys()].filter((folder) => dirname(folder) === RUNTIME)
+
+  assert.ok(folders.length <= 12, folders.join('\n'))
 })
 
 test('code, comments and imports are extracted without changing positions', () => {

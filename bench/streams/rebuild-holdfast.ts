@@ -22,6 +22,8 @@ import {
   registerProjection,
 } from '../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { benchClient, noMigrations, post } from '../method/services.ts'
+import { migrate } from '../../packages/holdfast/src/db/index.ts'
+import { ALL_FEATURES } from '../../test/support/all-features.ts'
 import type { StartRebuildStore } from './rebuild-store.ts'
 
 const Deposit = z.object({ account: z.string(), cents: z.int() })
@@ -80,6 +82,7 @@ export function startHoldfast(isBatched: boolean): StartRebuildStore {
     await host.start()
     const context = serviceContextOf(host)
     const balances = declareBalances(isBatched)
+    await migrate(context.database, [], ALL_FEATURES)
     await registerProjection(context.database, balances)
     return {
       append: async (account, count) => {

@@ -58,16 +58,15 @@ export function importsFollowLayers(layers: Layers): Rule {
 }
 
 /**
- * Inside the simulator, a folder imports only from the folders listed before it. Every file except `index.ts` is in
- * a listed folder.
+ * Inside `root`, a folder imports only from the folders listed before it. Every file except `index.ts` is in a listed
+ * folder.
  */
-export function simulatorFollowsLayers(layers: Layers): Rule {
-  const sim = `${DEV}/sim`
+export function subfoldersFollowLayers(root: string, layers: Layers): Rule {
   const layerOf = (path: string): number | undefined =>
-    layers.get(`${sim}/${path.slice(sim.length).split('/')[1]}`)
+    layers.get(`${root}/${path.slice(root.length).split('/')[1]}`)
   return {
     appliesTo: (source) =>
-      isPackageSource(source) && isInFolder(source, [sim]) && source.path !== `${sim}/index.ts`,
+      isPackageSource(source) && isInFolder(source, [root]) && source.path !== `${root}/index.ts`,
     check: allOf(
       (sources) =>
         sources
@@ -75,12 +74,29 @@ export function simulatorFollowsLayers(layers: Layers): Rule {
           .map(({ path }) => `${path}: move it to a folder that ARCHITECTURE.md lists`),
       eachImport((source, specifier) => {
         const target = resolve(source, specifier)
-        if (target === undefined || folderOf(target) !== sim) return undefined
+        if (target === undefined || folderOf(target) !== root) return undefined
         const isAllowed = (layerOf(target) ?? Infinity) <= (layerOf(source.path) ?? Infinity)
         return isAllowed ? undefined : 'ARCHITECTURE.md does not list it before this folder'
       }),
     ),
   }
+}
+
+/** The folders that put the core and the features together. Every other folder of the runtime is the core. */
+const ABOVE_THE_CORE = ['features', 'adapters', 'cli'].map((folder) => `${RUNTIME}/${folder}`)
+
+/** The core imports no feature, not even its types or through an adapter, whatever ARCHITECTURE.md lists. */
+export const coreImportsNoFeature: Rule = {
+  appliesTo: (source) =>
+    isPackageSource(source) &&
+    isInFolder(source, [RUNTIME]) &&
+    folderOf(source.path) !== undefined &&
+    !isInFolder(source, ABOVE_THE_CORE),
+  check: eachImport((source, specifier) =>
+    ABOVE_THE_CORE.includes(folderOf(resolve(source, specifier) ?? '') ?? '')
+      ? 'add a member to Feature in host/feature.ts instead'
+      : undefined,
+  ),
 }
 
 /** Every top-level folder is listed in ARCHITECTURE.md. */

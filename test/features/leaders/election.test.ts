@@ -4,9 +4,10 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { Election, type Term } from '../../../packages/holdfast/src/features/leaders/election.ts'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import { type Database, migrate } from '../../../packages/holdfast/src/db/index.ts'
 import { engines } from '../../support/databases.ts'
 import { clear, eventDatabase, manualWorld, until } from '../../support/event-world.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 
 /** The database's own clock never gets this far during a test. */
 const TTL_MS = 60_000
@@ -49,6 +50,7 @@ function startElection(database: Database) {
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
+  await migrate(database, [], ALL_FEATURES)
   after(() => database.close())
   const isReleased = async (): Promise<boolean> =>
     (await database.query(`select 1 from hf.lease where expires_at = '-infinity'`)).rowCount === 1

@@ -1,10 +1,7 @@
 /** Tests that the work of one batch does not grow with the events of other streams. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  Projector,
-  registerProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+import { Projector } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 
@@ -17,7 +14,7 @@ test('the first pass of a new kind of stream skips the earlier history', async (
   await using rig = await Rig.create()
   const writer = await rig.start(release([]))
   await rig.rows(insertEvents('other', 10))
-  await registerProjection(rig.database, totals(1))
+  await rig.register(totals(1))
   await writer.pay('a')
 
   await new Projector(writer.context, totals(1)).runBatch()
@@ -35,7 +32,7 @@ test('a batch examines a limited range, and no event at the edge of a range is s
     await rig.rows(`select setval('hf.seq', ${seq}, false)`)
     await writer.pay('a')
   }
-  await registerProjection(rig.database, totals(1))
+  await rig.register(totals(1))
   const projector = new Projector(writer.context, totals(1))
 
   await projector.runBatch()
@@ -56,7 +53,7 @@ test('a pass with too many events to find its bounds applies all of them', async
     apply: ({ events }: { readonly events: readonly { readonly version: number }[] }) =>
       void versions.push(...events.map(({ version }) => version)),
   }
-  await registerProjection(rig.database, counting)
+  await rig.register(counting)
   const projector = new Projector(writer.context, counting)
 
   await projector.runBatch()

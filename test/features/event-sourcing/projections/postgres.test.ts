@@ -14,7 +14,6 @@ import {
   createProjectionReader,
   Projector,
   rebuildProjection,
-  registerProjection,
   retryProjection,
 } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { postgresServers, requireServer } from '../../../../tools/test/servers.ts'
@@ -112,7 +111,7 @@ test('P2: a projector takes no snapshot on a standby, which would not list an op
   await using standby = new Rig(cluster.standby.url)
   const declared = totals(1)
   const writer = await rig.start(release([]))
-  await registerProjection(rig.database, declared)
+  await rig.register(declared)
   const commitSlow = await holdOpen(writer, 'slow')
   await writer.pay('fast')
   await eventually(

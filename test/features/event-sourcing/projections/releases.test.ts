@@ -1,10 +1,7 @@
 /** Tests projections while two releases declare different tables or events. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  Projector,
-  registerProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+import { Projector } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { account, release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 
@@ -24,7 +21,7 @@ test('a release that cannot read an event does not delay a release that can', as
   await using rig = await Rig.create()
   const writer = await rig.start(release([]))
   const declared = totals(1)
-  await registerProjection(rig.database, declared)
+  await rig.register(declared)
   await writer.pay('a')
   // The older release lacks the event's declaration, and has already failed several times.
   const older = new Projector(writer.context, {

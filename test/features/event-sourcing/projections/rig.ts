@@ -2,16 +2,19 @@
  * Runs releases of the `ledger` service side by side on one PostgreSQL database.
  */
 import assert from 'node:assert/strict'
-import type { Principal, SqlExecutor, System, TransactionContext } from 'holdfast'
+import type { Principal, Projection, SqlExecutor, System, TransactionContext } from 'holdfast'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import type { ServiceContext } from '../../../../packages/holdfast/src/execution/context/index.ts'
-import type { Database } from '../../../../packages/holdfast/src/db/index.ts'
+import { type Database, migrate } from '../../../../packages/holdfast/src/db/index.ts'
 import { executeTransaction } from '../../../../packages/holdfast/src/execution/index.ts'
 import { type ServiceHost, serviceContextOf } from '../../../../packages/holdfast/src/host/host.ts'
 import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { readMigrations } from '../../../../packages/holdfast/src/host/index.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import { listProjections } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+import {
+  listProjections,
+  registerProjection,
+} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { newTrace, runInContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
 import {
   nodeClock,
@@ -20,6 +23,7 @@ import {
 } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../../../support/databases.ts'
 import { eventually } from '../../../support/releases.ts'
+import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { account, type ledger, selectDifferences } from './ledger/system.ts'
 
 type Context = TransactionContext<typeof ledger, SqlExecutor>
@@ -120,6 +124,12 @@ export class Rig implements AsyncDisposable {
     this.#hosts.push(host)
     await host.start()
     return new Instance(host)
+  }
+
+  /** Registers a version as the start of a release would, without running its worker. */
+  async register(projection: Projection): Promise<void> {
+    await migrate(this.database, [], ALL_FEATURES)
+    await registerProjection(this.database, projection)
   }
 
   async rows(text: string): Promise<readonly Record<string, unknown>[]> {
