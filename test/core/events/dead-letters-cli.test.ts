@@ -17,7 +17,7 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { connectPglite } from '../../../packages/holdfast/src/adapters/pglite/pglite.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { userName } from '../../../packages/holdfast/src/cli/dead-letters.ts'
+import { userName } from '../../../packages/holdfast/src/cli/dead-letters/dead-letters.ts'
 import { market } from '../../../examples/market/system.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { runCli } from '../../support/command-line.ts'

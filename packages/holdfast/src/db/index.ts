@@ -5,6 +5,7 @@
 export type { Connection, ConnectionPool, Executor, Statement } from './connection.ts'
 export { openDatabase } from './create-database.ts'
 export type { Database, StatementOptions, Transaction, TransactionOptions } from './database.ts'
+export { DatabaseView } from './database-view.ts'
 export { inFrameworkSchema, qualify, SERVICE_SCHEMA_SQL } from './framework-schema.ts'
 export { findUnusableTables, inspectPrivileges, type Privileges } from './migrations/privileges.ts'
 export { explainStandbyWait } from './quorum/standby-hint.ts'

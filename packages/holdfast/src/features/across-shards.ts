@@ -4,7 +4,7 @@
 import type { ServiceContext } from '../execution/context/index.ts'
 import type { Database } from '../db/index.ts'
 import type { FailureCause } from '../events/index.ts'
-import { databaseOfSaga } from './sharding/routing/index.ts'
+import { databaseOfSaga } from './sagas/index.ts'
 
 /** Runs `work` on each database of the service. It fails if one of them does. */
 export async function onEachShard<T>(

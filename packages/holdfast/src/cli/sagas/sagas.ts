@@ -18,8 +18,8 @@ import {
   showSaga,
 } from '../../features/sagas/index.ts'
 import type { Operator } from '../../execution/context/index.ts'
-import { databaseOfSaga } from '../../features/sharding/routing/index.ts'
-import { userName } from '../dead-letters.ts'
+import { databaseOfSaga } from '../../features/sagas/index.ts'
+import { userName } from '../dead-letters/dead-letters.ts'
 import { formatControl, formatDetails, formatSummary, formatTitle } from './format-saga.ts'
 import { print, printJson } from '../output.ts'
 import { withEachDatabase, withShardDatabases } from '../project/databases.ts'

@@ -10,8 +10,8 @@ import { type ShardOperations, ShardOperator } from '../../features/sharding/reb
 import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
 import { withShardDatabases } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
-import { type AdminAddress, readDevAdminFile } from './dev-admin-file.ts'
-import { connectToInstance } from './remote.ts'
+import { type AdminAddress, readDevAdminFile } from '../operations/dev-admin-file.ts'
+import { connectToInstance } from '../operations/remote.ts'
 
 /** The options that select a service and the way to it. */
 export interface ConnectOptions {

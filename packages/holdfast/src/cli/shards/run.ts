@@ -15,7 +15,7 @@ import {
   type ShardOperations,
 } from '../../features/sharding/rebalancing/index.ts'
 import type { Move } from '../../features/sharding/moves/index.ts'
-import { userName } from '../dead-letters.ts'
+import { userName } from '../dead-letters/dead-letters.ts'
 import { plural } from '../format.ts'
 import { print, printJson } from '../output.ts'
 import { type ConnectOptions, withShards } from './connect.ts'

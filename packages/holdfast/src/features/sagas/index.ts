@@ -27,3 +27,4 @@ export {
 } from './admin.ts'
 export type { AssumedOutcome, FailingStep, Progress, StepRecord } from './progress.ts'
 export { decodeState } from './values.ts'
+export { databaseOfSaga } from './saga-owner.ts'

@@ -27,7 +27,7 @@ import {
 } from '../../base/world/index.ts'
 import { Parameters } from './parameters.ts'
 import { type Batches, Recorder } from './recorder.ts'
-import type { Method } from './method.ts'
+import type { Method } from './operation.ts'
 
 /** Identifies one run of one process. */
 export interface InstanceIdentity {

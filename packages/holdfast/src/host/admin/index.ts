@@ -6,4 +6,4 @@ export { AUDIT_ENTRIES_MAX, type AuditEntry, readAudit, RECONCILIATION_PREFIX } 
 export { Parameters } from './parameters.ts'
 export type { Batches, CountSlice, Cursors, TimedEvent } from './recorder.ts'
 export { DURATION_BUCKET_RATIO, eventSeries, type Tally } from './tally.ts'
-export { change, type Method, type MethodCall, read } from './method.ts'
+export { change, type Method, type MethodCall, read } from './operation.ts'

@@ -28,5 +28,4 @@ export {
 export { ShardSet } from './router.ts'
 export type { ShardLink } from './shard-link.ts'
 export { findKeyColumnProblems, findUndeclaredTables, verifyShardTables } from './table-check.ts'
-export { databaseOfSaga } from './saga-owner.ts'
 export { prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'

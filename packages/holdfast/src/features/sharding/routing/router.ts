@@ -17,14 +17,18 @@ import type {
   ServiceContext,
   ShardRouter,
 } from '../../../execution/context/index.ts'
-import type { Database, Transaction, TransactionOptions } from '../../../db/index.ts'
+import {
+  type Database,
+  type Transaction,
+  type TransactionOptions,
+  DatabaseView,
+} from '../../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { Sharding, ShardKeyContext, ShardKeyFunction } from '../../../model/index.ts'
 import { LoadMeter } from '../load/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import type { World } from '../../../base/world/index.ts'
 import { bucketOf, canonicalKey } from './bucket.ts'
-import { DatabaseView } from './database-view.ts'
 import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'

@@ -1,19 +1,19 @@
 /**
  * The `holdfast reconcile` commands, which show drift and request a comparison.
  */
-import type { Database } from '../db/index.ts'
-import { escapeText, HoldfastError } from '../base/errors/index.ts'
-import { DIFFERENCES_MAX, isDriftLimit, type ReconciliationStatus } from '../model/index.ts'
+import type { Database } from '../../db/index.ts'
+import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { DIFFERENCES_MAX, isDriftLimit, type ReconciliationStatus } from '../../model/index.ts'
 import {
   readDifferences,
   readReconciliations,
   requestComparison,
   type StoredDifference,
-} from '../features/reconciliation/index.ts'
-import { plural } from './format.ts'
-import { paint, print, printJson } from './output.ts'
-import { withEachDatabase } from './project/databases.ts'
-import { loadSystem } from './project/load-system.ts'
+} from '../../features/reconciliation/index.ts'
+import { plural } from '../format.ts'
+import { paint, print, printJson } from '../output.ts'
+import { withEachDatabase } from '../project/databases.ts'
+import { loadSystem } from '../project/load-system.ts'
 
 interface OutputOptions {
   readonly json?: boolean

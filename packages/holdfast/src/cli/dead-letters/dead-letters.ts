@@ -12,7 +12,7 @@ import {
   readSubscriptions,
   retireSubscriptions,
   subtractRoutes,
-} from '../execution/outbox/index.ts'
+} from '../../execution/outbox/index.ts'
 import {
   listBlockingEvents,
   listDeadLetterCauses,
@@ -29,14 +29,14 @@ import {
   purgeOrphanedEvents,
   type OrphanedEvents,
   findOrphanedEvents,
-} from '../events/index.ts'
-import { escapeText, HoldfastError } from '../base/errors/index.ts'
-import { formatDuration, plural } from './format.ts'
-import type { System } from '../model/index.ts'
-import { nodeClock, nodeTimers } from '../base/world/index.ts'
-import { withEachDatabase } from './project/databases.ts'
-import { loadSystem } from './project/load-system.ts'
-import { paint, print, printJson } from './output.ts'
+} from '../../events/index.ts'
+import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { formatDuration, plural } from '../format.ts'
+import type { System } from '../../model/index.ts'
+import { nodeClock, nodeTimers } from '../../base/world/index.ts'
+import { withEachDatabase } from '../project/databases.ts'
+import { loadSystem } from '../project/load-system.ts'
+import { paint, print, printJson } from '../output.ts'
 
 interface OutputOptions {
   readonly json?: boolean

@@ -1,19 +1,19 @@
 /**
  * The `holdfast schedules` commands, which list schedules and request a run.
  */
-import { escapeText, HoldfastError } from '../base/errors/index.ts'
-import { scheduleOperation, type Service, type System } from '../model/index.ts'
+import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { scheduleOperation, type Service, type System } from '../../model/index.ts'
 import {
   listSchedules,
   type ScheduleStatus,
   type Trigger,
   triggerSchedule,
-} from '../features/schedules/index.ts'
-import { userName } from './dead-letters.ts'
-import { plural } from './format.ts'
-import { paint, print, printJson } from './output.ts'
-import { withEachDatabase } from './project/databases.ts'
-import { loadSystem } from './project/load-system.ts'
+} from '../../features/schedules/index.ts'
+import { userName } from '../dead-letters/dead-letters.ts'
+import { plural } from '../format.ts'
+import { paint, print, printJson } from '../output.ts'
+import { withEachDatabase } from '../project/databases.ts'
+import { loadSystem } from '../project/load-system.ts'
 
 interface OutputOptions {
   readonly json?: boolean

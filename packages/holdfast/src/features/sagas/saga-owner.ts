@@ -1,9 +1,8 @@
 /**
  * Finds the shard of a saga, for operators, who know its name and ID but not its shard key.
  */
-import { type Database, isOwnedSql } from '../../../db/index.ts'
-import { assert } from '../../../base/errors/index.ts'
-import { DatabaseView } from './database-view.ts'
+import { type Database, DatabaseView, isOwnedSql } from '../../db/index.ts'
+import { assert } from '../../base/errors/index.ts'
 
 /**
  * Returns the database that owns a saga, fenced for its bucket. If no shard has the saga, it returns

@@ -1,8 +1,10 @@
 /**
  * A `Database` whose every statement runs in a transaction that a function provides.
  */
-import { type Database, isWrite, type Statement, type StatementOptions } from '../../../db/index.ts'
-import type { Rows } from '../../../model/index.ts'
+import type { Statement } from './connection.ts'
+import type { Database, StatementOptions } from './database.ts'
+import { isWrite } from './quorum/quorum-database.ts'
+import type { Rows } from '../model/index.ts'
 
 const TIMEOUT_MS_DEFAULT = 5_000
 

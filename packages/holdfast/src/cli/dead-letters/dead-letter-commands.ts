@@ -1,0 +1,77 @@
+/**
+ * Declares the `holdfast dead-letters` commands. `dead-letters.ts` implements them and is loaded on demand.
+ */
+import type { Command } from 'commander'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+
+const EDGE_OPTION = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const
+const CODE_OPTION = [
+  '--code <code>',
+  'only events that failed with this code, such as HF_HANDLER_FAILED',
+] as const
+
+const deadLetters = () => import('./dead-letters.ts')
+
+/** Adds the subcommands of `holdfast dead-letters`. */
+export function addDeadLetterCommands(parent: Command): void {
+  parent
+    .command('list')
+    .description('list dead letters and failing events by cause; exit with 1 if there are any')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...EDGE_OPTION)
+    .option(...CODE_OPTION)
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await deadLetters()).runList(folder, options))
+  parent
+    .command('show')
+    .description('print one dead letter with its payload')
+    .argument('<id>')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (id, folder, options) => (await deadLetters()).runShow(id, folder, options))
+  parent
+    .command('redrive')
+    .description('deliver dead letters again, in order; without --yes, only list them')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...EDGE_OPTION)
+    .option(...CODE_OPTION)
+    .option('--id <id>', 'only the dead letter with this ID')
+    .option('--reason <text>', 'why delivery can succeed now; recorded in the history')
+    .option(...BY_OPTION)
+    .option(
+      '--force-expired',
+      'also redrive events older than 7 days; first verify that they had no effect',
+    )
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await deadLetters()).runRedrive(folder, options))
+  parent
+    .command('skip')
+    .description('permanently discard a dead letter; without --yes, change nothing')
+    .argument('<id>')
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption('--reason <text>', 'why the event is not needed; recorded in the history')
+    .option(...BY_OPTION)
+    .option(...EDGE_OPTION)
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
+    .action(async (id, folder, options) => (await deadLetters()).runSkip(id, folder, options))
+  parent
+    .command('purge')
+    .description(
+      'retire the subscriptions on an edge that the system no longer declares, and discard their waiting events; without --yes, change nothing',
+    )
+    .argument('<edge>', "the edge as shown by `dead-letters list`, such as 'orders>inventory'")
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption('--reason <text>', 'why the events are not needed; recorded in the history')
+    .option(...BY_OPTION)
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
+    .action(async (edge, folder, options) => (await deadLetters()).runPurge(edge, folder, options))
+  parent
+    .command('history')
+    .description('list past redrives and skips, with their author and reason')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await deadLetters()).runHistory(folder, options))
+}
