@@ -63,6 +63,7 @@ testOnEachEngine(
     assert.deepEqual(await listTables(database), [
       'hf.accepted_token',
       'hf.active_subscription',
+      'hf.audit',
       'hf.cancelable_event',
       'hf.idempotency_scope',
       'hf.inbox',

@@ -13,7 +13,7 @@ import { AdminApi } from '../../packages/holdfast/src/host/admin/index.ts'
 import type { Listener } from '../../packages/holdfast/src/base/world/index.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
-import { ADMIN_METHODS } from '../../packages/holdfast/src/features/index.ts'
+import { FEATURES } from '../../packages/holdfast/src/features/index.ts'
 
 const TOKEN = 't'.repeat(32)
 const Empty = z.object({})
@@ -60,7 +60,7 @@ async function runIncident({ isAttached, badRelease = 'v2', spans = 0 }: Options
     isBroken = release !== 'v1'
     const tokens = [{ name: 'test', secret: TOKEN, canWrite: false }]
     const api = new AdminApi({
-      methods: ADMIN_METHODS,
+      features: FEATURES,
       world,
       system: store,
       services: ['shop', 'prices'],

@@ -18,22 +18,19 @@ export {
 } from './adapters/index.ts'
 export { type InternalServeOptions, WRAP_NETWORK } from './adapters/index.ts'
 export {
-  AUDIT_ENTRIES_MAX,
-  type AuditEntry,
   type Batches,
   type CountSlice,
   type Cursors,
   DURATION_BUCKET_RATIO,
   eventSeries,
   type InstanceIdentity,
-  Parameters,
   type PollResult,
   type Tally,
   type TimedEvent,
 } from './host/admin/index.ts'
 export { formatBuckets } from './features/sharding/rebalancing/index.ts'
 export { type AdminAddress, devAdminFile } from './cli/index.ts'
-export { isLoopback, readAdminTokens, readRelease } from './host/index.ts'
+export { isLoopback, Parameters, readAdminTokens, readRelease } from './host/index.ts'
 export { parseDateMs, randomHex } from './base/world/index.ts'
 export { decodePrincipal, encodePrincipal, readCredential } from './execution/auth/index.ts'
 export { sagaOperations } from './model/index.ts'
@@ -60,6 +57,8 @@ export {
   JSON_OPTION,
 } from './cli/index.ts'
 export {
+  AUDIT_ENTRIES_MAX,
+  type AuditEntry,
   CONFIRM_QUORUM,
   type Connection,
   type ConnectionPool,
@@ -279,7 +278,7 @@ export { httpNetwork, nodeWorld, toLineFields } from './adapters/index.ts'
 export { parseAddressRange } from './policy/index.ts'
 export { connectionsPerInstance, userName } from './cli/index.ts'
 export { parseTimestamp } from './base/world/index.ts'
-export { FEATURES, type MethodResults, SAGA_STATUSES } from './features/index.ts'
+export { FEATURES, type OperationResults, SAGA_STATUSES } from './features/index.ts'
 export { type Projection, projectionLabel, projectionOperation } from './model/index.ts'
 export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export type { Sharding } from './model/index.ts'

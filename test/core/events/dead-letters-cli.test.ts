@@ -17,7 +17,7 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { connectPglite } from '../../../packages/holdfast/src/adapters/pglite/pglite.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { userName } from '../../../packages/holdfast/src/cli/dead-letters/dead-letters.ts'
+import { userName } from '../../../packages/holdfast/src/cli/operations/author.ts'
 import { market } from '../../../examples/market/system.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { runCli } from '../../support/command-line.ts'
@@ -82,7 +82,7 @@ test('if another process holds an embedded database, the error names it and says
     assert.match(errors, new RegExp(`${first.name}: process ${process.pid} holds`))
     assert.match(
       errors,
-      /`holdfast dev` is running, open the console.*projections.* stop it with Ctrl-C/,
+      /`holdfast dev` is running, start it again without --no-console.* stop the process/,
     )
   } finally {
     await held.close()

@@ -24,10 +24,10 @@ async function deleteAllSagas(rig: SagaRig): Promise<void> {
 
 /** Makes all entries older, purges, and returns those that are left. */
 async function entriesAfter(rig: SagaRig, days: number): Promise<string[]> {
-  await rig.trips.query(`update hf.saga_audit set at = at - $1::int * interval '1 day'`, [days])
+  await rig.trips.query(`update hf.audit set at = at - $1::int * interval '1 day'`, [days])
   await purgeExpired(rig.trips)
   const { rows } = await rig.trips.query<{ entry: string }>(
-    `select concat_ws(' ', id, action) as entry from hf.saga_audit order by at`,
+    `select concat_ws(' ', item, action) as entry from hf.audit order by at`,
   )
   return rows.map(({ entry }) => entry)
 }
@@ -73,8 +73,8 @@ describe('the audit entries of sagas', { concurrency: 4 }, () => {
   test('are deleted in batches', async () => {
     await using rig = await SagaRig.openWithoutWorker(postgres)
     await rig.trips.query(
-      `insert into hf.saga_audit (at, name, id, action, actor, detail)
-       select now() - days * interval '1 day', 'trip', id, action, '', ''
+      `insert into hf.audit (at, kind, name, item, action, actor, reason, is_kept)
+       select now() - days * interval '1 day', 'saga', 'trip', id, action, '', '', true
        from generate_series(0, $1::int) as id, (values (92, 'pause'), (91, 'deleted')) as entry(days, action)`,
       [BATCH_ROWS],
     )

@@ -1,7 +1,7 @@
 /**
  * The console's view of dead letters, leaders and schedules.
  */
-import { parseDateMs } from 'holdfast/internal'
+import { type OperationResults, parseDateMs } from 'holdfast/internal'
 import type {
   DeadLetterGroup,
   DeadLetterPreview,
@@ -28,7 +28,10 @@ export async function listDeadLetters(
     system.eventEdges.some(({ source, target }) => name === source || name === target),
   )
   const { items, unavailable } = await fleet.gather(services, async (service) =>
-    (await fleet.read(service, 'deadLetters.causes')).map((cause) => ({ service, ...cause })),
+    mergeCauses(await fleet.read(service, 'deadLetters.causes')).map((cause) => ({
+      service,
+      ...cause,
+    })),
   )
   const groups = items
     .toSorted((one, other) => other.count - one.count)
@@ -39,6 +42,20 @@ export async function listDeadLetters(
       return { ...group, rootCause: isExplained ? await readRootCause(sources, oldest) : null }
     })
   return { groups: await Promise.all(groups), unavailable }
+}
+
+type Causes = OperationResults['deadLetters.causes']
+
+/** Adds up the causes that several shards have in common. */
+function mergeCauses(causes: Causes): Causes {
+  const groups = Map.groupBy(causes, ({ edge, event, cause }) => `${edge} ${event} ${cause}`)
+  return [...groups.values()].map((group) =>
+    group.reduce((a, b) => ({
+      ...(a.oldestMs >= b.oldestMs ? a : b),
+      count: a.count + b.count,
+      keys: a.keys + b.keys,
+    })),
+  )
 }
 
 async function readRootCause(

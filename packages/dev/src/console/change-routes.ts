@@ -5,14 +5,14 @@
  *   C1. A change to a service is audited in that service's database. A fault or a request from the
  *       explorer is audited in the console's storage before it takes effect.
  */
-import { formatDuration, type MethodResults, Parameters, plural } from 'holdfast/internal'
+import { formatDuration, type OperationResults, Parameters, plural } from 'holdfast/internal'
 import type { Fault } from './api.ts'
 import type { ConsoleContext } from './context.ts'
 import { declaredMapOf } from './declared-map.ts'
 import { parseExplorerRequest, sendRequest } from './explorer.ts'
 import type { FaultInjector } from './faults.ts'
 import { RequestError } from './request-error.ts'
-import { type Handlers, readSaga, readSelection, SAGA, SELECTION } from './route.ts'
+import { type Handlers, SAGA, SELECTION } from './route.ts'
 import { addEntry } from './store/entries.ts'
 import { HOUR_MS } from './store/tallies.ts'
 import { copyAudit } from './timeline.ts'
@@ -22,7 +22,7 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/saga/retry': {
     parameters: [...SAGA, 'reason'],
     run: async (context, given) => {
-      await change(context, given, 'sagas.retry', readSaga(given))
+      await change(context, given, 'sagas.retry')
       return { message: 'The saga is being retried now.' }
     },
   },
@@ -30,7 +30,7 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
     parameters: [...SAGA, 'reason'],
     run: async (context, given) => ({
       message:
-        (await change(context, given, 'sagas.cancel', readSaga(given))) === 'pending'
+        (await change(context, given, 'sagas.cancel')) === 'pending'
           ? 'The pivot is in progress. The saga will be canceled only if the pivot fails.'
           : 'The saga was canceled. Its completed steps will be undone.',
     }),
@@ -38,7 +38,8 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/dead-letters/redrive': {
     parameters: [...SELECTION, 'reason'],
     run: async (context, given) => {
-      const count = await change(context, given, 'deadLetters.redrive', readSelection(given))
+      const counts = await change(context, given, 'deadLetters.redrive')
+      const count = counts.reduce((sum, each) => sum + each, 0)
       return { message: `Redrove ${plural(count, 'dead letter')}.` }
     },
   },
@@ -47,8 +48,7 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
     run: async (context, given) => {
       if (given.text('reason').trim() === '')
         throw new RequestError(400, 'Give the reason why the event is not needed.')
-      const letter = { edge: given.text('edge'), id: given.text('id') }
-      if ((await change(context, given, 'deadLetters.skip', letter)) > 0)
+      if ((await change(context, given, 'deadLetters.skip')).some((count) => count > 0))
         return { message: 'Skipped the dead letter. It will not be delivered.' }
       throw new RequestError(409, 'The event is not a dead letter. Nothing was changed.')
     },
@@ -56,9 +56,7 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/schedule/trigger': {
     parameters: ['service', 'name', 'reason'],
     run: async (context, given) => {
-      const { outcome } = await change(context, given, 'schedules.trigger', {
-        name: given.text('name'),
-      })
+      const { outcome } = await change(context, given, 'schedules.trigger')
       if (outcome !== 'running') return { message: 'The schedule is due now.' }
       throw new RequestError(409, 'The schedule is already running. Nothing was changed.')
     },
@@ -66,21 +64,21 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/reconciliation/compare': {
     parameters: ['service', 'name', 'reason'],
     run: async (context, given) => {
-      await change(context, given, 'reconciliations.compare', { name: given.text('name') })
+      await change(context, given, 'reconciliations.compare')
       return { message: 'The comparison is due now.' }
     },
   },
   'POST /api/shards/resume': {
     parameters: ['service', 'id'],
     run: async (context, given) => {
-      await change(context, given, 'shards.resume', { id: given.text('id') })
+      await change(context, given, 'shards.resume')
       return { message: 'The move is being resumed.' }
     },
   },
   'POST /api/shards/revert': {
     parameters: ['service', 'id', 'reason'],
     run: async (context, given) => {
-      await change(context, given, 'shards.revert', { id: given.text('id') })
+      await change(context, given, 'shards.revert')
       return { message: 'The move is being reverted.' }
     },
   },
@@ -129,15 +127,14 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   },
 }
 
-async function change<Name extends keyof MethodResults>(
+/** Forwards a request to the operation, which validates its parameters. */
+async function change<Name extends keyof OperationResults>(
   context: ConsoleContext,
   given: Parameters,
   method: Name,
-  parameters: object,
-): Promise<MethodResults[Name]> {
+): Promise<OperationResults[Name]> {
   const { fleet, actor, world } = context
-  const author = { actor, reason: given.optionalText('reason') }
-  const result = await fleet.change(given.text('service'), method, { ...parameters, ...author })
+  const result = await fleet.change(given.text('service'), method, { ...given.all(), actor })
   // The change has committed with its audit entry, so a failure to copy that entry is not an error.
   await copyAudit(context, world.clock.wallMs() - HOUR_MS).catch(() => undefined)
   return result

@@ -10,7 +10,7 @@ import { lookup } from 'node:dns/promises'
 import { setMaxListeners } from 'node:events'
 import {
   formatOrigin,
-  type MethodResults,
+  type OperationResults,
   type ServiceSnapshot,
   sleep,
   type System,
@@ -84,20 +84,20 @@ export class Fleet {
   }
 
   /** Calls a method that changes nothing. @throws RequestError */
-  async read<Name extends keyof MethodResults>(
+  async read<Name extends keyof OperationResults>(
     service: string,
     method: Name,
     parameters: object = {},
-  ): Promise<MethodResults[Name]> {
+  ): Promise<OperationResults[Name]> {
     return this.#route(service, async (each) => each.call(method, { ...parameters, service }))
   }
 
   /** Calls a method that makes a change. @throws RequestError */
-  async change<Name extends keyof MethodResults>(
+  async change<Name extends keyof OperationResults>(
     service: string,
     method: Name,
     parameters: object,
-  ): Promise<MethodResults[Name]> {
+  ): Promise<OperationResults[Name]> {
     this.#snapshots = undefined
     return this.#route(service, async (each) => {
       try {

@@ -1,7 +1,7 @@
 /**
  * The console's view of sagas: one list across services, and the timeline of one saga.
  */
-import { formatTimestamp, type MethodResults } from 'holdfast/internal'
+import { formatTimestamp, type OperationResults } from 'holdfast/internal'
 import { buildBackgroundWork, listSteps, type StepNode } from '../map/index.ts'
 import { parseJson } from './admin-client.ts'
 import type {
@@ -18,7 +18,7 @@ import { RequestError } from './request-error.ts'
 import { type Optional, PAGE_SIZE } from './store/filter.ts'
 import { findSagaTraceIds } from './store/traces.ts'
 
-type StoredSaga = MethodResults['sagas.show']
+type StoredSaga = OperationResults['sagas.show']
 type StepRecord = NonNullable<StoredSaga['progress']>['steps'][number]
 
 /** Lists the sagas of all services, newest first. The cursor holds a position for each service. */
@@ -48,7 +48,7 @@ export async function listSagas(
   return { items, next: all.length > limit ? next : null, unavailable }
 }
 
-function summarize(service: string, saga: MethodResults['sagas.list'][number]): SagaSummary {
+function summarize(service: string, saga: OperationResults['sagas.list'][number]): SagaSummary {
   const { name, id, status, key, stuckReason, isPaused, startedAtMs, updatedAtMs, wakeAtMs } = saga
   const progress = { activeSteps: saga.steps, lastError: saga.failingSteps[0]?.lastError ?? null }
   const times = { startedAtMs, updatedAtMs, wakeAtMs }

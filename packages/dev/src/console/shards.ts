@@ -1,7 +1,7 @@
 /**
  * The console's view of sharded services.
  */
-import { formatBuckets, type MethodResults, parseDateMs } from 'holdfast/internal'
+import { formatBuckets, type OperationResults, parseDateMs } from 'holdfast/internal'
 import type { Routes, ShardMove } from './api.ts'
 import type { Sources } from './context.ts'
 
@@ -20,7 +20,7 @@ export async function listShardedServices({
   return { services: items, unavailable }
 }
 
-function toShardMove(move: MethodResults['shards.watch']): ShardMove {
+function toShardMove(move: OperationResults['shards.watch']): ShardMove {
   const { id, from, to, buckets, status, step, hasMover, tablesCopied, tablesTotal, actor } = move
   const isFinished = status === 'completed' || status === 'reverted'
   return {

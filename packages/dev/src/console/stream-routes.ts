@@ -1,7 +1,7 @@
 /**
  * The routes that browse streams. The instance redacts payloads and states for a read-only token.
  */
-import { type Parameters, parseDateMs } from 'holdfast/internal'
+import { parseDateMs } from 'holdfast/internal'
 import type { Handlers } from './route.ts'
 
 const PAGE_SIZE = 50
@@ -16,9 +16,7 @@ export const STREAM_ROUTES: Pick<
     parameters: ['service', 'stream', 'afterTenant', 'afterId'],
     run: async ({ fleet }, given) => {
       const found = await fleet.read(given.text('service'), 'streams.list', {
-        stream: given.text('stream'),
-        afterTenant: given.optionalText('afterTenant'),
-        afterId: given.optionalText('afterId'),
+        ...given.all(),
         limit: PAGE_SIZE + 1,
       })
       const items = found
@@ -32,7 +30,7 @@ export const STREAM_ROUTES: Pick<
   'GET /api/stream/events': {
     parameters: [...STREAM, 'after'],
     run: async ({ fleet }, given) => {
-      const page = { ...readAddress(given), after: given.number('after'), limit: PAGE_SIZE }
+      const page = { ...given.all(), limit: PAGE_SIZE }
       const { version, events } = await fleet.read(given.text('service'), 'streams.events', page)
       return { version, events: [...events] }
     },
@@ -40,17 +38,6 @@ export const STREAM_ROUTES: Pick<
   'GET /api/stream/state': {
     parameters: [...STREAM, 'version'],
     run: async ({ fleet }, given) =>
-      fleet.read(given.text('service'), 'streams.state', {
-        ...readAddress(given),
-        version: given.number('version'),
-      }),
+      fleet.read(given.text('service'), 'streams.state', given.all()),
   },
-}
-
-function readAddress(given: Parameters): object {
-  return {
-    stream: given.text('stream'),
-    tenant: given.optionalText('tenant'),
-    id: given.text('id'),
-  }
 }

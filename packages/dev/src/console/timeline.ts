@@ -135,8 +135,8 @@ export async function copyAudit(
     const entries = await fleet.read(service, 'audit.list', { sinceMs: Math.max(0, sinceMs) })
     storage.transaction(() => {
       for (const entry of entries) {
-        const { atMs, actor, kind, subject, action } = entry
-        const key = JSON.stringify([service, atMs, kind, subject, action, actor])
+        const { id, atMs, actor } = entry
+        const key = JSON.stringify([service, id])
         const message = describeChange(entry)
         addEntry(
           storage,

@@ -10,7 +10,7 @@ import type { AdminConfig, Config } from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../base/world/index.ts'
-import { ADMIN_METHODS } from '../features/index.ts'
+import { FEATURES } from '../features/index.ts'
 import { listen } from './http/server.ts'
 
 const RELOAD_MS = 10_000
@@ -31,7 +31,7 @@ export function createAdminApi(
     release,
     tokens,
     onTelemetry,
-    methods: ADMIN_METHODS,
+    features: FEATURES,
   })
 }
 

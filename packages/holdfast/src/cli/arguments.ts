@@ -13,3 +13,6 @@ export const BY_OPTION = [
   '--by <name>',
   'name to record in the history (default: your user name)',
 ] as const
+
+/** The reason for a change that is recorded. */
+export const REASON_OPTION = ['--reason <text>', 'why; recorded in the history'] as const

@@ -10,11 +10,12 @@ import {
   serviceMigrationStatus,
 } from '../host/index.ts'
 import type { Service, System } from '../model/index.ts'
-import { type Database, migrate } from '../db/index.ts'
+import { auditStatement, type Database, migrate } from '../db/index.ts'
 import { joinShards } from '../features/sharding/routing/index.ts'
-import { nodeClock, nodeRandom } from '../base/world/index.ts'
+import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
+import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { featureTablesOf } from './project/features.ts'
 
@@ -46,6 +47,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
     })
   }
   const system = await loadSystem(folder)
+  const operator = { actor: userName(), entryId: uuid(nodeRandom, nodeClock.wallMs()) }
   const migrateService = async (
     service: Service,
     database: Database,
@@ -53,12 +55,18 @@ export async function migrateAll(folder: string, options: Options): Promise<void
   ): Promise<Result> => {
     assertSeparateFolders(system, [service])
     const features = featureTablesOf(service, readConfig(process.env, system))
+    const change = { kind: 'database', name: service.name, action: `baseline at ${baseline}` }
+    const audit = baseline === undefined ? undefined : auditStatement(operator, change)
     const { applied, adopted } = options.dryRun
       ? {
           applied: (await serviceMigrationStatus(service, database, features)).pending,
           adopted: [],
         }
-      : await migrate(database, await migrationsFor(service, database), { baseline, features })
+      : await migrate(database, await migrationsFor(service, database), {
+          baseline,
+          audit,
+          features,
+        })
     const filesOf = (scope: 'hf' | 'service'): string[] =>
       applied.filter((each) => each.scope === scope).map(({ fileName }) => fileName)
     return {

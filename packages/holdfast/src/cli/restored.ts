@@ -3,15 +3,19 @@
  * (docs/operate/backup-and-restore.md).
  */
 import {
+  auditStatement,
   type Database,
   listInstalledFeatures,
   migrate,
   repairRestore,
   type RestoreStatus,
   restoreStatus,
+  type Statement,
 } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
+import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { FEATURES } from '../features/index.ts'
+import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
@@ -27,10 +31,13 @@ interface Options {
 export async function runRestored(folder: string, options: Options): Promise<void> {
   const skipIds = parseSkipIds(options)
   const system = await loadSystem(folder)
+  const operator = { actor: userName(), entryId: uuid(nodeRandom, nodeClock.wallMs()) }
+  const action = skipIds === undefined ? 'repair' : `repair and skip ${skipIds} IDs`
   const services = await withEachDatabase(
     system,
     async ({ name }, database, shard) => {
-      const sequences = options.yes ? await repair(database, skipIds) : []
+      const audit = auditStatement(operator, { kind: 'database', name, action })
+      const sequences = options.yes ? await repair(database, skipIds, audit) : []
       return { service: name, shard, ...(await restoreStatus(database)), sequences }
     },
     selectService(system, options.service),
@@ -49,6 +56,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
 async function repair(
   database: Database,
   skipIds: number | undefined,
+  audit: Statement,
 ): ReturnType<typeof repairRestore> {
   // The backup may be older than the latest migration of Holdfast's tables.
   await migrate(database, [], { features: FEATURES.map((each) => ({ ...each, isUsed: false })) })
@@ -56,7 +64,7 @@ async function repair(
   const statements = FEATURES.filter(({ name }) => installed.has(name)).flatMap(
     (each) => each.afterRestoreSql ?? [],
   )
-  return repairRestore(database, { skipIds, statements })
+  return repairRestore(database, { skipIds, statements, audit })
 }
 
 function parseSkipIds({ skipIds }: Options): number | undefined {

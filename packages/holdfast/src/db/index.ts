@@ -19,7 +19,7 @@ export {
 } from './migrations/migrate.ts'
 export { type Migration, type MigrationFile, parseMigrations } from './migrations/migration.ts'
 export { type ScriptStatement, splitScript } from './migrations/sql-script.ts'
-export { isWrite, openDurableDatabase, verifyDurability } from './quorum/quorum-database.ts'
+export { openDurableDatabase, verifyDurability } from './quorum/quorum-database.ts'
 export {
   CONFIRM_QUORUM,
   INSPECT_QUORUM,
@@ -57,3 +57,11 @@ export {
   listInstalledFeatures,
 } from './migrations/framework-migrations.ts'
 export { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from './statement-tags.ts'
+export {
+  AUDIT_ENTRIES_MAX,
+  AUDIT_RETENTION,
+  type AuditEntry,
+  auditStatement,
+  type Operator,
+  readAudit,
+} from './audit.ts'

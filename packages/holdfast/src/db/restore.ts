@@ -14,6 +14,7 @@
  *   T3. On a database that was not restored, the check writes nothing. That includes a failover.
  */
 import { HoldfastError } from '../base/errors/index.ts'
+import type { Statement } from './connection.ts'
 import type { Database, Transaction } from './database.ts'
 
 /** Says whether a database is a restored copy. A physical restore looks like a failover. */
@@ -38,6 +39,8 @@ export interface RepairOptions {
   readonly skipIds?: number | undefined
   /** The `afterRestoreSql` of the features whose tables exist. */
   readonly statements?: readonly string[]
+  /** The audit entry that commits with the repair. */
+  readonly audit?: Statement
 }
 
 const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
@@ -75,7 +78,7 @@ export async function recoverFromRestore(database: Database): Promise<boolean> {
  */
 export async function repairRestore(
   database: Database,
-  { skipIds = 0, statements = [] }: RepairOptions,
+  { skipIds = 0, statements = [], audit }: RepairOptions,
 ): Promise<readonly AdvancedSequence[]> {
   return database.transaction(TIMEOUTS, async (tx) => {
     await tx.query(LOCK)
@@ -83,6 +86,7 @@ export async function repairRestore(
     if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
     await repair(tx)
     for (const text of statements) await tx.query(text)
+    if (audit !== undefined) tx.beforeCommit(audit)
     return skipIds === 0 ? [] : (await tx.query<AdvancedSequence>(SKIP_IDS, [skipIds])).rows
   })
 }

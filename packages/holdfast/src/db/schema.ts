@@ -8,6 +8,7 @@
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
 import type { Migration } from './migrations/migration.ts'
+import { AUDIT_TABLES } from './tables/audit.ts'
 import { BUCKET_TABLES } from './tables/buckets.ts'
 import { INBOX_TABLES } from './tables/inbox.ts'
 import { LEASE_TABLES } from './tables/leases.ts'
@@ -40,6 +41,13 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   {
     number: 1,
     name: 'core',
-    sql: [LEASE_TABLES, OUTBOX_TABLES, INBOX_TABLES, RECOVERY_TABLES, BUCKET_TABLES].join(''),
+    sql: [
+      LEASE_TABLES,
+      OUTBOX_TABLES,
+      INBOX_TABLES,
+      RECOVERY_TABLES,
+      BUCKET_TABLES,
+      AUDIT_TABLES,
+    ].join(''),
   },
 ]

@@ -13,9 +13,11 @@ export {
   listBlockingEvents,
   listDeadLetterCauses,
   listDecisions,
+  type DeadLetter,
   type DeadLetterFilter,
   type DeadLetterDetails,
   type Decision,
+  type DecisionRecord,
   listRetryCauses,
   type FailureCause,
   listDeadLetters,
@@ -25,6 +27,7 @@ export {
   skip,
 } from './dead-letters/dead-letters.ts'
 export {
+  purgeAuditStatement,
   purgeOrphanedEvents,
   type OrphanedEvents,
   findOrphanedEvents,

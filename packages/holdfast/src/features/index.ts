@@ -1,14 +1,21 @@
 /**
  * The features of Holdfast. The core receives this list, and imports none of them.
  */
+import type { CoreResults } from '../host/admin/index.ts'
 import type { Feature } from '../host/index.ts'
-import { followersFeature, projectionsFeature, streamsFeature } from './event-sourcing/index.ts'
-import { leadersFeature } from './leaders/index.ts'
-import { reconciliationFeature } from './reconciliation/index.ts'
+import {
+  followersFeature,
+  type ProjectionResults,
+  projectionsFeature,
+  type StreamResults,
+  streamsFeature,
+} from './event-sourcing/index.ts'
+import { type LeaderResults, leadersFeature } from './leaders/index.ts'
+import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
 import { replicasFeature } from './replicas/index.ts'
-import { sagasFeature } from './sagas/index.ts'
-import { schedulesFeature } from './schedules/index.ts'
-import { shardingFeature } from './sharding/index.ts'
+import { type SagaResults, sagasFeature } from './sagas/index.ts'
+import { type ScheduleResults, schedulesFeature } from './schedules/index.ts'
+import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
 /** Migrations, checks, hooks and workers run in this order. A feature follows those that it uses. */
 export const FEATURES: readonly Feature[] = [
@@ -23,4 +30,14 @@ export const FEATURES: readonly Feature[] = [
   shardingFeature,
 ]
 
-export { ADMIN_METHODS, type MethodResults, SAGA_STATUSES } from './service-methods.ts'
+/** The result of each operator action, by its name. */
+export type OperationResults = CoreResults &
+  SagaResults &
+  StreamResults &
+  ProjectionResults &
+  ScheduleResults &
+  LeaderResults &
+  ReconciliationResults &
+  ShardResults
+
+export { SAGA_STATUSES } from './sagas/index.ts'

@@ -9,6 +9,7 @@ import type { ReplicaRouter, ServiceContext, ServiceHooks } from '../execution/c
 import type { CallFactory } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Service } from '../model/index.ts'
+import type { AdminOperation } from './operation.ts'
 import type { HostOptions } from './host-options.ts'
 import type { DatabaseSnapshot } from './metrics/index.ts'
 import type { CreateDatabaseHost, ServiceDatabases } from './service-databases.ts'
@@ -32,6 +33,8 @@ export interface Feature {
   readonly dueWork?: DueWork
   /** The timestamp that the simulator has to renew when it skips time. */
   readonly heartbeat?: Heartbeat
+  /** Its operator actions by name, such as `sagas.retry` (`admin/registry.ts`). */
+  readonly operations?: Readonly<Record<string, AdminOperation>>
   /** Called once for each database of every service. It must do no I/O. */
   attach?(context: ServiceContext): FeatureInstance
   /** Returns the databases of a service, if this feature spreads it over several. */

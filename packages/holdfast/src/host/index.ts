@@ -40,3 +40,13 @@ export {
   serveHealth,
 } from './health.ts'
 export type { CreateDatabaseHost, DatabaseHost, ServiceDatabases } from './service-databases.ts'
+export {
+  type AdminOperations,
+  change,
+  list,
+  onEachDatabase,
+  type OperationCall,
+  read,
+  withoutKey,
+} from './operation.ts'
+export { Parameters } from './parameters.ts'

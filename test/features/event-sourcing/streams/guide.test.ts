@@ -3,10 +3,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
 import { test } from 'node:test'
-import { Parameters } from '../../../../packages/holdfast/src/host/admin/parameters.ts'
-import * as methods from '../../../../packages/holdfast/src/features/event-sourcing/streams/admin-operations.ts'
-import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
 import { postgres } from '../../../support/databases.ts'
+import { runOnHost } from '../../../support/operations.ts'
 import { open, account } from './accounts.ts'
 import { StreamRig } from './rig.ts'
 
@@ -48,14 +46,15 @@ test('a read-only token receives no IDs, payloads or states', async () => {
   await rig.run(({ streams }) =>
     streams.append(account, 'a', open('a', 'Ada'), { expectedVersion: 0 }),
   )
-  const context = serviceContextOf(rig.host('bank')) ?? assert.fail()
-  const parameters = new Parameters({ stream: 'account', id: 'a' }, ['stream', 'id'])
-  const writer = { context, parameters, canReadPayloads: true }
-  const reader = { ...writer, canReadPayloads: false }
+  const host = rig.host('bank')
+  const address = { stream: 'account', id: 'a' }
+  const reader = { canWrite: false }
 
-  for (const handle of [methods.handleStreamEvents, methods.handleStreamState]) {
-    assert.match(JSON.stringify(await handle(writer)), /Ada/)
-    assert.doesNotMatch(JSON.stringify(await handle(reader)), /Ada/)
+  for (const name of ['streams.events', 'streams.state'] as const) {
+    assert.match(JSON.stringify(await runOnHost(host, name, address)), /Ada/)
+    assert.doesNotMatch(JSON.stringify(await runOnHost(host, name, address, reader)), /Ada/)
   }
-  await assert.rejects(methods.handleListStreams(reader), { code: 'HF_USAGE' })
+  await assert.rejects(runOnHost(host, 'streams.list', { stream: 'account' }, reader), {
+    code: 'HF_USAGE',
+  })
 })

@@ -3,10 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { ADMIN_METHODS } from '../../../../packages/holdfast/src/features/service-methods.ts'
-import { Parameters } from '../../../../packages/holdfast/src/host/admin/parameters.ts'
-import { databasesOf, serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
+import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
+import { runOnHost } from '../../../support/operations.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 
@@ -134,16 +133,7 @@ describe('a sharded service', () => {
 
     await rig.waitForNotes('b', onA, ['due', 'reserved', 'shipped'])
     await rig.waitForNotes('a', customerIn(2), ['later', 'reserved'])
-    const run = {
-      context: serviceContextOf(host),
-      databases: databasesOf(host),
-      operator: { actor: 'test' },
-      canReadPayloads: true,
-    }
-    const listed = await ADMIN_METHODS['sagas.list'].run({
-      ...run,
-      parameters: new Parameters({}, []),
-    })
+    const listed = await runOnHost(host, 'sagas.list')
     assert.deepEqual(
       listed.map(({ id, status }) => `${id} ${status}`),
       ['later running', 'order completed'],

@@ -115,12 +115,12 @@ function withAdminPort(environment: Environment, token: string): Environment {
 }
 
 /**
- * Tells `holdfast shards` how to reach this process, which holds the locks of the embedded databases.
+ * Tells the other commands how to reach this process, which holds the locks of the embedded databases.
  * Returns a function that withdraws the address.
  */
 function publishAdminPort(system: System, config: Config, address: AdminAddress): () => void {
   const files = system.services
-    .filter(({ name, db }) => db.sharding !== undefined && config.services.includes(name))
+    .filter(({ name }) => config.services.includes(name))
     .map(({ name }) => devAdminFile(config.directory, name))
   for (const file of files) writeFileSync(file, JSON.stringify(address), { mode: 0o600 })
   return () => files.forEach((file) => rmSync(file, { force: true }))

@@ -601,7 +601,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'unknown',
     status: 502,
     title: "a request to an instance's admin port failed",
-    fix: 'Check that the instance is running and accepts the token. Then run `holdfast shards status`, because a move may have started.',
+    fix: 'Check that the instance is running and accepts the token. A change may have been made or may still be running, so check its status before you repeat it.',
   },
   HF_USAGE: {
     effect: 'none',

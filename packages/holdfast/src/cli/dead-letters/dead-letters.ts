@@ -5,36 +5,15 @@
  *   D1. Without `--yes`, a command changes nothing and only prints what it would do.
  *   D2. Every change is recorded with its author and reason, and `dead-letters history` shows it.
  */
-import { userInfo } from 'node:os'
-import {
-  type ActiveSubscription,
-  declaredRoutes,
-  readSubscriptions,
-  retireSubscriptions,
-  subtractRoutes,
-} from '../../execution/outbox/index.ts'
-import {
-  listBlockingEvents,
-  listDeadLetterCauses,
-  listDecisions,
-  type DeadLetterFilter,
-  type DeadLetterDetails,
-  type Decision,
-  listRetryCauses,
-  type FailureCause,
-  listDeadLetters,
-  redrive,
-  getDeadLetterDetails,
-  skip,
-  purgeOrphanedEvents,
-  type OrphanedEvents,
-  findOrphanedEvents,
-} from '../../events/index.ts'
+import { type ActiveSubscription, declaredRoutes } from '../../execution/outbox/index.ts'
+import type { DeadLetterFilter, FailureCause, OrphanedEvents } from '../../events/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { formatDuration, plural } from '../format.ts'
-import type { System } from '../../model/index.ts'
-import { nodeClock, nodeTimers } from '../../base/world/index.ts'
-import { withEachDatabase } from '../project/databases.ts'
+import { readConfig } from '../../host/index.ts'
+import type { Service, System } from '../../model/index.ts'
+import { authorOf, type AuthorOptions } from '../operations/author.ts'
+import { runOnEachService } from '../operations/connect.ts'
+import { localServices } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 import { paint, print, printJson } from '../output.ts'
 
@@ -47,16 +26,13 @@ interface FilterOptions extends OutputOptions {
   readonly code?: string
 }
 
-interface RedriveOptions extends FilterOptions {
-  readonly by?: string
+interface RedriveOptions extends FilterOptions, AuthorOptions {
   readonly id?: string
-  readonly reason?: string
   readonly forceExpired?: boolean
   readonly yes?: boolean
 }
 
-interface SkipOptions extends OutputOptions {
-  readonly by?: string
+interface SkipOptions extends OutputOptions, AuthorOptions {
   readonly edge?: string
   readonly reason: string
   readonly yes?: boolean
@@ -68,19 +44,15 @@ interface SkipOptions extends OutputOptions {
  */
 export async function runList(folder: string, options: FilterOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const filter = createFilter(system, options)
-  const causes = await collectCauses(system, filter)
-  const failing = await collectCauses(system, filter, listRetryCauses)
-  const orphaned = Object.keys(filter).length === 0 ? await collectOrphaned(system) : []
-  const undeclared =
-    Object.keys(filter).length === 0 ? await findUndeclaredSubscriptions(system) : []
-  const abandoned = undeclared.filter(({ isAbandoned }) => isAbandoned)
+  const found = await runOnEachService(system, 'deadLetters.list', createFilter(system, options))
+  const causes = found.flatMap(({ result }) => result.causes)
+  const failing = found.flatMap(({ result }) => result.failing)
+  const orphaned = found.flatMap(({ result }) => result.orphaned)
+  const abandoned = found.flatMap(({ result }) => result.abandoned)
   if ([causes, failing, orphaned, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
   if (options.json) {
-    const found = await withEachDatabase(system, async (_service, database) =>
-      listDeadLetters(database, filter),
-    )
-    return printJson({ causes, failing, orphaned, abandoned, dead: found.flat() })
+    const dead = found.flatMap(({ result }) => result.dead)
+    return printJson({ causes, failing, orphaned, abandoned, dead })
   }
   for (const each of causes) printDead(each)
   for (const each of failing) printFailing(each)
@@ -98,17 +70,19 @@ export async function runRedrive(folder: string, options: RedriveOptions): Promi
   const system = await loadSystem(folder)
   const filter = createFilter(system, options)
   const isConfirmed = options.yes === true
-  const causes = await collectCauses(system, filter)
-  const decision = createDecision({ reason: 'redriven from the command line', ...options })
-  const counts = await withEachDatabase(system, async (service, database) => ({
-    service: service.name,
-    redriven: isConfirmed
-      ? await redrive(database, filter, decision, {
-          blocking: listBlockingEvents(system),
-          forceExpired: options.forceExpired === true,
-        })
-      : 0,
-  }))
+  const causes = flatten(await runOnEachService(system, 'deadLetters.causes', filter))
+  const request = {
+    ...filter,
+    ...authorOf({ reason: 'redriven from the command line', ...options }),
+    allEdges: filter.edge === undefined,
+    forceExpired: options.forceExpired,
+  }
+  const results = isConfirmed
+    ? await runOnEachService(system, 'deadLetters.redrive', request)
+    : countNothing(system)
+  const counts = results.flatMap(({ service, result }) =>
+    result.map((redriven) => ({ service: service.name, redriven })),
+  )
   if (options.json) return printJson({ dryRun: !isConfirmed, causes, services: counts })
   if (!isConfirmed) for (const each of causes) printDead(each)
   const redriven = counts.reduce((sum, each) => sum + each.redriven, 0)
@@ -123,7 +97,7 @@ export async function runRedrive(folder: string, options: RedriveOptions): Promi
 /** Prints the details of one dead letter. Exits with 1 if it does not exist. */
 export async function runShow(id: string, folder: string, options: OutputOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const letters = await collectDeadLetters(system, { id })
+  const letters = flatten(await runOnEachService(system, 'deadLetters.show', { id }))
   if (letters.length === 0) process.exitCode = 1
   if (options.json) return printJson({ dead: letters[0] ?? null, letters })
   if (letters.length === 0) return print(`no dead letter has the ID ${id}`)
@@ -139,10 +113,10 @@ export async function runSkip(id: string, folder: string, options: SkipOptions):
   const system = await loadSystem(folder)
   const isConfirmed = options.yes === true
   const filter = { ...createFilter(system, options), id }
-  const letters = await collectDeadLetters(system, filter)
+  const letters = flatten(await runOnEachService(system, 'deadLetters.show', filter))
   const counts = isConfirmed
-    ? await withEachDatabase(system, async (_service, database) =>
-        skip(database, filter, createDecision(options), { blocking: listBlockingEvents(system) }),
+    ? flatten(
+        await runOnEachService(system, 'deadLetters.skip', { ...filter, ...authorOf(options) }),
       )
     : []
   const skipped = counts.reduce((sum, each) => sum + each, 0)
@@ -170,23 +144,17 @@ export async function runPurge(
   options: Omit<SkipOptions, 'edge'>,
 ): Promise<void> {
   const system = await loadSystem(folder)
-  const retired = (await findUndeclaredSubscriptions(system)).filter((each) => each.edge === edge)
-  const declaredEvents = declaredRoutes(system).flatMap((each) =>
-    each.edge === edge ? [each.event] : [],
-  )
-  assertRetirable(edge, retired, declaredEvents)
+  const found = await runOnEachService(system, 'deadLetters.previewPurge', { edge })
+  const retired = found.flatMap(({ result }) => result.retired)
+  const orphaned = found.flatMap(({ result }) => result.orphaned)
+  if (retired.length === 0 && declaredRoutes(system).some((each) => each.edge === edge)) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: `'${edge}' has a subscriber for all of its events, so it cannot be purged. To discard one dead letter, run: holdfast dead-letters skip <id>`,
+    })
+  }
   const isConfirmed = options.yes === true
-  const orphaned = (await collectOrphaned(system)).filter((each) => each.edge === edge)
   const counts = isConfirmed
-    ? await withEachDatabase(system, async ({ name }, database) => {
-        const serviceSubscriptions = retired.filter(({ event }) => event.startsWith(`${name}.`))
-        await retireSubscriptions(
-          database,
-          { clock: nodeClock, timers: nodeTimers },
-          serviceSubscriptions,
-        )
-        return purgeOrphanedEvents(database, edge, createDecision(options), declaredEvents)
-      })
+    ? flatten(await runOnEachService(system, 'deadLetters.purge', { edge, ...authorOf(options) }))
     : []
   const skipped = counts.reduce((sum, each) => sum + each, 0)
   const isEmpty = orphaned.length + retired.length + skipped === 0
@@ -200,32 +168,6 @@ export async function runPurge(
   print('Nothing was changed. Pass --yes to discard them permanently.')
 }
 
-function assertRetirable(
-  edge: string,
-  undeclared: readonly ActiveSubscription[],
-  declared: readonly string[],
-): void {
-  if (undeclared.length === 0 && declared.length > 0) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `'${edge}' has a subscriber for all of its events, so it cannot be purged. To discard one dead letter, run: holdfast dead-letters skip <id>`,
-    })
-  }
-  const inUse = undeclared.find(({ isAbandoned }) => !isAbandoned)
-  if (inUse === undefined) return
-  throw new HoldfastError('HF_USAGE', {
-    detail: `an instance that declares the subscription to ${inUse.event} on ${edge} was running in the last 30 s`,
-    fix: 'Finish the deploy that removes the subscription, wait 30 seconds, and run this again.',
-  })
-}
-
-/** Returns the active subscriptions that the system does not declare. */
-async function findUndeclaredSubscriptions(system: System): Promise<readonly ActiveSubscription[]> {
-  const found = await withEachDatabase(system, async (_service, database) =>
-    readSubscriptions(database),
-  )
-  return subtractRoutes(found.flat(), declaredRoutes(system))
-}
-
 function printAbandoned({ edge, event }: ActiveSubscription): void {
   print(`${paint('cyan', edge)}  ${event}  is active, but no running instance declares it`)
   print('    Deploy a release that declares it, or retire it with:')
@@ -235,10 +177,7 @@ function printAbandoned({ edge, event }: ActiveSubscription): void {
 /** Prints each redrive and skip, with its author and reason. */
 export async function runHistory(folder: string, options: OutputOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const found = await withEachDatabase(system, async (_service, database) =>
-    listDecisions(database),
-  )
-  const decisions = found.flat()
+  const decisions = flatten(await runOnEachService(system, 'deadLetters.history'))
   if (options.json) return printJson({ decisions })
   for (const { decidedAt, action, by, edge, event, key, id, reason } of decisions) {
     print(
@@ -249,32 +188,17 @@ export async function runHistory(folder: string, options: OutputOptions): Promis
   if (decisions.length === 0) print('no dead letters have been redriven or skipped')
 }
 
-async function collectCauses(
-  system: System,
-  filter: DeadLetterFilter,
-  readCauses: typeof listDeadLetterCauses = listDeadLetterCauses,
-): Promise<readonly FailureCause[]> {
-  const found = await withEachDatabase(system, async (_service, database) =>
-    readCauses(database, filter),
-  )
-  return found.flat()
+function flatten<T>(found: readonly { readonly result: readonly T[] }[]): readonly T[] {
+  return found.flatMap(({ result }) => result)
 }
 
-async function collectOrphaned(system: System): Promise<readonly OrphanedEvents[]> {
-  const found = await withEachDatabase(system, async (_service, database) =>
-    findOrphanedEvents(database, system),
-  )
-  return found.flat()
-}
-
-async function collectDeadLetters(
-  system: System,
-  { id, edge }: { readonly id: string; readonly edge?: string },
-): Promise<readonly DeadLetterDetails[]> {
-  const found = await withEachDatabase(system, async (_service, database) =>
-    getDeadLetterDetails(database, id, edge),
-  )
-  return found.flat()
+/** Returns the result of a redrive that changes nothing, which has a count for each database. */
+function countNothing(system: System): readonly { service: Service; result: readonly number[] }[] {
+  const { shards } = readConfig(process.env, system)
+  return localServices(system).map((service) => ({
+    service,
+    result: shards.get(service.name)?.map(() => 0) ?? [0],
+  }))
 }
 
 function printDead(cause: FailureCause): void {
@@ -307,28 +231,6 @@ function printSummary(cause: FailureCause, state: 'dead' | 'failing'): void {
 
 function countLetters(causes: readonly FailureCause[]): number {
   return causes.reduce((sum, { count }) => sum + count, 0)
-}
-
-function createDecision({
-  by,
-  reason,
-}: {
-  readonly by?: string
-  readonly reason: string
-}): Decision {
-  return { by: by ?? userName(), reason }
-}
-
-/**
- * Returns the name of the current user, or the user ID if it has no name, as can happen in a
- * container.
- */
-export function userName(readUserName: () => string = () => userInfo().username): string {
-  try {
-    return readUserName()
-  } catch {
-    return `uid ${process.getuid?.() ?? 'unknown'}`
-  }
 }
 
 function createFilter(

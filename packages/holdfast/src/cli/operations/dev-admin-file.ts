@@ -1,6 +1,6 @@
 /**
- * The file in which `holdfast dev` leaves the address of its admin port for `holdfast shards`. Only
- * the user can read it.
+ * The file in which `holdfast dev` leaves the address of its admin port for the other commands.
+ * Only the user can read it.
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'

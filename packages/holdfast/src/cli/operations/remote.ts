@@ -1,29 +1,24 @@
 /**
- * Operates on shards through the admin API of a running instance.
+ * Runs operator actions through the admin API of a running instance.
  */
 import { catalog, type Code, HoldfastError } from '../../base/errors/index.ts'
-import type { ShardOperations } from '../../features/sharding/rebalancing/index.ts'
+import type { OperationResults } from '../../features/index.ts'
 import { nodeTimers, withDeadline } from '../../base/world/index.ts'
 import type { AdminAddress } from './dev-admin-file.ts'
 
 const TIMEOUT_MS = 120_000
 
-/** Returns operations that the instance carries out. Its errors are thrown with their codes. */
-export function connectToInstance(address: AdminAddress, service: string): ShardOperations {
-  const method =
-    <Result>(name: keyof ShardOperations) =>
-    async (parameters: object): Promise<Result> =>
-      // The method determines the result type.
-      (await call(address, `shards.${name}`, { ...parameters, service })) as Result
-  return {
-    status: method('status'),
-    plan: method('plan'),
-    reserve: method('reserve'),
-    start: method('start'),
-    resume: method('resume'),
-    revert: method('revert'),
-    watch: method('watch'),
-  }
+/** Runs an operation on one service. */
+export type RunOperation = <Name extends keyof OperationResults>(
+  name: Name,
+  parameters?: object,
+) => Promise<OperationResults[Name]>
+
+/** Returns a function that makes the instance run operations. Its errors are thrown with their codes. */
+export function connectToInstance(address: AdminAddress, service: string): RunOperation {
+  return async (name, parameters) =>
+    // The name determines the result type.
+    (await call(address, name, { ...parameters, service })) as OperationResults[typeof name]
 }
 
 async function call(

@@ -26,7 +26,7 @@ interface OpenOptions {
 
 /**
  * Runs `work` with the database of each service in `HOLDFAST_SERVICES`, one at a time, and closes
- * each database afterward. A sharded service has one per shard, unless `isFirstShardOnly` is set.
+ * each database afterward. A sharded service has one per shard.
  * `only` limits it to one of those services. With `dryRun`, no service becomes the owner of a schema.
  *
  * @throws HF_DB_IN_USE (effect none) if an embedded database is open in another process.
@@ -36,19 +36,25 @@ interface OpenOptions {
 export async function withEachDatabase<T>(
   system: System,
   work: (service: Service, database: Database, shard: string | undefined) => Promise<T>,
-  options: OpenOptions & { readonly only?: Service; readonly isFirstShardOnly?: boolean } = {},
+  options: OpenOptions & { readonly only?: Service } = {},
 ): Promise<T[]> {
   const config: Config = readConfig(process.env, system)
   const results: T[] = []
-  for (const service of system.services.filter(({ name }) => config.services.includes(name))) {
+  for (const service of localServices(system)) {
     if (options.only !== undefined && service !== options.only) continue
     const shards = config.shards.get(service.name)?.map(({ name }) => name) ?? [undefined]
-    for (const shard of options.isFirstShardOnly === true ? shards.slice(0, 1) : shards) {
+    for (const shard of shards) {
       const run = (database: Database): Promise<T> => work(service, database, shard)
       results.push(await withDatabase(config, service, { ...options, shard }, run))
     }
   }
   return results
+}
+
+/** Returns the services in `HOLDFAST_SERVICES`. */
+export function localServices(system: System): readonly Service[] {
+  const { services } = readConfig(process.env, system)
+  return system.services.filter(({ name }) => services.includes(name))
 }
 
 /**
@@ -149,7 +155,7 @@ async function connect(
     if (!isHoldfastError(error, 'HF_DB_IN_USE')) throw error
     throw new HoldfastError('HF_DB_IN_USE', {
       detail: `${service.name}: ${error.detail}`,
-      fix: 'If `holdfast dev` is running, open the console at the URL that it printed, which shows sagas, schedules, dead letters, streams, projections and reconciliations. For anything that the console cannot do, stop it with Ctrl-C, run this command, and start it again. No accepted work is lost. To run both at once, set DATABASE_URL to a PostgreSQL server.',
+      fix: 'If `holdfast dev` is running, stop it with Ctrl-C, run this command, and start it again. No accepted work is lost. To run both at once, set DATABASE_URL to a PostgreSQL server.',
       cause: error,
     })
   }

@@ -2,7 +2,7 @@
  * Declares the `holdfast projections` commands. Their code is loaded when one of them runs.
  */
 import type { Command } from 'commander'
-import { FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
 const projections = () => import('./projections.ts')
 
@@ -26,6 +26,8 @@ export function addProjectionCommands(parent: Command): void {
       .argument(...NAME_ARGUMENT)
       .argument(...FOLDER_ARGUMENT)
       .option(...SERVICE_OPTION)
+      .option(...REASON_OPTION)
+      .option(...BY_OPTION)
       .option(...JSON_OPTION)
   addChange('retry', 'retry the event at which a projection has stopped').action(
     async (name, folder, options) => (await projections()).runRetry(name, folder, options),

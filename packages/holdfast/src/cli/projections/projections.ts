@@ -1,22 +1,17 @@
 /**
  * The `holdfast projections` commands, which show, retry, rebuild and forget projections.
  */
-import type { Database } from '../../db/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { projectionLabel, type ProjectionStatus, type Service } from '../../model/index.ts'
-import {
-  combineProjectionStatuses,
-  forgetProjection,
-  listProjections,
-  rebuildProjection,
-  retryProjection,
-} from '../../features/event-sourcing/projections/index.ts'
+import { projectionLabel, type ProjectionStatus, type System } from '../../model/index.ts'
+import { assertUndeclared } from '../../features/event-sourcing/projections/index.ts'
 import { formatDuration, plural } from '../format.ts'
+import { authorOf, type AuthorOptions } from '../operations/author.ts'
+import { runOnEachService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
-import { selectService, withEachDatabase } from '../project/databases.ts'
+import { selectService } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 
-interface Options {
+interface Options extends AuthorOptions {
   readonly json?: boolean
   readonly service?: string
   readonly yes?: boolean
@@ -26,7 +21,7 @@ type Listed = ProjectionStatus & { readonly service: string }
 
 /** Prints every version. Exits with 1 if one is failing. */
 export async function runStatus(folder: string, options: Options): Promise<void> {
-  const projections = await listAll(folder, options)
+  const projections = await listAll(await loadSystem(folder), options)
   if (projections.some(({ status }) => status === 'failing')) process.exitCode = 1
   if (options.json) return printJson({ projections })
   for (const each of projections) printStatus(each)
@@ -35,17 +30,19 @@ export async function runStatus(folder: string, options: Options): Promise<void>
 
 /** Ends the backoff of a failing version. */
 export async function runRetry(given: string, folder: string, options: Options): Promise<void> {
-  const found = await findVersion(given, folder, options)
-  const isChanged = await change(folder, found, retryProjection)
+  const system = await loadSystem(folder)
+  const found = await findVersion(system, given, options)
+  const isChanged = await change(system, 'retry', found, options)
   const message = isChanged ? `is due now. ${SEE_STATUS}` : 'is not failing. Nothing was changed.'
   report(found, { isChanged, message }, options)
 }
 
 /** Clears a version so that it is built again. Without `--yes`, only says what would happen. */
 export async function runRebuild(given: string, folder: string, options: Options): Promise<void> {
-  const found = await findVersion(given, folder, options)
+  const system = await loadSystem(folder)
+  const found = await findVersion(system, given, options)
   if (options.yes === true) {
-    await change(folder, found, rebuildProjection)
+    await change(system, 'rebuild', found, options)
     const message = `was cleared, and running instances now build it again. ${SEE_STATUS}`
     return report(found, { isChanged: true, message }, options)
   }
@@ -58,15 +55,11 @@ export async function runRebuild(given: string, folder: string, options: Options
 
 /** Deletes the rows and the checkpoint of a version that is no longer declared. */
 export async function runForget(given: string, folder: string, options: Options): Promise<void> {
-  const found = await findVersion(given, folder, options)
-  if (found.status !== 'undeclared') {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${projectionLabel(found)} is still declared`,
-      fix: "Remove it from the service's `projections`, and deploy that release first.",
-    })
-  }
+  const system = await loadSystem(folder)
+  const found = await findVersion(system, given, options)
+  assertUndeclared(found)
   const isChanged = options.yes === true
-  if (isChanged) await change(folder, found, forgetProjection)
+  if (isChanged) await change(system, 'forget', found, options)
   const message = isChanged
     ? 'was forgotten. A migration can now drop its tables.'
     : 'would lose its rows and its checkpoint. To continue, add --yes.'
@@ -75,27 +68,20 @@ export async function runForget(given: string, folder: string, options: Options)
 
 const SEE_STATUS = 'To follow it, run: holdfast projections status'
 
-async function listAll(folder: string, options: Options): Promise<readonly Listed[]> {
-  const system = await loadSystem(folder)
-  const found = await withEachDatabase(
+async function listAll(system: System, options: Options): Promise<readonly Listed[]> {
+  const found = await runOnEachService(
     system,
-    async (service, database) => ({ service: service.name, all: await listIn(service, database) }),
+    'projections.list',
+    {},
     selectService(system, options.service),
   )
-  return [...Map.groupBy(found, ({ service }) => service)].flatMap(([service, shards]) =>
-    combineProjectionStatuses(shards.map(({ all }) => all)).map((each) =>
-      Object.assign({ service }, each),
-    ),
+  return found.flatMap(({ service, result }) =>
+    result.map((each) => Object.assign({ service: service.name }, each)),
   )
 }
 
-async function listIn(service: Service, database: Database): Promise<readonly ProjectionStatus[]> {
-  const { rowCount } = await database.query(`select where to_regclass('hf.projection') is not null`)
-  return rowCount === 0 ? [] : listProjections(service, database)
-}
-
-async function findVersion(given: string, folder: string, options: Options): Promise<Listed> {
-  const all = await listAll(folder, options)
+async function findVersion(system: System, given: string, options: Options): Promise<Listed> {
+  const all = await listAll(system, options)
   const matches = all.filter((each) => given === each.name || given === projectionLabel(each))
   if (matches[0] !== undefined && matches.length === 1) return matches[0]
   const list = (found: readonly Listed[]): string =>
@@ -108,27 +94,20 @@ async function findVersion(given: string, folder: string, options: Options): Pro
   })
 }
 
-async function change<T>(
-  folder: string,
-  found: Listed,
-  action: (database: Database, found: Listed) => Promise<T>,
+async function change(
+  system: System,
+  action: 'retry' | 'rebuild' | 'forget',
+  { service, name, version }: Listed,
+  options: Options,
 ): Promise<boolean> {
-  const system = await loadSystem(folder)
-  const results = await withEachDatabase(
+  const parameters = { name, version, ...authorOf(options) }
+  const found = await runOnEachService(
     system,
-    async (service, database, shard) => {
-      // A shard that joined later may never have had the version.
-      const isStored = (each: ProjectionStatus): boolean =>
-        projectionLabel(each) === projectionLabel(found) && each.status !== 'new'
-      const isSkipped =
-        shard !== undefined &&
-        found.status !== 'new' &&
-        !(await listIn(service, database)).some(isStored)
-      return isSkipped ? undefined : action(database, found)
-    },
-    selectService(system, found.service),
+    `projections.${action}`,
+    parameters,
+    selectService(system, service),
   )
-  return results.some((result) => result === true)
+  return found.some(({ result }) => result)
 }
 
 function report(

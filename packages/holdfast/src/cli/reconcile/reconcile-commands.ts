@@ -2,7 +2,7 @@
  * Declares the `holdfast reconcile` commands. `reconcile.ts` implements them and is loaded on demand.
  */
 import type { Command } from 'commander'
-import { FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
 const reconcile = () => import('./reconcile.ts')
 
@@ -30,6 +30,8 @@ export function addReconcileCommands(parent: Command): void {
     .option('--dry-run', 'call no repair in this comparison')
     .option('--max-drift <records>', 'the most drift to repair in this comparison')
     .option('--retry', 'call refused and ineffective repairs again')
+    .option(...REASON_OPTION)
+    .option(...BY_OPTION)
     .option(...JSON_OPTION)
     .action(async (given, folder, options) =>
       (await reconcile()).runRequest(given, folder, options),

@@ -1,25 +1,26 @@
 /**
  * The `holdfast reconcile` commands, which show drift and request a comparison.
  */
-import type { Database } from '../../db/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { DIFFERENCES_MAX, isDriftLimit, type ReconciliationStatus } from '../../model/index.ts'
 import {
-  readDifferences,
-  readReconciliations,
-  requestComparison,
-  type StoredDifference,
-} from '../../features/reconciliation/index.ts'
+  DIFFERENCES_MAX,
+  isDriftLimit,
+  type ReconciliationStatus,
+  type Service,
+  type System,
+} from '../../model/index.ts'
+import type { StoredDifference } from '../../features/reconciliation/index.ts'
 import { plural } from '../format.ts'
+import { authorOf, type AuthorOptions } from '../operations/author.ts'
+import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
-import { withEachDatabase } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 
 interface OutputOptions {
   readonly json?: boolean
 }
 
-interface RunOptions extends OutputOptions {
+interface RunOptions extends OutputOptions, AuthorOptions {
   readonly dryRun?: boolean
   readonly retry?: boolean
   readonly maxDrift?: string
@@ -30,11 +31,10 @@ const PRINTED_MAX = 50
 
 /** Prints every reconciliation. Exits with 1 if one has unrepaired drift, has stopped or failed. */
 export async function runList(folder: string, options: OutputOptions): Promise<void> {
-  const lists = await withEachDatabase(await loadSystem(folder), async (service, database) => {
-    const statuses = await readReconciliations(service, database)
-    return statuses.map((status) => Object.assign({ service: service.name }, status))
-  })
-  const reconciliations = lists.flat()
+  const found = await runOnEachService(await loadSystem(folder), 'reconciliations.list')
+  const reconciliations = found.flatMap(({ service, result }) =>
+    result.map((status) => Object.assign({ service: service.name }, status)),
+  )
   if (reconciliations.some(needsAttention)) process.exitCode = 1
   if (options.json) return printJson({ reconciliations })
   for (const each of reconciliations) printStatus(each.service, each)
@@ -47,9 +47,12 @@ export async function runShow(
   folder: string,
   options: OutputOptions,
 ): Promise<void> {
-  const differences = await withReconciliation(given, folder, (database, name) =>
-    readDifferences(database, name, DIFFERENCES_MAX),
-  )
+  const system = await loadSystem(folder)
+  const { service, name } = findReconciliation(system, given)
+  const differences = await runOnService(system, service, 'reconciliations.differences', {
+    name,
+    limit: DIFFERENCES_MAX,
+  })
   if (options.json) return printJson({ differences })
   for (const each of differences.slice(0, PRINTED_MAX)) printDifference(each)
   if (differences.some(({ state }) => state === 'refused' || state === 'ineffective'))
@@ -71,22 +74,26 @@ export async function runRequest(
       detail: `--max-drift must be a number of records from 1 to ${DIFFERENCES_MAX}`,
     })
   }
-  const request = { dryRun: options.dryRun, retry: options.retry, maxDrift }
-  await withReconciliation(given, folder, (database, name) =>
-    requestComparison(database, name, request),
-  )
-  if (options.json) return printJson({ requested: request })
+  const system = await loadSystem(folder)
+  const { service, name } = findReconciliation(system, given)
+  const request = {
+    name,
+    dryRun: options.dryRun,
+    retry: options.retry,
+    maxDrift,
+    ...authorOf(options),
+  }
+  const requested = await runOnService(system, service, 'reconciliations.compare', request)
+  if (options.json) return printJson({ requested })
   print('The next running instance compares now. To see the result, run: holdfast reconcile list')
   if (options.dryRun === true)
     print('The regular comparisons still repair. To prevent that, declare `dryRun: true`.')
 }
 
-async function withReconciliation<T>(
+function findReconciliation(
+  system: System,
   given: string,
-  folder: string,
-  work: (database: Database, name: string) => Promise<T>,
-): Promise<T> {
-  const system = await loadSystem(folder)
+): { readonly service: Service; readonly name: string } {
   const all = system.services.flatMap((service) =>
     service.leaders
       .flatMap(({ reconciliation }) => reconciliation?.name ?? [])
@@ -99,15 +106,7 @@ async function withReconciliation<T>(
       detail: `${problem} '${given}'. Declared reconciliations: ${all.map(({ id }) => id).join(', ') || 'none'}`,
     })
   }
-  const [found] = await withEachDatabase(
-    system,
-    async (_service, database) => ({ result: await work(database, match.name) }),
-    { only: match.service },
-  )
-  if (found !== undefined) return found.result
-  throw new HoldfastError('HF_USAGE', {
-    detail: `${match.id} belongs to '${match.service.name}', which is not in HOLDFAST_SERVICES`,
-  })
+  return match
 }
 
 function needsAttention({ outcome, unrepaired }: ReconciliationStatus): boolean {

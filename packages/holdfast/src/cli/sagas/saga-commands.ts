@@ -2,10 +2,9 @@
  * Declares the `holdfast sagas` commands. `sagas.ts` implements them and is loaded on demand.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
 const NAME_ARGUMENT = ['<name>', "the saga, such as 'checkout' or 'orders:checkout'"] as const
-const REASON_OPTION = ['--reason <text>', 'why; recorded in the history'] as const
 
 const STATUSES = [
   'unfinished',

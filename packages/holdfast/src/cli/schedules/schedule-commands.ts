@@ -2,7 +2,7 @@
  * Declares the `holdfast schedules` commands. `schedules.ts` implements them and is loaded on demand.
  */
 import type { Command } from 'commander'
-import { FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
 const schedules = () => import('./schedules.ts')
 
@@ -19,6 +19,8 @@ export function addScheduleCommands(parent: Command): void {
     .description('make a schedule run once now, on a running instance')
     .argument('<name>', "the schedule, such as 'expire' or 'orders@expire'")
     .argument(...FOLDER_ARGUMENT)
+    .option(...REASON_OPTION)
+    .option(...BY_OPTION)
     .option(...JSON_OPTION)
     .action(async (name, folder, options) => (await schedules()).runTrigger(name, folder, options))
 }

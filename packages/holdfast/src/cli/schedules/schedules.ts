@@ -3,16 +3,11 @@
  */
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { scheduleOperation, type Service, type System } from '../../model/index.ts'
-import {
-  listSchedules,
-  type ScheduleStatus,
-  type Trigger,
-  triggerSchedule,
-} from '../../features/schedules/index.ts'
-import { userName } from '../dead-letters/dead-letters.ts'
+import type { ScheduleStatus, Trigger } from '../../features/schedules/index.ts'
 import { plural } from '../format.ts'
+import { authorOf, type AuthorOptions } from '../operations/author.ts'
+import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
-import { withEachDatabase } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 
 interface OutputOptions {
@@ -21,9 +16,8 @@ interface OutputOptions {
 
 /** Prints every schedule. Exits with 1 if one is failing or overdue. */
 export async function runList(folder: string, options: OutputOptions): Promise<void> {
-  const schedules = (
-    await withEachDatabase(await loadSystem(folder), listSchedules, { isFirstShardOnly: true })
-  ).flat()
+  const found = await runOnEachService(await loadSystem(folder), 'schedules.list')
+  const schedules = found.flatMap(({ result }) => result)
   if (schedules.some(needsAttention)) process.exitCode = 1
   if (options.json) return printJson({ schedules })
   for (const each of schedules) printSchedule(each)
@@ -34,20 +28,14 @@ export async function runList(folder: string, options: OutputOptions): Promise<v
 export async function runTrigger(
   given: string,
   folder: string,
-  options: OutputOptions,
+  options: OutputOptions & AuthorOptions,
 ): Promise<void> {
   const system = await loadSystem(folder)
   const { service, name, operation } = findSchedule(system, given)
-  const [trigger] = await withEachDatabase(
-    system,
-    async (_service, database) => triggerSchedule(database, name, { actor: userName() }),
-    { only: service, isFirstShardOnly: true },
-  )
-  if (trigger === undefined) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${operation} belongs to '${service.name}', which is not in HOLDFAST_SERVICES`,
-    })
-  }
+  const trigger = await runOnService(system, service, 'schedules.trigger', {
+    name,
+    ...authorOf(options),
+  })
   if (trigger.outcome === 'running') process.exitCode = 1
   if (options.json) return printJson({ service: service.name, name, ...trigger })
   print(`${paint('cyan', operation)}  ${describeTrigger(trigger)}`)

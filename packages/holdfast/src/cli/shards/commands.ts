@@ -3,7 +3,7 @@
  */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { type Duration, durationMs } from '../../base/time/index.ts'
-import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
 const DRAIN_OPTION = [
   '--drain <shard>',
@@ -11,7 +11,6 @@ const DRAIN_OPTION = [
   (shard: string, earlier: readonly string[] = []): string[] => [...earlier, shard],
 ] as const
 const DRY_RUN_OPTION = ['--dry-run', 'only check and print what would be done'] as const
-const REASON_OPTION = ['--reason <text>', 'why; recorded in the history'] as const
 const ID_ARGUMENT = ['<id>', 'the ID of a move, as shown by `shards status`'] as const
 
 const run = () => import('./run.ts')
@@ -51,6 +50,8 @@ export function addShardCommands(parent: Command): void {
     .action(async (words, options) => (await run()).runRevert(words, options))
   addCommand(parent, 'resume', ID_ARGUMENT)
     .description('continue a move that was interrupted')
+    .option(...REASON_OPTION)
+    .option(...BY_OPTION)
     .action(async (id, folder, options) => (await run()).runResume(id, folder, options))
 }
 

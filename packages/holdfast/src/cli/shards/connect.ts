@@ -2,16 +2,14 @@
  * Chooses how `holdfast shards` reaches a service: through its databases, or through the admin API
  * of an instance.
  */
-import { httpNetwork, nodeWorld, replicationUrlOf } from '../../adapters/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { isLoopback, readAdminTokens, readConfig } from '../../host/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { isLoopback, readAdminTokens } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { type ShardOperations, ShardOperator } from '../../features/sharding/rebalancing/index.ts'
-import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
-import { withShardDatabases } from '../project/databases.ts'
+import type { ShardOperations } from '../../features/sharding/rebalancing/index.ts'
+import { withOperations } from '../operations/connect.ts'
+import type { AdminAddress } from '../operations/dev-admin-file.ts'
+import { connectToInstance, type RunOperation } from '../operations/remote.ts'
 import { loadSystem } from '../project/load-system.ts'
-import { type AdminAddress, readDevAdminFile } from '../operations/dev-admin-file.ts'
-import { connectToInstance } from '../operations/remote.ts'
 
 /** The options that select a service and the way to it. */
 export interface ConnectOptions {
@@ -27,33 +25,20 @@ export async function withShards<T>(
 ): Promise<T> {
   const system = await loadSystem(folder)
   const service = selectService(system, options.service)
-  if (options.instance !== undefined)
-    return work(connectToInstance(readAddress(options.instance), service.name))
-  const config = readConfig(process.env, system)
-  const operate = async (databases: readonly ShardDatabase[]): Promise<T> => {
-    const shards = databases.map(({ name, database }) => ({
-      name,
-      database,
-      replicationUrl: replicationUrlOf(config, service, name),
-    }))
-    const operator = new ShardOperator({ service, shards, world: nodeWorld(httpNetwork()) })
-    try {
-      return await work(operator)
-    } finally {
-      await operator.stop()
-    }
-  }
-  try {
-    // A move to a shard that has failed must still be visible, and possible to revert.
-    return await withShardDatabases(system, service, operate, { mayBeDown: true })
-  } catch (error) {
-    // This error occurs only while a database is opened, so `work` has not begun.
-    if (!isHoldfastError(error, 'HF_DB_IN_USE')) throw error
-    const address = await readDevAdminFile(config.directory, service.name)
-    if (address !== undefined) return work(connectToInstance(address, service.name))
-    const fix =
-      'Run `holdfast dev` with its console, name the admin port of the process with --instance, or stop the process.'
-    throw new HoldfastError('HF_DB_IN_USE', { detail: error.detail, fix })
+  if (options.instance === undefined)
+    return withOperations(system, service, (run) => work(toShardOperations(run)))
+  return work(toShardOperations(connectToInstance(readAddress(options.instance), service.name)))
+}
+
+function toShardOperations(run: RunOperation): ShardOperations {
+  return {
+    status: (query) => run('shards.status', query),
+    plan: (request) => run('shards.plan', request),
+    reserve: (request) => run('shards.reserve', request),
+    start: (request) => run('shards.start', request),
+    resume: (request) => run('shards.resume', request),
+    revert: (request) => run('shards.revert', request),
+    watch: (request) => run('shards.watch', request),
   }
 }
 

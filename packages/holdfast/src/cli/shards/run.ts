@@ -4,7 +4,6 @@
  */
 import {
   applyPlan,
-  type Author,
   type CheckedPlan,
   followMove,
   formatBuckets,
@@ -15,15 +14,15 @@ import {
   type ShardOperations,
 } from '../../features/sharding/rebalancing/index.ts'
 import type { Move } from '../../features/sharding/moves/index.ts'
-import { userName } from '../dead-letters/dead-letters.ts'
 import { plural } from '../format.ts'
+import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { print, printJson } from '../output.ts'
 import { type ConnectOptions, withShards } from './connect.ts'
 import { formatMove, printPlan, printStatus } from './format.ts'
 import { formatRevertCommand, parseRevertArguments } from './revert-arguments.ts'
 
 /** The options of all commands. Durations are in ms. */
-interface Options extends ConnectOptions {
+interface Options extends ConnectOptions, AuthorOptions {
   readonly json?: boolean
   readonly window?: number
   readonly measure?: LoadQuery['measure']
@@ -32,8 +31,6 @@ interface Options extends ConnectOptions {
   readonly batchSize?: number
   readonly maxPause?: number
   readonly maxCatchUp?: number
-  readonly reason?: string
-  readonly by?: string
 }
 
 /** Prints a service's status. Exits with 1 if a shard is not up or a move is interrupted. */
@@ -89,7 +86,9 @@ export async function runIsolate(
 export async function runRevert(words: readonly string[], options: Options): Promise<void> {
   const { ids, folder } = parseRevertArguments(words)
   await withShards(folder, options, async (shards) => {
-    const moves = await Promise.all(ids.map(async (id) => shards.watch({ id })))
+    // An instance accepts only a few admin requests at a time.
+    const moves: Move[] = []
+    for (const id of ids) moves.push(await shards.watch({ id }))
     using interruption = stopOnInterrupt()
     let isComplete = true
     for (const move of moves.toSorted((a, b) => b.startedAt.localeCompare(a.startedAt))) {
@@ -102,7 +101,7 @@ export async function runRevert(words: readonly string[], options: Options): Pro
 /** Continues a move. Exits with 1 if it does not end as intended. */
 export async function runResume(id: string, folder: string, options: Options): Promise<void> {
   await withShards(folder, options, async (shards) => {
-    const move = await shards.resume({ id })
+    const move = await shards.resume({ id, ...authorOf(options) })
     using _ = stopOnInterrupt()
     const { status } = await followMove(shards, move, createReporter(options))
     reportResult(status === (move.status === 'reverting' ? 'reverted' : 'completed'), options)
@@ -228,8 +227,4 @@ function isCompleted({ status }: Move): boolean {
 
 function queryOf({ window: windowMs, measure }: Options): LoadQuery {
   return { windowMs, measure }
-}
-
-function authorOf({ by, reason }: Options): Author {
-  return { actor: by ?? userName(), reason }
 }

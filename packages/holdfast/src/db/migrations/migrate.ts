@@ -19,6 +19,7 @@
  *       deploy and after a rollback.
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
 import { type Migration, fileNameOf, sortMigrations } from './migration.ts'
@@ -73,6 +74,8 @@ export interface MigrateOptions {
   readonly timeoutMs?: number
   /** The last file that the database already contains. It and earlier ones are only recorded. */
   readonly baseline?: string | undefined
+  /** The audit entry that commits with the files that are recorded without being run. */
+  readonly audit?: Statement | undefined
   /** The features whose tables may be needed, in order. @defaultValue none */
   readonly features?: readonly FeatureTables[]
 }
@@ -102,7 +105,7 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
 export async function migrate(
   database: Database,
   migrations: readonly Migration[],
-  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, features = [] }: MigrateOptions = {},
+  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, audit, features = [] }: MigrateOptions = {},
 ): Promise<MigrateResult> {
   const withLock: WithLock = async (work) =>
     withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
@@ -116,7 +119,12 @@ export async function migrate(
     newer: toSteps('hf', framework.newer),
   }
   for (;;) {
-    const outcome = await withLock(async (tx) => applyNext(tx, { available, existing, steps }))
+    const outcome = await withLock(async (tx) => {
+      const next = await applyNext(tx, { available, existing, steps })
+      const isAdopted = typeof next !== 'function' && next.kind === 'adopted'
+      if (isAdopted && audit !== undefined) tx.beforeCommit(audit)
+      return next
+    })
     if (typeof outcome === 'function') {
       await outcome()
       continue

@@ -17,14 +17,14 @@
  *   K4. A decision about many messages is applied in ordered batches. If a batch fails, the earlier
  *       ones stay applied, and repeating the decision applies the rest.
  */
-import { type Database, isOwnedSql } from '../../db/index.ts'
+import { auditStatement, type Database, isOwnedSql, type Statement } from '../../db/index.ts'
 import type { System } from '../../model/index.ts'
 import { keyNotIn } from '../../execution/outbox/index.ts'
 
 /** Selects dead letters. An empty filter matches all of them. */
 export interface DeadLetterFilter {
   /** The edge name, such as `orders>inventory`. */
-  readonly edge?: string
+  readonly edge?: string | undefined
   readonly key?: string
   readonly id?: string | undefined
   /** The event type, such as `orders.placed`. */
@@ -32,7 +32,7 @@ export interface DeadLetterFilter {
   /** The `cause` of a `FailureCause`. */
   readonly cause?: string | undefined
   /** The code of the last error, such as `HF_HANDLER_FAILED`. */
-  readonly code?: string
+  readonly code?: string | undefined
 }
 
 /** A message that the relay has stopped retrying. */
@@ -191,10 +191,12 @@ async function selectDetails(
 export interface Decision {
   readonly by: string
   readonly reason: string
+  /** See `Operator.entryId`. */
+  readonly entryId?: string | undefined
 }
 
-/** The audit record of a decision that was applied. */
-export interface DecisionRecord extends Decision {
+/** The record of a decision that was applied to one message. */
+export interface DecisionRecord extends Omit<Decision, 'entryId'> {
   readonly action: 'redrive' | 'skip'
   readonly edge: string
   readonly event: string
@@ -292,9 +294,11 @@ interface PartitionDeadLetters {
 async function applyDecision(
   database: Database,
   filter: DeadLetterFilter,
-  { action, by, reason }: Decision & Pick<DecisionRecord, 'action'>,
+  decision: Decision & Pick<DecisionRecord, 'action'>,
   { blocking, forceExpired = false }: RenewalOptions,
 ): Promise<number> {
+  const { action, by, reason } = decision
+  const name = filter.edge ?? 'any edge'
   const text = action === 'skip' ? SKIP : REDRIVE
   const options = { timeoutMs: DECISION_TIMEOUT_MS }
   const { rows } = await database.query<PartitionDeadLetters>(
@@ -307,10 +311,33 @@ async function applyDecision(
     for (let from = 0; from < seqs.length; from += BATCH_SIZE) {
       const batch = seqs.slice(from, from + BATCH_SIZE)
       const params = [edge, partition, batch, action, by, reason, blocking, forceExpired]
-      count += (await database.query(text, params, options)).rowCount
+      count += await applyBatch(database, { text, params }, (changed) =>
+        decisionAuditStatement(decision, { name, action, count: changed }),
+      )
     }
   }
   return count
+}
+
+/** Runs a statement that records one row per message, and audits it unless it changed nothing. */
+export async function applyBatch(
+  database: Database,
+  { text, params }: Statement,
+  audit: (count: number) => Statement,
+): Promise<number> {
+  return database.transaction({ timeoutMs: DECISION_TIMEOUT_MS }, async (tx) => {
+    const { rowCount } = await tx.query(text, params)
+    if (rowCount > 0) tx.beforeCommit(audit(rowCount))
+    return rowCount
+  })
+}
+
+/** Returns the statement that adds `count` messages to the audit entry of a decision. */
+export function decisionAuditStatement(
+  { by, reason, entryId }: Decision,
+  change: { readonly name: string; readonly action: string; readonly count: number },
+): Statement {
+  return auditStatement({ actor: by, reason, entryId }, { kind: 'dead-letter', ...change })
 }
 
 const SELECT_DEAD_LETTERS = `

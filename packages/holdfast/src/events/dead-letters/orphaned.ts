@@ -12,8 +12,13 @@
  *       unknown edge.
  */
 import type { System } from '../../model/index.ts'
-import { type Database, queryWithRelaySettings } from '../../db/index.ts'
-import { type Decision, buildAuditInsert } from './dead-letters.ts'
+import { type Database, queryWithRelaySettings, type Statement } from '../../db/index.ts'
+import {
+  applyBatch,
+  buildAuditInsert,
+  type Decision,
+  decisionAuditStatement,
+} from './dead-letters.ts'
 
 /** The pending events of an edge that the system no longer has. */
 export interface OrphanedEvents {
@@ -62,12 +67,20 @@ const PURGE_BATCH_SIZE = 10_000
 export async function purgeOrphanedEvents(
   database: Database,
   edge: string,
-  { by, reason }: Decision,
+  decision: Decision,
   retainedTypes: readonly string[] = [],
 ): Promise<number> {
-  const { rowCount } = await database.query(PURGE, [edge, 'skip', by, reason, retainedTypes])
-  if (rowCount < PURGE_BATCH_SIZE) return rowCount
-  return rowCount + (await purgeOrphanedEvents(database, edge, { by, reason }, retainedTypes))
+  const params = [edge, 'skip', decision.by, decision.reason, retainedTypes]
+  const count = await applyBatch(database, { text: PURGE, params }, (changed) =>
+    purgeAuditStatement(edge, decision, changed),
+  )
+  if (count < PURGE_BATCH_SIZE) return count
+  return count + (await purgeOrphanedEvents(database, edge, decision, retainedTypes))
+}
+
+/** Returns the statement that adds `count` events to the audit entry of a purge. */
+export function purgeAuditStatement(edge: string, decision: Decision, count: number): Statement {
+  return decisionAuditStatement(decision, { name: edge, action: 'purge', count })
 }
 
 const PURGE = `

@@ -5,7 +5,6 @@ export type { Credentials, PublicOptions, ServiceContext } from './service-conte
 export type { AccessMode, ServiceHooks } from './service-context.ts'
 export { throwUnlisted, useOf } from './use.ts'
 export type { Placement, RoutingTarget, Shard, ShardRouter } from './shards.ts'
-export type { Operator } from './operator.ts'
 export type {
   DeliveredEvent,
   Delivery,

@@ -124,7 +124,7 @@ export async function tryActivate(database: Database, routes: readonly Route[]):
 }
 
 /**
- * Retires subscriptions. Their waiting events stay in the outbox.
+ * Retires subscriptions. Their waiting events stay in the outbox. `audit` commits with the change.
  *
  * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60
  *   seconds.
@@ -133,8 +133,10 @@ export async function retireSubscriptions(
   database: Database,
   timing: Timing,
   routes: readonly Route[],
+  audit?: Statement,
 ): Promise<void> {
-  if (routes.length > 0) await changeWithRetries(database, timing, buildStatement(RETIRE, routes))
+  if (routes.length > 0)
+    await changeWithRetries(database, timing, buildStatement(RETIRE, routes), audit)
 }
 
 /**
@@ -153,20 +155,28 @@ function buildStatement(text: string, routes: readonly Route[]): Statement {
   return { text, params: [routes.map(({ edge }) => edge), routes.map(({ event }) => event)] }
 }
 
-async function tryChange(database: Database, { text, params }: Statement): Promise<void> {
+async function tryChange(
+  database: Database,
+  { text, params }: Statement,
+  audit?: Statement,
+): Promise<void> {
   const bounds = { timeoutMs: ATTEMPT_TIMEOUT_MS, lockTimeoutMs: LOCK_WAIT_MS }
-  await database.transaction(bounds, (tx) => tx.query(text, params))
+  await database.transaction(bounds, async (tx) => {
+    await tx.query(text, params)
+    if (audit !== undefined) tx.beforeCommit(audit)
+  })
 }
 
 async function changeWithRetries(
   database: Database,
   { clock, timers }: Timing,
   statement: Statement,
+  audit?: Statement,
 ): Promise<void> {
   const deadline = Deadline.in(clock, CHANGE_TIMEOUT_MS)
   for (;;) {
     try {
-      return await tryChange(database, statement)
+      return await tryChange(database, statement, audit)
     } catch (cause) {
       if (!isHoldfastError(cause, 'HF_DB_LOCK_TIMEOUT')) throw cause
       if (deadline.hasPassed()) throw createLockTimeoutError(cause)

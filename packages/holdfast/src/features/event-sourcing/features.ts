@@ -12,6 +12,7 @@ import {
   listProjections,
   projectAppended,
   PROJECTION_MIGRATIONS,
+  PROJECTION_OPERATIONS,
 } from './projections/index.ts'
 import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
 import {
@@ -20,6 +21,7 @@ import {
   NO_STREAMS,
   reportSavepoints,
   STREAM_MIGRATIONS,
+  STREAM_OPERATIONS,
   StreamTransactionWriter,
 } from './streams/index.ts'
 
@@ -51,6 +53,7 @@ export const streamsFeature: Feature = {
   name: 'streams',
   isUsedBy: ({ service }) => service.streams.length > 0,
   migrations: STREAM_MIGRATIONS,
+  operations: STREAM_OPERATIONS,
   attach: ({ service, database }) => ({
     hooks: STREAM_HOOKS,
     async afterMigrations() {
@@ -69,6 +72,7 @@ export const projectionsFeature: Feature = {
   requires: [streamsFeature],
   migrations: PROJECTION_MIGRATIONS,
   dueWork: PROJECTION_DUE_WORK,
+  operations: PROJECTION_OPERATIONS,
   attach: (context) => ({
     createWorker: () => createProjectionWorker(context),
     async measure(timeoutMs) {

@@ -2,6 +2,7 @@
  * Attaches leaders to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { LEADER_OPERATIONS } from './admin-operations.ts'
 import { createLeaderWorker } from './leader-worker.ts'
 import { LEADER_MIGRATIONS } from './tables.ts'
 
@@ -10,6 +11,7 @@ export const leadersFeature: Feature = {
   name: 'leaders',
   isUsedBy: ({ service }) => service.leaders.length > 0,
   migrations: LEADER_MIGRATIONS,
+  operations: LEADER_OPERATIONS,
   // The next election then begins a new epoch (`token-epoch.ts`).
   afterRestoreSql: `update hf.token_epoch set identity = ''`,
   attach: ({ service }) => ({

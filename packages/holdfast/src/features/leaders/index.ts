@@ -4,3 +4,4 @@
 export { createLeaderWorker } from './leader-worker.ts'
 export { Election } from './election.ts'
 export { leadersFeature } from './feature.ts'
+export type { LeaderResults } from './admin-operations.ts'

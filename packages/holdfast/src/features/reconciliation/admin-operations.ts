@@ -1,25 +1,56 @@
 /**
- * The methods of the admin API that show a reconciliation's differences and request a comparison.
+ * The operator actions on reconciliations. A read-only token receives no keys or values.
  */
-import type { Operator, ServiceContext } from '../../execution/context/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import { type Parameters, RECONCILIATION_PREFIX } from '../../host/admin/index.ts'
-import { requestComparison } from './status.ts'
-import { readDifferences, type StoredDifference } from './store.ts'
+import { auditStatement } from '../../db/index.ts'
+import { type AdminOperations, change, list, type OperationCall } from '../../host/index.ts'
+import { DIFFERENCES_MAX, type ReconciliationStatus } from '../../model/index.ts'
+import { readReconciliations, requestComparison } from './status.ts'
+import { type ComparisonRequest, readDifferences, type StoredDifference } from './store.ts'
 
-interface Call {
-  readonly context: ServiceContext
-  readonly parameters: Parameters
-  readonly operator: Operator
-  readonly canReadPayloads: boolean
+/** The result of each operation. */
+export interface ReconciliationResults {
+  'reconciliations.list': readonly ReconciliationStatus[]
+  'reconciliations.differences': readonly StoredDifference[]
+  'reconciliations.compare': ComparisonRequest
 }
 
-const DIFFERENCES_MAX = 100
+/** The operations by name. */
+export const RECONCILIATION_OPERATIONS: AdminOperations<ReconciliationResults> = {
+  'reconciliations.list': list([], async ({ service, database }) =>
+    readReconciliations(service, database),
+  ),
+  'reconciliations.differences': list(['name', 'limit'], async (call) => {
+    const limit = Math.floor(call.parameters.number('limit', 1, DIFFERENCES_MAX) ?? 100)
+    const all = await readDifferences(call.database, readName(call), limit)
+    return call.canReadPayloads ? all : all.map(redact)
+  }),
+  'reconciliations.compare': change(['name', 'dryRun', 'retry', 'maxDrift'], async (call) => {
+    const { database, parameters, operator } = call
+    const name = readName(call)
+    const maxDrift = parameters.number('maxDrift', 1, DIFFERENCES_MAX)
+    const request = {
+      dryRun: parameters.flag('dryRun'),
+      retry: parameters.flag('retry'),
+      maxDrift: maxDrift && Math.floor(maxDrift),
+    }
+    const action = describeRequest(request)
+    await database.transaction({ timeoutMs: 10_000 }, async (tx) => {
+      await requestComparison(tx, name, request)
+      tx.beforeCommit(auditStatement(operator, { kind: 'reconciliation', name, action }))
+    })
+    return request
+  }),
+}
 
-/** Implements `reconciliations.differences`. A read-only token receives no keys or values. */
-export async function handleDifferences(call: Call): Promise<readonly StoredDifference[]> {
-  const all = await readDifferences(call.context.database, readName(call), DIFFERENCES_MAX)
-  return call.canReadPayloads ? all : all.map(redact)
+/** A comparison without repairs is a change too, because it replaces the stored differences. */
+function describeRequest({ dryRun, retry, maxDrift }: ComparisonRequest): string {
+  return [
+    'compare',
+    ...(dryRun ? ['without repairs'] : []),
+    ...(retry ? ['with retries'] : []),
+    ...(maxDrift === undefined ? [] : [`with max drift ${maxDrift}`]),
+  ].join(' ')
 }
 
 function redact(difference: StoredDifference): StoredDifference {
@@ -28,22 +59,7 @@ function redact(difference: StoredDifference): StoredDifference {
   return { ...difference, key: '[redacted]', expected, actual, detail: null }
 }
 
-/** Implements `reconciliations.compare`. The request is recorded in the audit log. */
-export async function handleCompare(call: Call): Promise<true> {
-  const { context, operator } = call
-  const name = readName(call)
-  await context.database.transaction({ timeoutMs: 10_000 }, async (tx) => {
-    await requestComparison(tx, name, {})
-    await tx.query('insert into hf.schedule_audit (name, actor, reason) values ($1, $2, $3)', [
-      RECONCILIATION_PREFIX + name,
-      operator.actor,
-      operator.reason ?? '',
-    ])
-  })
-  return true
-}
-
-function readName({ context: { service }, parameters }: Call): string {
+function readName({ service, parameters }: OperationCall): string {
   const name = parameters.text('name')
   if (service.leaders.some(({ reconciliation }) => reconciliation?.name === name)) return name
   throw new HoldfastError('HF_USAGE', {

@@ -3,6 +3,7 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { createLeaderWorker, leadersFeature } from '../leaders/index.ts'
+import { RECONCILIATION_OPERATIONS } from './admin-operations.ts'
 import { withReconciliationHandler } from './run.ts'
 import { readReconciliations } from './status.ts'
 import { RECONCILIATION_MIGRATIONS } from './tables.ts'
@@ -13,6 +14,7 @@ export const reconciliationFeature: Feature = {
   isUsedBy: ({ service }) => service.leaders.some((each) => each.reconciliation !== undefined),
   requires: [leadersFeature],
   migrations: RECONCILIATION_MIGRATIONS,
+  operations: RECONCILIATION_OPERATIONS,
   attach: ({ service, database }) => ({
     createServiceWorker(context, calls) {
       const leaders = service.leaders

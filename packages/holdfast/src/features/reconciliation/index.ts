@@ -3,6 +3,5 @@
  */
 export { reconciliationFeature } from './feature.ts'
 export { type RecordsContext, selectRecords } from './select-records.ts'
-export { readReconciliations, requestComparison } from './status.ts'
-export { type ComparisonRequest, readDifferences, type StoredDifference } from './store.ts'
-export { handleCompare, handleDifferences } from './admin-operations.ts'
+export type { ComparisonRequest, StoredDifference } from './store.ts'
+export type { ReconciliationResults } from './admin-operations.ts'

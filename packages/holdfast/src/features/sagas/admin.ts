@@ -1,8 +1,14 @@
 /**
  * Lets operators inspect and control sagas. Each change commits together with its audit entry.
  */
-import type { Operator } from '../../execution/context/index.ts'
-import { type Database, type Executor, isOwnedSql } from '../../db/index.ts'
+import {
+  auditStatement,
+  type Database,
+  type Executor,
+  isOwnedSql,
+  type Operator,
+  type Transaction,
+} from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { CancelSagaResult, SagaStatus } from '../../model/index.ts'
 import { cancelSaga } from './client.ts'
@@ -175,8 +181,8 @@ export async function showSaga(database: Database, name: string, id: string): Pr
 /** Returns the latest 100 changes to a saga and to all sagas with its name, oldest first. */
 async function readSagaAudit(database: Database, target: Target): Promise<SagaAuditEntry[]> {
   const { rows } = await database.query<SagaAuditEntry>(
-    `select ${epochMs('at')} as "atMs", id, action, actor, detail from hf.saga_audit
-     where name = $1 and (id is null or id = $2) order by at desc limit 100`,
+    `select ${epochMs('at')} as "atMs", item as id, action, actor, reason as detail from hf.audit
+     where kind = 'saga' and name = $1 and (item is null or item = $2) order by at desc limit 100`,
     [target.name, target.id ?? null],
   )
   return rows.toReversed()
@@ -196,7 +202,7 @@ export async function cancelSagaAsOperator(
     if (result === 'too-late')
       throw refuse(name, id, 'has passed its pivot or completed', 'It can only continue forward.')
     await tx.query(SET_PAUSED, [name, id, false])
-    await audit(tx, target, 'cancel', operator)
+    audit(tx, target, 'cancel', operator)
     return result
   })
 }
@@ -231,7 +237,7 @@ export async function setSagaPaused(
       await tx.query(SET_PAUSED, [name, id, isPaused])
     }
     const limit = maxConcurrency === undefined ? '' : ` with concurrency ${maxConcurrency}`
-    await audit(tx, target, isPaused ? 'pause' : `resume${limit}`, operator)
+    audit(tx, target, isPaused ? 'pause' : `resume${limit}`, operator)
   })
 }
 
@@ -272,7 +278,7 @@ export async function retrySaga(
     )
     const subject = `${steps[0]?.isCompensation ? 'the compensation of ' : ''}'${only?.path}'`
     const action = assume === undefined ? 'retry' : `assume that ${subject} ${assume}`
-    await audit(tx, { name, id }, action, operator)
+    audit(tx, { name, id }, action, operator)
     return steps
   })
 }
@@ -353,11 +359,9 @@ async function lockUnfinished(tx: Executor, name: string, id: string): Promise<U
   throw refuse(name, id, `has already finished as ${row.status}`, 'Nothing was changed.')
 }
 
-async function audit(tx: Executor, target: Target, action: string, by: Operator): Promise<void> {
-  await tx.query(
-    'insert into hf.saga_audit (name, id, action, actor, detail) values ($1, $2, $3, $4, $5)',
-    [target.name, target.id ?? null, action, toStoredText(by.actor), toStoredText(by.reason ?? '')],
-  )
+/** `retention.ts` deletes these entries. */
+function audit(tx: Transaction, { name, id }: Target, action: string, operator: Operator): void {
+  tx.beforeCommit(auditStatement(operator, { kind: 'saga', name, item: id, action, isKept: true }))
 }
 
 function notFound(name: string, id: string): HoldfastError {

@@ -2,6 +2,7 @@
  * Attaches sagas to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { SAGA_OPERATIONS } from './admin-operations.ts'
 import { sagaHooks } from './hooks.ts'
 import { measureSagas } from './measure.ts'
 import { SagaRuntime } from './runtime.ts'
@@ -16,6 +17,7 @@ export const sagasFeature: Feature = {
   migrations: SAGA_MIGRATIONS,
   dueWork: SAGA_DUE_WORK,
   heartbeat: SAGA_HEARTBEAT,
+  operations: SAGA_OPERATIONS,
   attach(context) {
     const runtime = new SagaRuntime(context)
     return {

@@ -12,9 +12,6 @@ export { describeFailingStep, isCompensating, ON_COMPENSATED } from './progress.
 export { buildSimulatedCancel } from './simulator-sql.ts'
 export { sagasFeature } from './feature.ts'
 export {
-  cancelSagaAsOperator,
-  listRecentSagas,
-  listSagaControls,
   listSagas,
   retrySaga,
   type SagaAuditEntry,
@@ -27,4 +24,4 @@ export {
 } from './admin.ts'
 export type { AssumedOutcome, FailingStep, Progress, StepRecord } from './progress.ts'
 export { decodeState } from './values.ts'
-export { databaseOfSaga } from './saga-owner.ts'
+export { SAGA_STATUSES, type SagaResults } from './admin-operations.ts'

@@ -10,12 +10,19 @@
  *   E2. An entry for all sagas with a name is kept until 90 days after the next such entry, so the
  *       entry that explains the current setting is never deleted.
  */
-import { type Database, isHeldSql, isOwnedSql, queryByIndex, sqlTag } from '../../db/index.ts'
+import {
+  AUDIT_RETENTION,
+  type Database,
+  isHeldSql,
+  isOwnedSql,
+  queryByIndex,
+  sqlTag,
+} from '../../db/index.ts'
 import { BATCH_ROWS } from './store.ts'
 
-const AUDIT_CUTOFF = `now() - interval '90 days'`
+const AUDIT_CUTOFF = `now() - ${AUDIT_RETENTION}`
 
-// No index starts with `at`, so this scans the index of the audit table. Only operators add entries.
+// No index orders these entries by `at`, so this scans those of all sagas. Only operators add entries.
 const PURGE_SQL = `
   with deleted as (
     delete from hf.saga using (
@@ -24,23 +31,25 @@ const PURGE_SQL = `
     where saga.name = expired.name and saga.id = expired.id and ${isHeldSql()}
     returning saga.name, saga.id, saga.bucket),
   recorded as (
-    insert into hf.saga_audit (name, id, action, actor, detail, bucket)
-    select name, id, 'deleted', 'holdfast', 'The retention of the saga ended', bucket from deleted
-    where (select action from hf.saga_audit as entry
-           where entry.name = deleted.name and entry.id = deleted.id
+    insert into hf.audit (kind, name, item, action, actor, reason, is_kept, bucket)
+    select 'saga', name, id, 'deleted', 'holdfast', 'The retention of the saga ended', true, bucket from deleted
+    where (select action from hf.audit as entry
+           where entry.kind = 'saga' and entry.name = deleted.name and entry.item = deleted.id
            order by at desc limit 1) <> 'deleted'),
   old_deletions as (
-    select name, id, at from hf.saga_audit where action = 'deleted' and at < ${AUDIT_CUTOFF} and ${isHeldSql()}
+    select name, item, at from hf.audit
+    where kind = 'saga' and action = 'deleted' and at < ${AUDIT_CUTOFF} and ${isHeldSql()}
     limit ${BATCH_ROWS} for update skip locked),
   old_entries as (
-    delete from hf.saga_audit as entry using old_deletions as deletion
-    where entry.name = deletion.name and entry.id = deletion.id and entry.at <= deletion.at),
+    delete from hf.audit as entry using old_deletions as deletion
+    where entry.kind = 'saga' and entry.name = deletion.name and entry.item = deletion.item
+      and entry.at <= deletion.at),
   old_settings as (
-    delete from hf.saga_audit where ctid = any(array(
-      select ctid from hf.saga_audit as entry
-      where id is null and at < ${AUDIT_CUTOFF} and exists (
-        select from hf.saga_audit as later
-        where later.name = entry.name and later.id is null
+    delete from hf.audit where ctid = any(array(
+      select ctid from hf.audit as entry
+      where kind = 'saga' and item is null and at < ${AUDIT_CUTOFF} and exists (
+        select from hf.audit as later
+        where later.kind = 'saga' and later.name = entry.name and later.item is null
           and later.at > entry.at and later.at < ${AUDIT_CUTOFF})
       limit ${BATCH_ROWS} for update skip locked)) returning 1)
   select greatest((select count(*) from deleted), (select count(*) from old_deletions),

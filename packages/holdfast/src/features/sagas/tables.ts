@@ -78,20 +78,6 @@ create table hf.saga_control (
 );
 comment on table hf.saga_control is 'Operator settings for all sagas with one name. The row is locked to enforce concurrency limits';
 
-create table hf.saga_audit (
-  entry  uuid primary key default gen_random_uuid(),
-  at     timestamptz not null default clock_timestamp(),
-  name   text not null,
-  id     text,
-  action text not null,
-  actor  text not null,
-  detail text not null,
-  ${BUCKET_COLUMN}
-);
-create index saga_audit_saga on hf.saga_audit (name, id, at);
-comment on table  hf.saga_audit    is 'Every change that an operator has made to a saga';
-comment on column hf.saga_audit.id is 'Null if the action applied to all sagas with this name';
-
 create function hf.assert_saga_saved(is_saved boolean) returns void language plpgsql as $$
 begin
   if not is_saved then

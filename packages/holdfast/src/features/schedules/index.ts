@@ -3,3 +3,4 @@
  */
 export { listSchedules, type ScheduleStatus, type Trigger, triggerSchedule } from './operations.ts'
 export { schedulesFeature } from './feature.ts'
+export type { ScheduleResults } from './admin-operations.ts'

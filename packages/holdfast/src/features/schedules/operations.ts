@@ -2,10 +2,9 @@
  * What an operator can do with schedules: list them, and request a run. The results are JSON data,
  * with times in ISO 8601.
  */
-import type { Database } from '../../db/index.ts'
+import { auditStatement, type Database, type Operator } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Schedule, Service } from '../../model/index.ts'
-import type { Operator } from '../../execution/context/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { changeSchedule, readSchedules, type Stored } from './store.ts'
 import { isInEffect, isRunning, requestRun } from './transitions.ts'
@@ -46,10 +45,6 @@ export interface Trigger {
 
 const OVERDUE_MS = 60_000
 
-const AUDIT = `
-  with expired as (delete from hf.schedule_audit where at < now() - interval '90 days')
-  insert into hf.schedule_audit (name, actor, reason) values ($1, $2, $3) on conflict do nothing`
-
 /** Lists the schedules of a service by name. */
 export async function listSchedules(
   service: Service,
@@ -85,13 +80,13 @@ export async function listSchedules(
 export async function triggerSchedule(
   database: Database,
   name: string,
-  { actor, reason = '' }: Operator = { actor: 'unknown' },
+  operator: Operator = { actor: 'unknown' },
 ): Promise<Trigger> {
   const changed = await changeSchedule(
     database,
     name,
     ({ state, nowMs }) => (isRunning(state, nowMs) ? undefined : requestRun(state, nowMs)),
-    { text: AUDIT, params: [name, actor, reason] },
+    auditStatement(operator, { kind: 'schedule', name, action: 'run' }),
   )
   if (changed !== undefined) {
     const { previous, state } = changed

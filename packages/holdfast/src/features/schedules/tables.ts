@@ -27,15 +27,6 @@ comment on column hf.schedule.claim         is 'Random token of the attempt in p
 comment on column hf.schedule.last_slot_at  is 'Most recent slot that committed';
 comment on column hf.schedule.last_error    is 'Error of the most recent failed attempt. Cleared when a run commits';
 comment on column hf.schedule.challenged_at is 'When an instance with another expression or zone asked to replace them. Cleared by instances that still declare them';
-
-create table hf.schedule_audit (
-  at     timestamptz not null default clock_timestamp(),
-  name   text not null,
-  actor  text not null,
-  reason text not null,
-  primary key (at, name)
-);
-comment on table hf.schedule_audit is 'The runs that operators have requested. A new row deletes those older than 90 days';
 `
 
 /** See `Feature.migrations` for the rules. */

@@ -1,6 +1,6 @@
 /**
- * The methods of the admin API for the shards of a service. A move that one of them starts runs in
- * this instance, which is the only process that can reach embedded databases.
+ * The operator actions on the shards of a service. A move that one of them starts runs in the same
+ * process, which is an instance or the command line.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import {
@@ -9,19 +9,20 @@ import {
   type MoveOptions,
   type PlanRequest,
   type ShardOperations,
+  ShardOperator,
 } from './rebalancing/index.ts'
 import { LOAD_RETENTION_MS } from './load/index.ts'
 import {
+  type AdminOperations,
   change,
-  type Method,
-  type MethodCall,
+  type OperationCall,
   type Parameters,
   read,
-} from '../../host/admin/index.ts'
+} from '../../host/index.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
 
-/** The result of each method. */
-export type ShardMethodResults = {
+/** The result of each operation. */
+export type ShardResults = {
   [Name in keyof ShardOperations as `shards.${Name}`]: Awaited<ReturnType<ShardOperations[Name]>>
 }
 
@@ -29,10 +30,8 @@ const QUERY = ['windowMs', 'measure']
 const MOVE_OPTIONS = ['method', 'maxPauseMs', 'maxCatchUpMs']
 const GOAL = ['kind', 'drain', 'key', 'buckets', 'to']
 
-/** The methods by name. */
-export const SHARD_METHODS: {
-  [Name in keyof ShardMethodResults]: Method<ShardMethodResults[Name]>
-} = {
+/** The operations by name. */
+export const SHARD_OPERATIONS: AdminOperations<ShardResults> = {
   'shards.status': read(QUERY, async (call) => {
     const status = await shardsOf(call).status(readQuery(call.parameters))
     if (call.canReadPayloads) return status
@@ -57,16 +56,19 @@ export const SHARD_METHODS: {
     return shardsOf(call).start({ ...request, ...readMoveOptions(parameters), ...operator })
   }),
   'shards.resume': change(['id'], async (call) =>
-    shardsOf(call).resume({ id: call.parameters.text('id') }),
+    shardsOf(call).resume({ id: call.parameters.text('id'), ...call.operator }),
   ),
   'shards.revert': change(['id'], async (call) =>
     shardsOf(call).revert({ id: call.parameters.text('id'), ...call.operator }),
   ),
 }
 
-function shardsOf({ databases, context }: MethodCall): ShardOperations {
-  if (databases instanceof ShardedDatabases) return databases.operator
-  throw new HoldfastError('HF_USAGE', { detail: `'${context.service.name}' is not sharded` })
+/** The command line adds its own `shardOperator` to the target. */
+function shardsOf(call: OperationCall): ShardOperations {
+  if (call.running instanceof ShardedDatabases) return call.running.operator
+  if ('shardOperator' in call && call.shardOperator instanceof ShardOperator)
+    return call.shardOperator
+  throw new HoldfastError('HF_USAGE', { detail: `'${call.service.name}' is not sharded` })
 }
 
 function readQuery(parameters: Parameters): LoadQuery {

@@ -2,6 +2,7 @@
  * Attaches sharding to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { SHARD_OPERATIONS } from './admin-operations.ts'
 import { measureDirectory } from './measure-directory.ts'
 import { MOVED_FEATURES, verifyShardTables, verifyUnsharded } from './routing/index.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
@@ -13,6 +14,7 @@ export const shardingFeature: Feature = {
   isUsedBy: ({ service }) => service.db.sharding !== undefined,
   requires: MOVED_FEATURES,
   migrations: SHARDING_MIGRATIONS,
+  operations: SHARD_OPERATIONS,
   openDatabases(options, createHost) {
     const { sharding } = options.service.db
     return sharding && new ShardedDatabases(options, sharding, createHost)

@@ -1,5 +1,5 @@
 /**
- * The admin API, through which `holdfast console` reads from an instance and makes changes.
+ * The admin API, through which the console and the command line run operations on an instance.
  *
  * A request is `POST /v1/<method>` with a bearer token and JSON parameters. A failure is a JSON
  * object with the field `error`, and with `code`, `detail` and `fix` if it is a `HoldfastError`.
@@ -13,8 +13,14 @@
  *       take the connection pool away from its service.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { type Code, escapeText, isHoldfastError } from '../../base/errors/index.ts'
-import { type AdminToken, databasesOf, type ServiceHost, serviceContextOf } from '../index.ts'
+import { type Code, isHoldfastError } from '../../base/errors/index.ts'
+import {
+  type AdminToken,
+  databasesOf,
+  type Feature,
+  type ServiceHost,
+  serviceContextOf,
+} from '../index.ts'
 import type { System } from '../../model/index.ts'
 import type { TelemetryListener } from '../../telemetry/index.ts'
 import {
@@ -25,9 +31,14 @@ import {
   type WireResponse,
   type World,
 } from '../../base/world/index.ts'
-import { Parameters } from './parameters.ts'
+import { Parameters } from '../parameters.ts'
 import { type Batches, Recorder } from './recorder.ts'
-import type { Method } from './operation.ts'
+import {
+  isPermitted,
+  type RegisteredOperation,
+  registerOperations,
+  runOperation,
+} from './registry.ts'
 
 /** Identifies one run of one process. */
 export interface InstanceIdentity {
@@ -53,7 +64,8 @@ export interface AdminApiOptions extends Pick<InstanceIdentity, 'release' | 'ser
   readonly system: System
   readonly world: Omit<World, 'network'>
   readonly tokens: readonly AdminToken[]
-  readonly methods: Readonly<Record<string, Method<unknown>>>
+  /** Their operations are offered together with those of the core. */
+  readonly features: readonly Feature[]
   /** Receives unexpected errors. */
   readonly onTelemetry: TelemetryListener
 }
@@ -75,6 +87,7 @@ const LAST_POLL_MS = 2_000
 export class AdminApi {
   readonly recorder: Recorder
   readonly #options: AdminApiOptions
+  readonly #operations: ReadonlyMap<string, RegisteredOperation>
   readonly #instance: InstanceIdentity
   readonly #hosts = new Map<string, ServiceHost>()
   readonly #callsByService = new Map<string, number>()
@@ -86,6 +99,7 @@ export class AdminApi {
     const { world, system, release, services } = options
     const startedAtMs = world.clock.wallMs()
     this.#options = options
+    this.#operations = registerOperations(options.features)
     const id = uuid(world.random, startedAtMs)
     this.#instance = { id, system: system.name, release, services, startedAtMs }
     this.recorder = new Recorder(
@@ -105,8 +119,7 @@ export class AdminApi {
     if (request.headers['origin'] !== undefined)
       return failure(403, 'The admin API does not accept requests from browsers.')
     const name = request.method === 'POST' ? /^\/v1\/([\w.]+)$/.exec(request.path)?.[1] : undefined
-    const { methods } = this.#options
-    const method = name !== undefined && Object.hasOwn(methods, name) ? methods[name] : undefined
+    const operation = this.#operations.get(name ?? '')
     try {
       if (name === 'poll') return respond(200, this.#poll(await readJson(request), token))
       if (name === 'inspect')
@@ -114,11 +127,10 @@ export class AdminApi {
           200,
           await Promise.all([...this.#hosts.values()].map(async (host) => host.inspect())),
         )
-      if (method === undefined)
+      if (operation === undefined)
         return failure(404, 'No such method. Use the same version of holdfast and holdfast-dev.')
-      if (method.isChange && !token.canWrite) return failure(403, 'The admin token is read-only.')
-      const parameters = new Parameters(await readJson(request), method.parameters)
-      return await this.#run(method, parameters, token)
+      if (!isPermitted(operation, token)) return failure(403, 'The admin token is read-only.')
+      return await this.#run(operation, await readJson(request), token)
     } catch (error) {
       return this.#toFailure(error)
     }
@@ -153,11 +165,11 @@ export class AdminApi {
   }
 
   async #run(
-    method: Method<unknown>,
-    parameters: Parameters,
+    operation: RegisteredOperation,
+    json: unknown,
     token: AdminToken,
   ): Promise<WireResponse> {
-    const service = parameters.text('service')
+    const service = new Parameters(json, operation.parameters).text('service')
     const host = this.#hosts.get(service)
     if (host === undefined) return failure(503, 'The service is not running on this instance.')
     const countCall = (change: number): number => {
@@ -165,16 +177,14 @@ export class AdminApi {
       this.#callsByService.set(service, calls)
       return calls
     }
-    const claimed = parameters.optionalText('actor')?.slice(0, 100).toWellFormed() ?? 'unknown'
-    const actor = `${escapeText(claimed)} (token ${token.name})`
-    const operator = { actor, reason: parameters.optionalText('reason') }
     try {
       if (countCall(1) > DATABASE_CALLS_MAX)
         return failure(503, 'Too many admin requests are in progress. Try again.')
-      const context = serviceContextOf(host)
-      const canReadPayloads = token.canWrite
-      const call = { context, parameters, operator, canReadPayloads, databases: databasesOf(host) }
-      return respond(200, await method.run(call))
+      const running = databasesOf(host)
+      const databases = running.all.map(({ context }) => context.database)
+      const { system, service: declared, world, database } = running.first.context
+      const target = { system, service: declared, world, database, databases, running }
+      return respond(200, await runOperation(operation, target, json, token))
     } finally {
       countCall(-1)
     }

@@ -1,9 +1,8 @@
 /**
- * The admin API: what a running process offers to `holdfast console` and `holdfast incident`.
+ * The registry of operator actions, and the admin API, through which a running process offers them
+ * and its telemetry to the console and the command line.
  */
 export { AdminApi, type InstanceIdentity, type PollResult } from './admin-api.ts'
-export { AUDIT_ENTRIES_MAX, type AuditEntry, readAudit, RECONCILIATION_PREFIX } from './audit.ts'
-export { Parameters } from './parameters.ts'
 export type { Batches, CountSlice, Cursors, TimedEvent } from './recorder.ts'
 export { DURATION_BUCKET_RATIO, eventSeries, type Tally } from './tally.ts'
-export { change, type Method, type MethodCall, read } from './operation.ts'
+export { type CoreResults, registerOperations, runOperation } from './registry.ts'

@@ -1,6 +1,11 @@
 /**
  * Projections: their checkpoints, inline and background application, and the operator's actions.
  */
+export {
+  assertUndeclared,
+  PROJECTION_OPERATIONS,
+  type ProjectionResults,
+} from './admin-operations.ts'
 export { combineProjectionStatuses } from './combine-statuses.ts'
 export { onAppended, projectAppended } from './inline.ts'
 export { forgetProjection, rebuildProjection, retryProjection } from './operations.ts'

@@ -1,7 +1,13 @@
 /**
  * The operator's actions on one version of a projection: retry, rebuild and forget.
  */
-import type { Database, Transaction } from '../../../db/index.ts'
+import {
+  auditStatement,
+  type Database,
+  type Operator,
+  type Statement,
+  type Transaction,
+} from '../../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
 import { assertNotMoving } from './buckets.ts'
@@ -12,16 +18,22 @@ import { quoteTable } from './registration.ts'
 const STOP_TIMEOUTS = { timeoutMs: 30_000, lockTimeoutMs: 15_000 }
 const CLEAR_TIMEOUTS = { timeoutMs: 3_600_000, lockTimeoutMs: 60_000 }
 
+const UNKNOWN: Operator = { actor: 'unknown' }
+
 /** Ends the backoff of a failing version. Returns false if it is not failing. */
 export async function retryProjection(
   database: Database,
-  { name, version }: ProjectionId,
+  id: ProjectionId,
+  operator: Operator = UNKNOWN,
 ): Promise<boolean> {
-  const { rowCount } = await database.query(
-    'update hf.projection set retry_at = null where name = $1 and version = $2 and attempts > 0',
-    [name, version],
-  )
-  return rowCount > 0
+  return database.transaction({ timeoutMs: 5_000 }, async (tx) => {
+    const { rowCount } = await tx.query(
+      'update hf.projection set retry_at = null where name = $1 and version = $2 and attempts > 0',
+      [id.name, id.version],
+    )
+    if (rowCount > 0) tx.beforeCommit(audit(operator, id, 'retry'))
+    return rowCount > 0
+  })
 }
 
 /**
@@ -31,14 +43,28 @@ export async function retryProjection(
  * @throws HF_USAGE if the version has no checkpoint, the role cannot delete its rows, or the shard
  *   takes part in a move; HF_DB_*
  */
-export async function rebuildProjection(database: Database, id: ProjectionId): Promise<void> {
-  await clear(database, id, RESET)
+export async function rebuildProjection(
+  database: Database,
+  id: ProjectionId,
+  operator: Operator = UNKNOWN,
+): Promise<void> {
+  await clear(database, id, RESET, audit(operator, id, 'rebuild'))
 }
 
 /** Deletes the rows and the checkpoint of a version. @throws like `rebuildProjection` */
-export async function forgetProjection(database: Database, id: ProjectionId): Promise<void> {
-  await clear(database, id, 'delete from hf.projection where name = $1 and version = $2')
+export async function forgetProjection(
+  database: Database,
+  id: ProjectionId,
+  operator: Operator = UNKNOWN,
+): Promise<void> {
+  await clear(database, id, FORGET, audit(operator, id, 'forget'))
 }
+
+function audit(operator: Operator, id: ProjectionId, action: string): Statement {
+  return auditStatement(operator, { kind: 'projection', name: projectionLabel(id), action })
+}
+
+const FORGET = 'delete from hf.projection where name = $1 and version = $2'
 
 const RESET = `
   update hf.projection set state = 'building', applied_epoch = default, applied_snapshot = default,
@@ -46,7 +72,12 @@ const RESET = `
   where name = $1 and version = $2`
 
 /** The first transaction stops all writers, so that appends need not wait for the deletion. */
-async function clear(database: Database, id: ProjectionId, finish: string): Promise<void> {
+async function clear(
+  database: Database,
+  id: ProjectionId,
+  finish: string,
+  entry: Statement,
+): Promise<void> {
   const params = [id.name, id.version]
   await database.transaction(STOP_TIMEOUTS, async (tx) => {
     await assertNotMoving(tx, id)
@@ -55,6 +86,7 @@ async function clear(database: Database, id: ProjectionId, finish: string): Prom
     // Waiting for a batch comes first, because appends queue behind the advisory lock.
     await tx.query(`${SELECT_ROW} for no key update`, params)
     await tx.queryAll([lockForClearing(id), { text: STOP, params }])
+    tx.beforeCommit(entry)
   })
   await database.transaction(CLEAR_TIMEOUTS, async (tx) => {
     const locked = await tx.query(`${SELECT_ROW} and state = 'clearing' for no key update`, params)

@@ -1,8 +1,8 @@
 /**
- * The methods of the admin API that read streams. A read-only token receives no payloads or states,
+ * The operator actions that read streams. A read-only token receives no payloads or states,
  * and cannot list streams, because an ID can be an email address.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import {
   listStreams,
   showEvents,
@@ -13,43 +13,55 @@ import {
   type StreamSummary,
 } from './operations.ts'
 import type { ServiceContext } from '../../../execution/context/index.ts'
-import type { Parameters } from '../../../host/admin/index.ts'
+import {
+  type AdminOperations,
+  list,
+  type OperationCall,
+  type Parameters,
+  read,
+} from '../../../host/index.ts'
 
-interface Call {
-  readonly context: ServiceContext
-  readonly parameters: Parameters
-  readonly canReadPayloads: boolean
+/** The result of each operation. */
+export interface StreamResults {
+  'streams.list': readonly StreamSummary[]
+  'streams.events': StreamEvents
+  'streams.state': StreamStateView
 }
 
-/** Implements `streams.list`. */
-export async function handleListStreams(call: Call): Promise<readonly StreamSummary[]> {
-  const { context, parameters, canReadPayloads } = call
-  if (!canReadPayloads) {
-    const detail = 'listing streams needs an admin token that may write'
-    throw new HoldfastError('HF_USAGE', { detail })
-  }
-  const after = {
-    stream: parameters.text('stream'),
-    tenant: parameters.optionalText('afterTenant') ?? '',
-    id: parameters.optionalText('afterId') ?? '',
-  }
-  return listStreams(context, after, readLimit(parameters))
+/** The operations by name. */
+export const STREAM_OPERATIONS: AdminOperations<StreamResults> = {
+  'streams.list': list(['stream', 'afterTenant', 'afterId', 'limit'], async (call) => {
+    const { parameters, canReadPayloads } = call
+    if (!canReadPayloads) {
+      const detail = 'listing streams needs an admin token that may write'
+      throw new HoldfastError('HF_USAGE', { detail })
+    }
+    const after = {
+      stream: parameters.text('stream'),
+      tenant: parameters.optionalText('afterTenant') ?? '',
+      id: parameters.optionalText('afterId') ?? '',
+    }
+    return listStreams(contextOf(call), after, readLimit(parameters))
+  }),
+  'streams.events': read(['stream', 'tenant', 'id', 'after', 'limit'], async (call) => {
+    const { parameters, canReadPayloads } = call
+    const page = { after: readVersion(parameters, 'after') ?? 0, limit: readLimit(parameters) }
+    const result = await showEvents(contextOf(call), readAddress(parameters), page)
+    if (!canReadPayloads) for (const event of result.events) Object.assign(event, { payload: null })
+    return result
+  }),
+  'streams.state': read(['stream', 'tenant', 'id', 'version'], async (call) => {
+    const { parameters, canReadPayloads } = call
+    const version = readVersion(parameters, 'version')
+    const view = await showState(contextOf(call), readAddress(parameters), version)
+    return canReadPayloads ? view : { ...view, state: '[redacted]' }
+  }),
 }
 
-/** Implements `streams.events`. */
-export async function handleStreamEvents(call: Call): Promise<StreamEvents> {
-  const { context, parameters, canReadPayloads } = call
-  const page = { after: readVersion(parameters, 'after') ?? 0, limit: readLimit(parameters) }
-  const result = await showEvents(context, readAddress(parameters), page)
-  if (!canReadPayloads) for (const event of result.events) Object.assign(event, { payload: null })
-  return result
-}
-
-/** Implements `streams.state`. */
-export async function handleStreamState(call: Call): Promise<StreamStateView> {
-  const { context, parameters, canReadPayloads } = call
-  const view = await showState(context, readAddress(parameters), readVersion(parameters, 'version'))
-  return canReadPayloads ? view : { ...view, state: '[redacted]' }
+/** Finding the shard of a stream needs the router of a running service. */
+function contextOf({ running }: OperationCall): ServiceContext {
+  assert(running !== undefined, 'no command reads streams')
+  return running.first.context
 }
 
 function readAddress(parameters: Parameters): StreamAddress {

@@ -16,5 +16,5 @@ export {
 export { parsePosition } from './position.ts'
 export { placeStream } from './placement.ts'
 export { reportSavepoints } from './savepoints.ts'
-export { handleListStreams, handleStreamEvents, handleStreamState } from './admin-operations.ts'
+export { STREAM_OPERATIONS, type StreamResults } from './admin-operations.ts'
 export { STREAM_MIGRATIONS } from './tables.ts'

@@ -35,6 +35,8 @@ export interface MoveRequest {
   readonly actor?: string | undefined
   /** @defaultValue '' */
   readonly reason?: string | undefined
+  /** See `Operator.entryId`. */
+  readonly entryId?: string | undefined
 }
 
 /** What a move would do, and what prevents it. */
@@ -145,7 +147,7 @@ export interface Mover {
    *
    * @throws HF_MOVE_UNKNOWN, HF_MOVE_REFUSED
    */
-  revert(id: string, by?: Pick<MoveRequest, 'actor' | 'reason'>): Promise<Move>
+  revert(id: string, by?: Pick<MoveRequest, 'actor' | 'reason' | 'entryId'>): Promise<Move>
   /** @throws HF_MOVE_UNKNOWN */
   get(id: string): Promise<Move>
   /** Returns up to 100 moves: the unfinished ones first, and then the most recent. */

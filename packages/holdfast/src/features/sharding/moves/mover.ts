@@ -1,7 +1,7 @@
 /**
  * Creates the mover, through which operators start, resume and revert moves.
  */
-import { SERVICE_BUCKET } from '../../../db/index.ts'
+import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/index.ts'
 import { cancelSaga, startSaga } from '../../sagas/index.ts'
 import { randomHex } from '../../../base/world/index.ts'
 import { assertSameBuckets } from './declaration-check.ts'
@@ -14,6 +14,8 @@ import { Participant } from './participant.ts'
 import { copiedTablesOf } from './pending-events.ts'
 import { checkMove, type Deployment, findShard } from './preflight.ts'
 import { SHORT } from './statement-options.ts'
+
+type Author = Pick<MoveRequest, 'actor' | 'reason' | 'entryId'>
 
 /** It is below the default deadline of a request, so that waiting requests do not fail. */
 const MAX_PAUSE_MS_DEFAULT = 4_000
@@ -46,6 +48,11 @@ class ShardMover implements Mover {
   }
 
   async start(request: MoveRequest): Promise<Move> {
+    return this.#start(request, '')
+  }
+
+  /** `purpose` is appended to the action of the audit entry. */
+  async #start(request: MoveRequest, purpose: string): Promise<Move> {
     const { problems, buckets, from, to, method } = await this.check(request)
     if (problems.length > 0) throw refusal(problems.join('; '))
     const { maxPauseMs = MAX_PAUSE_MS_DEFAULT, maxCatchUpMs = MAX_CATCH_UP_MS_DEFAULT } = request
@@ -57,6 +64,7 @@ class ShardMover implements Mover {
       if (conflicts.length > 0) throw refusal(conflicts.join('; '))
       await tx.query(`select set_config('holdfast.bucket', '${SERVICE_BUCKET}', true)`)
       await startSaga(tx, moveSaga(), { id })
+      tx.beforeCommit(audit(request, to, `move ${id} from ${from}${purpose}`))
       return getMove(tx, id)
     })
   }
@@ -86,7 +94,7 @@ class ShardMover implements Mover {
     return this.get(id)
   }
 
-  async revert(id: string, by: Pick<MoveRequest, 'actor' | 'reason'> = {}): Promise<Move> {
+  async revert(id: string, by: Author = {}): Promise<Move> {
     const { directory } = this.#deployment
     const { buckets, from, to, maxPauseMs, maxCatchUpMs, ...found } = await getMove(directory, id)
     const reason = `Reverted by ${by.actor || 'an operator'}${by.reason ? `: ${by.reason}` : ''}`
@@ -94,8 +102,10 @@ class ShardMover implements Mover {
       found.finishedAt === undefined &&
       (await directory.transaction(SHORT, async (tx) => {
         const result = await cancelSaga(tx, { name: moveSaga().name, id }, reason)
-        if (result === 'canceled') await markReverting(tx, id, reason)
-        return result === 'canceled'
+        if (result !== 'canceled') return false
+        await markReverting(tx, id, reason)
+        tx.beforeCommit(audit(by, to, `revert move ${id}`))
+        return true
       }))
     // A cut-over that has begun decides the direction, so it has to end first.
     const move = await (isInTime ? this.get(id) : this.run(id))
@@ -109,7 +119,8 @@ class ShardMover implements Mover {
     if (owner === from)
       throw refusal(`move ${id} is already reverted: its buckets are on '${from}'`)
     if (owner !== to) throw refusal(`the buckets of move ${id} have since moved to '${owner}'`)
-    return this.start({ ...request, actor: by.actor, reason: by.reason ?? `Reverts move ${id}` })
+    const author = { ...by, reason: by.reason ?? `Reverts move ${id}` }
+    return this.#start({ ...request, ...author }, ` to revert move ${id}`)
   }
 
   async get(id: string): Promise<Move> {
@@ -119,4 +130,8 @@ class ShardMover implements Mover {
   async list(): Promise<readonly Move[]> {
     return listMoves(this.#deployment.directory)
   }
+}
+
+function audit({ actor = '', reason, entryId }: Author, shard: string, action: string): Statement {
+  return auditStatement({ actor, reason, entryId }, { kind: 'shard', name: shard, action })
 }

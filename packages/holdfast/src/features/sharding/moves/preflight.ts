@@ -23,7 +23,16 @@ import {
 /** From this number on, undelivered events lengthen the pause noticeably. */
 const EVENTS_WARNING = 1_000
 
-const OPTIONS = ['buckets', 'to', 'method', 'maxPauseMs', 'maxCatchUpMs', 'actor', 'reason']
+const OPTIONS = [
+  'buckets',
+  'to',
+  'method',
+  'maxPauseMs',
+  'maxCatchUpMs',
+  'actor',
+  'reason',
+  'entryId',
+]
 
 /** The shards of a service. */
 export interface Deployment {

@@ -7,9 +7,9 @@
  *   A2. Without logical replication a move pauses its buckets for the whole copy. Such moves start
  *       with one bucket, and take more only while the pauses stay short.
  */
+import type { Operator } from '../../../db/index.ts'
 import type { Move } from '../moves/index.ts'
 import { formatBuckets } from './bucket-ranges.ts'
-import type { Author } from './isolation.ts'
 import type { CheckedPlan, MoveOptions, ShardOperations } from './operations.ts'
 import { isUnfinished } from './operator.ts'
 
@@ -31,7 +31,7 @@ const SHORT_PAUSE_MS = 250
 export async function applyPlan(
   operations: ShardOperations,
   plan: CheckedPlan,
-  request: MoveOptions & Author,
+  request: MoveOptions & Operator,
   { batchSize, onProgress, signal }: ApplyOptions = {},
 ): Promise<{ readonly isComplete: boolean; readonly moves: readonly Move[] }> {
   const moves: Move[] = []

@@ -4,7 +4,6 @@
 export { applyPlan, followMove } from './apply-plan.ts'
 export { formatBuckets } from './bucket-ranges.ts'
 export type { Finding } from './findings.ts'
-export type { Author } from './isolation.ts'
 export type {
   CheckedPlan,
   LoadQuery,

@@ -2,13 +2,7 @@
  * Stores which buckets operators have isolated. Without this record, a rebalance at a quiet time
  * would fill the shard of an isolated bucket again.
  */
-import type { Database } from '../../../db/index.ts'
-
-/** Who makes a change, and why. */
-export interface Author {
-  readonly actor: string
-  readonly reason?: string | undefined
-}
+import { auditStatement, type Database, type Operator } from '../../../db/index.ts'
 
 const SELECT = `
   select distinct on (bucket) bucket, shard from hf.shard_isolation order by bucket, at desc`
@@ -31,7 +25,11 @@ export async function writeIsolation(
   database: Database,
   bucket: number,
   shard: string | null,
-  { actor, reason = '' }: Author,
+  operator: Operator,
 ): Promise<void> {
-  await database.query(INSERT, [bucket, shard, actor, reason])
+  const action = shard === null ? 'release' : `isolate on ${shard}`
+  await database.transaction({ timeoutMs: 5_000 }, async (tx) => {
+    await tx.query(INSERT, [bucket, shard, operator.actor, operator.reason ?? ''])
+    tx.beforeCommit(auditStatement(operator, { kind: 'bucket', name: String(bucket), action }))
+  })
 }

@@ -2,8 +2,8 @@
  * What operators can do with the shards of a service. All arguments and results are JSON, so the
  * command line uses the same interface for the databases and for the admin API of an instance.
  */
+import type { Operator } from '../../../db/index.ts'
 import type { Move, MoveCheck, MoveRequest } from '../moves/index.ts'
-import type { Author } from './isolation.ts'
 import type { Plan, PlannedMove } from './plan.ts'
 import type { Measure, ShardStatus } from './status.ts'
 
@@ -46,16 +46,16 @@ export interface ShardOperations {
   plan(request: PlanRequest & LoadQuery & MoveOptions): Promise<CheckedPlan>
   /** Reserves a shard for a key's bucket. Without `shard`, it ends the reservation. */
   reserve(
-    request: { readonly key: string; readonly shard?: string | undefined } & Author,
+    request: { readonly key: string; readonly shard?: string | undefined } & Operator,
   ): Promise<{ readonly bucket: number }>
   /** @throws HF_MOVE_REFUSED */
   start(
-    request: { readonly buckets: string; readonly to: string } & MoveOptions & Author,
+    request: { readonly buckets: string; readonly to: string } & MoveOptions & Operator,
   ): Promise<Move>
   /** @throws HF_MOVE_UNKNOWN */
-  resume(request: { readonly id: string }): Promise<Move>
+  resume(request: { readonly id: string } & Operator): Promise<Move>
   /** Returns the move that undoes it. @throws HF_MOVE_UNKNOWN, HF_MOVE_REFUSED */
-  revert(request: { readonly id: string } & Author): Promise<Move>
+  revert(request: { readonly id: string } & Operator): Promise<Move>
   /** Returns a move's state after half a second, or as soon as a move that runs here ends. */
   watch(request: { readonly id: string }): Promise<Move>
 }

@@ -2,7 +2,7 @@
  * Implements the operations on shards with the service's databases, in the process of the command
  * line or of the service.
  */
-import type { Database } from '../../../db/index.ts'
+import { auditStatement, type Database } from '../../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { Sharding } from '../../../model/index.ts'
 import { readLoad } from '../load/index.ts'
@@ -98,8 +98,15 @@ export class ShardOperator implements ShardOperations {
     return this.#run(await this.#mover.start({ ...request, buckets: parsed }))
   }
 
-  async resume({ id }: Argument<'resume'>): Promise<Move> {
-    return this.#run(await this.#mover.get(id))
+  async resume({ id, ...operator }: Argument<'resume'>): Promise<Move> {
+    const move = await this.#mover.get(id)
+    if (isUnfinished(move) && !this.#runs.has(id)) {
+      // The mover makes its changes in the background, so the entry has to precede them.
+      const change = { kind: 'shard', name: move.to, action: `resume move ${id}` }
+      const { text, params } = auditStatement(operator, change)
+      await this.#directory.query(text, params)
+    }
+    return this.#run(move)
   }
 
   async revert({ id, ...author }: Argument<'revert'>): Promise<Move> {

@@ -27,7 +27,7 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'outbox',
   'cancelable_event',
   'saga',
-  'saga_audit',
+  'audit',
   ...STREAM_BUCKET_TABLES,
 ]
 

@@ -238,7 +238,8 @@ async function readIdentity(executor: Executor): Promise<Identity | undefined> {
 
 /** Uses the sizes of the tables, because row-level security can hide their rows. */
 async function hasNoRows(database: Database, sharding: Sharding): Promise<boolean> {
-  const tables = bucketTablesOf(sharding)
+  // `migrate --baseline` and `restored` write an audit entry on a shard that has no data yet.
+  const tables = bucketTablesOf(sharding).filter(({ name }) => name !== 'hf.audit')
   const own = tables.filter((each) => each.isFramework).map(({ name }) => `'${name}'::regclass`)
   const { rows } = await database.query(
     `select from unnest(array[${own.join(', ')}]

@@ -75,8 +75,8 @@ const SELECT_SAGAS = `
 // The new token ends a run that has no fence. The saga continues from its last checkpoint.
 const ASSIGN_SAGAS = `
   with given as (select * from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)),
-  entries as (update hf.saga_audit as entry set bucket = given.bucket from given
-    where entry.name = given.name and entry.id = given.id)
+  entries as (update hf.audit as entry set bucket = given.bucket from given
+    where entry.kind = 'saga' and entry.name = given.name and entry.item = given.id)
   update hf.saga set bucket = given.bucket, owner = null, is_ready = is_ready or owner is not null,
     token = token + (owner is not null)::int
   from given where saga.name = given.name and saga.id = given.id and saga.${IS_UNASSIGNED}`

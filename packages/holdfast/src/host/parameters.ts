@@ -1,7 +1,7 @@
 /**
  * Validates the JSON parameters of an admin request.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
 
 const TEXT_CHARS_MAX = 4_096
 
@@ -23,6 +23,11 @@ export class Parameters {
     return this.#values.get(name)
   }
 
+  /** Returns all values, to forward them to an operation that validates them. */
+  all(): Record<string, unknown> {
+    return Object.fromEntries(this.#values)
+  }
+
   text(name: string): string {
     const value = this.optionalText(name)
     if (value === undefined) throw invalid(`the parameter '${name}' is missing`)
@@ -35,6 +40,12 @@ export class Parameters {
     const isText = typeof value === 'string' && value.isWellFormed() && !value.includes('\0')
     if (isText && value.length <= TEXT_CHARS_MAX) return value
     throw invalid(`the parameter '${name}' must be text of at most ${TEXT_CHARS_MAX} characters`)
+  }
+
+  flag(name: string): boolean | undefined {
+    const value = this.raw(name)
+    if (value === undefined || typeof value === 'boolean') return value
+    throw invalid(`the parameter '${name}' must be true or false`)
   }
 
   oneOf<const Choice extends string>(name: string, choices: readonly Choice[]): Choice | undefined {
