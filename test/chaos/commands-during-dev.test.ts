@@ -1,0 +1,38 @@
+/**
+ * The commands for operators while `holdfast dev` has the embedded databases open.
+ */
+import { mkdtempDisposable } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { assertAuditedOnce, byCommand, CHANGES } from '../core/operations/changes.ts'
+import { folderOf, Office, TOKENS } from '../core/operations/rig.ts'
+import { freePorts } from '../support/free-ports.ts'
+import { startCommand } from './console-process.ts'
+
+test('each group of commands makes its changes through holdfast dev', async (t) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'holdfast-commands-'))
+  const environment = { HOLDFAST_DIR: directory.path }
+  const adminPort = await freePorts(1)
+  await using dev = await startCommand(
+    new URL('../../', import.meta.url),
+    ['dev', folderOf(true)],
+    {
+      ...environment,
+      ...TOKENS,
+      PORT: '0',
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+      HOLDFAST_ADMIN_PORT: String(adminPort),
+    },
+  )
+  const origin = (await dev.call('GET /api/status')).publicOrigin ?? ''
+  const adminOrigin = `http://127.0.0.1:${adminPort}`
+  const office = new Office({ isSharded: true, origin, adminOrigin, environment })
+
+  // No other process can arrange anything in these databases.
+  for (const change of CHANGES.filter(({ arrange }) => arrange === undefined)) {
+    await t.test(change.operation, async () =>
+      assertAuditedOnce(office, change, { actor: 'ann (token dev)', apply: byCommand(office) }),
+    )
+  }
+})

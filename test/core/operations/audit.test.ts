@@ -1,0 +1,127 @@
+/**
+ * Every operator action that changes something writes exactly one audit entry, by every route.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
+import { registerOperations } from '../../../packages/holdfast/src/host/admin/index.ts'
+import { assertAuditedOnce, byCommand, CHANGES, type Request } from './changes.ts'
+import { startOffice, TOKENS } from './rig.ts'
+
+const OPERATIONS = [...registerOperations(FEATURES)]
+const CHANGING = OPERATIONS.flatMap(([name, { isChange }]) => (isChange ? name : []))
+
+test('every changing operation has a case', () => {
+  assert.deepEqual(new Set(CHANGES.map(({ operation }) => operation)), new Set(CHANGING))
+})
+
+for (const isSharded of [false, true]) {
+  for (const route of ['command line', 'admin API']) {
+    test(`the ${route} audits each change once, ${isSharded ? 'with' : 'without'} shards`, async (t) => {
+      await using started = await startOffice(isSharded)
+      const { office, databases } = started
+
+      for (const change of CHANGES) {
+        if (!isSharded && change.operation.startsWith('shards.')) continue
+        const byApi = ({ parameters }: Request, reason: string) =>
+          office.admin(change.operation, { ...parameters, actor: 'ann', reason })
+        await t.test(change.operation, async () => {
+          await change.arrange?.(databases)
+          await assertAuditedOnce(
+            office,
+            change,
+            route === 'admin API'
+              ? { actor: 'ann (token ops)', apply: byApi }
+              : { actor: 'ann', apply: byCommand(office) },
+          )
+        })
+      }
+
+      // With shards, the saga's bucket has moved.
+      const { audit } = await office.admin('sagas.show', { name: 'file', id: 'first' })
+      assert.deepEqual(
+        audit.map(({ action }) => action),
+        ['retry', 'pause', 'resume', 'cancel', 'pause', 'resume'],
+      )
+    })
+  }
+}
+
+test('the registry', async (t) => {
+  await using started = await startOffice(false)
+  const { office, databases } = started
+
+  await t.test('lets a read-only token change nothing and read no keys or payloads', async () => {
+    const token = TOKENS.HOLDFAST_ADMIN_READ_TOKEN
+    for (const name of CHANGING) assert.equal((await office.send(name, {}, token)).status, 403)
+    await office.open('secret', 'secret')
+    await databases.onEachShard(`update hf.outbox set due_at = 'infinity', last_error = 'x'`)
+    const { id } = (await office.admin('deadLetters.list')).dead[0] ?? assert.fail()
+    for (const [name, parameters] of [
+      ['deadLetters.list', {}],
+      ['deadLetters.show', { id }],
+    ] as const) {
+      assert.match(JSON.stringify(await office.admin(name, parameters)), /secret/)
+      assert.doesNotMatch(await (await office.send(name, parameters, token)).text(), /secret/)
+    }
+    const saga = { name: 'file', id: 'secret', withInputs: true }
+    assert.doesNotMatch(
+      await (await office.send('sagas.show', saga, token)).text(),
+      /"key":"secret/,
+    )
+  })
+
+  await t.test('audits no dry run, failure or action without effect', async () => {
+    assert.equal((await office.cli('dead-letters', 'redrive')).code, 0)
+    assert.equal((await office.cli('projections', 'rebuild', 'totals')).code, 0)
+    assert.equal((await office.send('sagas.cancel', { name: 'file', id: 'missing' })).status, 400)
+    assert.equal((await office.send('deadLetters.redrive', {})).status, 400)
+    assert.deepEqual(await office.admin('deadLetters.skip', { id: 'missing', reason: 'x' }), [0])
+    assert.equal(await office.admin('projections.retry', { name: 'totals', version: 1 }), false)
+    assert.deepEqual(await office.admin('audit.list'), [])
+  })
+
+  await t.test('commits no change whose entry cannot be written', async () => {
+    await databases.onEachShard(`alter table hf.audit add check (reason <> 'refused')`)
+    const saga = { name: 'file', id: 'secret' }
+    assert.equal((await office.send('sagas.pause', { ...saga, reason: 'refused' })).status, 500)
+    assert.equal((await office.admin('sagas.show', saga)).isPaused, false)
+  })
+
+  await t.test('deletes entries after 90 days, except those that a feature keeps', async () => {
+    await office.admin('sagas.pause', { name: 'file', all: true })
+    await office.admin('reconciliations.compare', { name: 'sales', reason: 'old' })
+    await databases.onEachShard(`update hf.audit set at = at - interval '91 days'`)
+    await office.admin('reconciliations.compare', { name: 'sales', reason: 'new' })
+    assert.deepEqual(
+      (await office.admin('audit.list')).map(({ kind, reason }) => `${kind} ${reason}`),
+      ['reconciliation new', 'saga '],
+    )
+  })
+
+  await t.test("returns nothing or a usage error if a feature's tables are absent", async () => {
+    for (const [name, { feature, withoutTables }] of OPERATIONS) {
+      if (feature === undefined) continue
+      const response = await office.send(name, { service: 'books' })
+      if (withoutTables === undefined) assert.match(await response.text(), /has never run with/)
+      else assert.deepEqual(await response.json(), withoutTables)
+    }
+    assert.deepEqual(await office.admin('audit.list', { service: 'books' }), [])
+    for (const command of ['sagas list', 'schedules list', 'projections status', 'reconcile list'])
+      assert.equal((await office.cli(...command.split(' '))).errors, '')
+  })
+})
+
+test('a repair after a restore and a baseline are audited once, with shards', async () => {
+  await using started = await startOffice(true)
+  const { office, databases } = started
+  await databases.onEachShard(`delete from hf.migration where scope = 'service'`)
+
+  await office.cli('migrate', '--service=desk', '--baseline=0001_total.sql')
+  await office.cli('restored', '--service=desk', '--yes')
+
+  assert.deepEqual(
+    (await office.admin('audit.list')).map(({ action }) => action),
+    ['repair', 'baseline at 0001_total.sql'],
+  )
+})

@@ -1,0 +1,1 @@
+create table total (id text primary key);

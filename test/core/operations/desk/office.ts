@@ -1,0 +1,95 @@
+/**
+ * `desk` has every feature that an operator can change, and its saga and its event always fail.
+ * `books` has none of them.
+ */
+import {
+  command,
+  contract,
+  edge,
+  event,
+  HoldfastError,
+  projection,
+  reconcile,
+  recordsQuery,
+  saga,
+  schedule,
+  selectRecords,
+  service,
+  sharded,
+  sql,
+  stream,
+  subscribe,
+  type System,
+  system,
+} from 'holdfast'
+import { z } from 'zod'
+
+const Item = z.object({ id: z.string(), key: z.string() })
+const desk = contract('desk', {
+  open: command({ input: Item, idempotencyKey: ({ id }) => id, http: { route: 'POST /open' } }),
+  opened: event({ payload: Item, orderingKey: ({ id }) => id }),
+  counted: event({ payload: Item, orderingKey: ({ id }) => id }),
+})
+const books = contract('books', { expected: recordsQuery(), actual: recordsQuery() })
+const toBooks = edge(books, { preset: 'background', only: 'all' })
+const records = () => selectRecords('select id as key, cents as value from sale')
+
+const booksService = service(books, sql({ migrations: new URL('./books/', import.meta.url) }), {
+  handlers: { expected: records(), actual: records() },
+  subscriptions: [
+    subscribe(desk.opened, () => {
+      // Only this code makes a dead letter at once.
+      throw new HoldfastError('HF_EVENT_EXPIRED', { detail: 'too late' })
+    }),
+  ],
+})
+
+/** If it is sharded, each of the shards `a` and `b` has one bucket. */
+export function declareOffice({ isSharded }: { readonly isSharded: boolean }): System {
+  const plain = sql({ migrations: new URL('./migrations/', import.meta.url) })
+  const database = isSharded
+    ? sharded(plain, { tables: { total: 'id' }, buckets: 2, shards: ['a', 'b'] })
+    : plain
+  const ifSharded = <T>(shardBy: T) => (isSharded ? { shardBy } : {})
+  const file = saga(desk, database, {
+    name: 'file',
+    state: Item,
+    id: ({ id }) => id,
+    timeout: '7d',
+    ...ifSharded(({ state }: { state: { key: string } }) => state.key),
+    steps: (steps) =>
+      steps.local('stamp', () => {
+        throw new Error('out of ink')
+      }),
+  })
+  const counter = stream('counter', {
+    events: [desk.counted],
+    initial: () => 0,
+    evolve: (count) => count + 1,
+    ...ifSharded(({ id }: { id: string }) => id),
+  })
+  const deskService = service(desk, database, {
+    uses: [toBooks],
+    authorize: { open: 'anyone' },
+    ...ifSharded({ open: ({ input }: { input: { key: string } }) => input.key }),
+    sagas: [file],
+    streams: [counter],
+    projections: [projection('totals', { streams: [counter], tables: ['total'], apply() {} })],
+    schedules: [schedule('yearly', { cron: '0 3 1 1 *' }, () => {})],
+    reconciliations: [
+      reconcile('sales', {
+        expected: toBooks.expected,
+        actual: toBooks.actual,
+        every: '1h',
+        grace: '10m',
+      }),
+    ],
+    handlers: {
+      async open({ input, emit, sagas }) {
+        emit.opened(input)
+        await sagas.start(file, input)
+      },
+    },
+  })
+  return system('office', { services: [deskService, booksService] })
+}
