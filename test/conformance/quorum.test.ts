@@ -21,6 +21,7 @@ import { waitFor } from '../support/leaders/wait-for.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 import { countWaiting, setStandbyNames, untilReplicating, WAITING } from '../support/replication.ts'
+import { ALL_FEATURES } from '../support/all-features.ts'
 
 const POOL_SIZE = 5
 const LONG = { timeoutMs: 60_000 }
@@ -47,7 +48,11 @@ function open(
 
 {
   await using database = open(appUrl, 'server')
-  await migrate(database, [{ number: 1, name: 'item', sql: 'create table item (id text unique)' }])
+  await migrate(
+    database,
+    [{ number: 1, name: 'item', sql: 'create table item (id text unique)' }],
+    ALL_FEATURES,
+  )
 }
 
 /** Returns 'acknowledged', or the code and effect of the error. */

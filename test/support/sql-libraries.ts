@@ -14,7 +14,8 @@ import { fromDrizzle } from '../../packages/holdfast/src/adapters/sql-clients/dr
 import { fromPg, fromPglite } from '../../packages/holdfast/src/adapters/sql-clients/from-client.ts'
 import { fromKysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
 import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
-import { CORE_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
+import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../packages/holdfast/src/db/schema.ts'
+import { SAGA_MIGRATIONS } from '../../packages/holdfast/src/features/sagas/tables.ts'
 
 /** A client library and its transaction API. */
 export interface SqlLibrary {
@@ -144,6 +145,8 @@ async function openDrizzlePglite(): Promise<SqlLibrary> {
 
 async function createMigratedPglite(): Promise<PGlite> {
   const pglite = await PGlite.create()
-  await pglite.exec(`create schema hf; ${CORE_MIGRATIONS.map(({ sql }) => sql).join(';')}`)
+  await pglite.exec(
+    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...SAGA_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
+  )
   return pglite
 }

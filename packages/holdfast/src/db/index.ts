@@ -54,6 +54,7 @@ export {
 export {
   featureScope,
   type FeatureTables,
+  IS_ADDED_LATER_SQL,
   listInstalledFeatures,
 } from './migrations/framework-migrations.ts'
 export { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from './statement-tags.ts'

@@ -41,6 +41,7 @@ import {
   startShop,
   waitForOrder,
 } from '../../../support/shop/shop.ts'
+import { ALL_FEATURES } from '../../../support/all-features.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
@@ -165,7 +166,7 @@ test('a service runs with a role that cannot migrate, and missing grants are lis
   const restricted = openDatabase(connectPostgres({ url: roles.service }), world)
   t.after(() => Promise.all([migrator.close(), restricted.close()]))
   await claimSchema(migrator, 'orders')
-  await migrate(migrator, await readMigrations(ordersService))
+  await migrate(migrator, await readMigrations(ordersService), ALL_FEATURES)
   const role = new URL(roles.service).username
 
   {

@@ -23,6 +23,7 @@ import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { startPostgres } from '../../../support/postgres-server.ts'
 import { setStandbyNames } from '../../../support/replication.ts'
 import { ordersService, place, shop, startShop, waitForOrder } from '../../../support/shop/shop.ts'
+import { ALL_FEATURES } from '../../../support/all-features.ts'
 
 function documented(page: string, pattern: RegExp): string {
   const text = pattern.exec(
@@ -47,7 +48,7 @@ const roleOf = (url: string): string => new URL(url).username
 async function migrateAs(url: string, service: string, files: readonly Migration[]): Promise<void> {
   await using database = open(connectPostgres({ url }))
   await claimSchema(database, service)
-  await migrate(database, files)
+  await migrate(database, files, ALL_FEATURES)
 }
 
 /** Migrates `orders`, which has a migration role, next to `ledger`. */

@@ -44,6 +44,10 @@ interface FrameworkStatus {
 const CORE_SCOPE = 'hf'
 const FEATURE_PREFIX = 'hf:'
 
+/** A SQL condition for a feature's first migration: the database was in use before it (F2). */
+export const IS_ADDED_LATER_SQL = `exists (
+  select from hf.migration where scope = 'hf' and number = 1 and applied_at < transaction_timestamp())`
+
 /** Returns the scope of a feature's rows in `hf.migration`. */
 export function featureScope({ name }: Pick<FeatureTables, 'name'>): string {
   return FEATURE_PREFIX + name

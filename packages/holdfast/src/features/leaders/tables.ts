@@ -1,7 +1,7 @@
 /**
  * The tables of leader election (ADR 0040). Leases and their fence belong to the core.
  */
-import type { Migration } from '../../db/index.ts'
+import { IS_ADDED_LATER_SQL, type Migration } from '../../db/index.ts'
 
 const INITIAL = `
 create table hf.leader (
@@ -21,7 +21,10 @@ create table hf.token_epoch (
   token_base  bigint not null,
   server_started_at timestamptz not null default pg_postmaster_start_time()
 );
-insert into hf.token_epoch (identity, token_base) values (hf.database_identity(), 0);
+-- A database that gets this table later may be a restored backup from before its leaders ran. The first
+-- election then raises the base, as it does after a restart (R3 in token-epoch.ts).
+insert into hf.token_epoch (identity, token_base, server_started_at) values (hf.database_identity(), 0,
+  case when ${IS_ADDED_LATER_SQL} then '-infinity' else pg_postmaster_start_time() end);
 comment on table  hf.token_epoch            is 'Detects a restore, after which hf.lease may hold tokens that were already superseded';
 comment on column hf.token_epoch.identity   is 'hf.database_identity() when the epoch began';
 comment on column hf.token_epoch.token_base is 'The tokens of leaders in this epoch are above this value';

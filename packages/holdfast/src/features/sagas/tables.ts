@@ -1,7 +1,7 @@
 /**
  * The tables in which sagas are stored.
  */
-import { BUCKET_COLUMN, type Migration } from '../../db/index.ts'
+import { BUCKET_COLUMN, IS_ADDED_LATER_SQL, type Migration } from '../../db/index.ts'
 import { definitionOfSet } from './releases.ts'
 
 const NO_SAGAS = definitionOfSet([])
@@ -85,11 +85,10 @@ begin
   end if;
 end $$;
 
--- If the core's tables are older than this transaction, a release without sagas has used the database.
--- It could not register itself, and must still be able to restart during this deploy (V2 in releases.ts).
-insert into hf.saga_definition (name, hash, outline, first_seen_at, last_seen_at, last_ran_at)
-select '', '${NO_SAGAS.hash}', '${JSON.stringify(NO_SAGAS.outline)}', applied_at, applied_at, applied_at
-from hf.migration where scope = 'hf' and number = 1 and applied_at < transaction_timestamp();
+-- A release without sagas could not register itself. It must still be able to restart during the
+-- deploy that adds them (V2 in releases.ts).
+insert into hf.saga_definition (name, hash, outline, last_seen_at)
+select '', '${NO_SAGAS.hash}', '${JSON.stringify(NO_SAGAS.outline)}', 'epoch' where ${IS_ADDED_LATER_SQL};
 `
 
 /** See `Feature.migrations` for the rules. */

@@ -77,7 +77,7 @@ const MOVED_SCOPES = [...MOVED_FEATURES, { name: 'sharding' }].map(
  * Changes with every migration, including each step of one that is not complete. Other features are
  * left out, because an older shard keeps the tables of one that the service has stopped using.
  */
-export const SCHEMA_VERSION_SQL = `(
+export const SCHEMA_VERSION_SQL: string = `(
   select coalesce(string_agg(entry, ',' order by entry collate "C"), '') from (
     select scope || '/' || number || '/' || left(checksum, 8) as entry from hf.migration
     where not starts_with(scope, '${featureScope({ name: '' })}') or scope in (${MOVED_SCOPES.join(', ')})
