@@ -1,8 +1,9 @@
 /**
  * Runs test files in a pool of processes.
  *
- * A process takes the next file when it has finished one. That balances the load without a table of timings, and
- * starts PGlite and PostgreSQL once per process. `node --test` offers only a process per file or one for all files.
+ * A process takes the next file when it has finished one. That balances the load, and starts PGlite and PostgreSQL
+ * once per process. `node --test` offers only a process per file or one for all files. A process that has grown too
+ * large is replaced between two files.
  */
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -24,10 +25,21 @@ export interface Result {
   readonly passed: number
   readonly failures: readonly string[]
   readonly durationMs: number
+  /** The most memory that the process has used so far, without its child processes. It is 0 if the process died. */
+  readonly peakMb: number
+}
+
+/** The bounds of a pool. */
+export interface Limits {
+  readonly concurrency: number
+  /** A process whose resident memory exceeds this after a file is replaced. */
+  readonly replaceAboveMb: number
 }
 
 /** What a process sends when it has finished a file. */
-export type FileReport = Pick<Result, 'passed' | 'failures'>
+export interface FileReport extends Pick<Result, 'passed' | 'failures' | 'peakMb'> {
+  readonly residentMb: number
+}
 
 /** Many tests start the CLI from its TypeScript sources. With a cache, that takes half the time. */
 const NODE_COMPILE_CACHE = fileURLToPath(new URL('../../node_modules/.cache/node', import.meta.url))
@@ -36,23 +48,28 @@ const FILE_TIMEOUT_MS = 20 * 60_000
 /** Covers the removal of several hundred test databases, which takes minutes on a loaded machine. */
 const EXIT_TIMEOUT_MS = 5 * 60_000
 
-/** Runs all jobs, at most `concurrency` at once, and calls `report` as each one ends. */
+/** Starts the jobs in order, at most `concurrency` at once, and calls `report` as each one ends. */
 export async function runJobs(
   jobs: readonly Job[],
-  concurrency: number,
+  { concurrency, replaceAboveMb }: Limits,
   report: (result: Result) => void,
 ): Promise<void> {
   const queue = [...jobs]
   const drain = async (): Promise<void> => {
     for (let job = queue.shift(); job !== undefined; job = queue.shift()) {
-      await runProcess(job, queue, report)
+      await runProcess(job, queue, replaceAboveMb, report)
     }
   }
   await Promise.all(Array.from({ length: concurrency }, drain))
 }
 
-/** Runs `first` in a new process, followed by every job in the queue that can share that process. */
-function runProcess(first: Job, queue: Job[], report: (result: Result) => void): Promise<void> {
+/** Runs `first` in a new process, followed by the jobs in the queue that can share it, until it is too large. */
+function runProcess(
+  first: Job,
+  queue: Job[],
+  replaceAboveMb: number,
+  report: (result: Result) => void,
+): Promise<void> {
   const reporter = new URL('./reporter.ts', import.meta.url)
   const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
     execArgv: ['--conditions=holdfast-src', `--test-reporter=${reporter.href}`],
@@ -69,7 +86,7 @@ function runProcess(first: Job, queue: Job[], report: (result: Result) => void):
       child.kill('SIGKILL')
     }, timeoutMs)
   let timer = killAfter(FILE_TIMEOUT_MS)
-  const finish = (outcome: FileReport): void => {
+  const finish = (outcome: Omit<FileReport, 'residentMb'>): void => {
     const label = current?.label ?? `the process that started with ${first.label}`
     report({ ...outcome, label, durationMs: performance.now() - startedMs })
   }
@@ -79,8 +96,9 @@ function runProcess(first: Job, queue: Job[], report: (result: Result) => void):
     if (!Array.isArray(outcome.failures)) return
     finish(outcome)
     hasFailures ||= outcome.failures.length > 0
+    const isReusable = !first.isIsolated && outcome.residentMb <= replaceAboveMb
     const index = queue.findIndex(
-      (job) => !first.isIsolated && !job.isIsolated && isDeepStrictEqual(job.env, first.env),
+      (job) => isReusable && !job.isIsolated && isDeepStrictEqual(job.env, first.env),
     )
     current = index === -1 ? undefined : queue.splice(index, 1)[0]
     startedMs = performance.now()
@@ -99,7 +117,8 @@ function runProcess(first: Job, queue: Job[], report: (result: Result) => void):
         current === undefined
           ? 'after its last file. Look for an open handle, or for an error in the output above'
           : 'before the file finished'
-      if (!isExpected) finish({ passed: 0, failures: [`The test process ${cause} ${when}.`] })
+      const failures = [`The test process ${cause} ${when}.`]
+      if (!isExpected) finish({ passed: 0, failures, peakMb: 0 })
       resolve()
     })
   })

@@ -29,7 +29,9 @@ async function* reporter(events: AsyncIterable<TestEvent>): AsyncGenerator<strin
     if (data.nesting < FILE_NESTING) yield failures.map((failure) => `${failure}\n`).join('')
     if (data.nesting !== FILE_NESTING) continue
     if (passed === 0 && failures.length === 0) failures.push('The file has no tests.')
-    process.send?.({ passed, failures } satisfies FileReport)
+    const residentMb = process.memoryUsage.rss() / 2 ** 20
+    const peakMb = process.resourceUsage().maxRSS / 2 ** 10
+    process.send?.({ passed, failures, residentMb, peakMb } satisfies FileReport)
     passed = 0
     failures = []
   }

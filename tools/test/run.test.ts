@@ -1,13 +1,15 @@
 /** Tests the runner by running it on small generated files. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { readDurations, saveDurations, sortLongestFirst } from './durations.ts'
 import { failureModeFiles, failureModes } from './failure-modes.ts'
+import { limitsFor } from './limits.ts'
 import { type Result, runJobs } from './pool.ts'
-import { allTestFiles, jobsFor } from './suites.ts'
+import { CLUSTER_TEST, FULL_ONLY, jobsFor, suiteJobs, SUITES } from './suites.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
 after(() => rmSync(directory, { recursive: true }))
@@ -19,7 +21,10 @@ function writeTestFile(name: string, source: string): string {
 }
 
 /** Runs the sources in order, in one process for as long as it lives. */
-async function run(sources: Readonly<Record<string, string>>): Promise<readonly Result[]> {
+async function run(
+  sources: Readonly<Record<string, string>>,
+  replaceAboveMb = Infinity,
+): Promise<readonly Result[]> {
   const jobs = Object.entries(sources).map(([label, source]) => ({
     label,
     file: writeTestFile(label, source),
@@ -27,7 +32,7 @@ async function run(sources: Readonly<Record<string, string>>): Promise<readonly 
     isIsolated: false,
   }))
   const results: Result[] = []
-  await runJobs(jobs, 1, (result) => results.push(result))
+  await runJobs(jobs, { concurrency: 1, replaceAboveMb }, (result) => results.push(result))
   return results
 }
 
@@ -35,7 +40,7 @@ const exitCodeOf = (source: string) =>
   spawnSync(process.execPath, ['tools/test/run.ts', 'unit', writeTestFile('main', source)]).status
 
 const runsOf = (file: string) =>
-  (['unit', 'integration'] as const).flatMap((suite) =>
+  SUITES.flatMap((suite) =>
     jobsFor(file, suite).map(({ servers }) => [suite, ...servers].join(' ').replace(/-\d+/, '')),
   )
 
@@ -54,6 +59,42 @@ test("files share a process, and a file's hooks run before the next file", async
       ['second', 1, []],
     ],
   )
+})
+
+test('a process that has grown too large is replaced, and its peak memory is reported', async () => {
+  const [small, large, next] = await run(
+    {
+      small: `test('a', () => { globalThis.kept = [] })`,
+      large: `test('b', () => { globalThis.kept.push(Buffer.alloc(400 * 2 ** 20, 1)) })`,
+      next: `test('c', () => { if (globalThis.kept) throw new Error('same process') })`,
+    },
+    400,
+  )
+
+  assert.deepEqual([small?.failures, large?.failures, next?.failures], [[], [], []])
+  assert.ok(large !== undefined && large.peakMb > 400)
+})
+
+test('the number of processes is limited by the cores and by the available memory', () => {
+  const concurrency = (cores: number, availableMb: number) =>
+    limitsFor(1_000, { cores, availableMb }).concurrency
+
+  assert.equal(concurrency(2, 16_000), 2)
+  assert.equal(concurrency(16, 3_900), 3)
+  assert.equal(concurrency(16, 500), 1)
+})
+
+test('new jobs start first, and then those that took longest in earlier runs', () => {
+  const path = join(directory, 'cache', 'durations.json')
+  const jobs = ['a', 'b', 'c', 'd'].map((label) => ({ label }))
+  const order = () => sortLongestFirst(jobs, readDurations(path)).map(({ label }) => label)
+
+  assert.deepEqual(order(), ['a', 'b', 'c', 'd'])
+  saveDurations(path, [{ label: 'a', durationMs: 1 }])
+  saveDurations(path, [{ label: 'b', durationMs: 2 }])
+  assert.deepEqual(order(), ['c', 'd', 'b', 'a'])
+  writeFileSync(path, '{"a":')
+  assert.deepEqual(order(), ['a', 'b', 'c', 'd'])
 })
 
 test('each way in which a file can fail is reported, and the remaining files still run', async () => {
@@ -105,10 +146,49 @@ test('a file is assigned to the suites by its folder and its imports', () => {
   assert.deepEqual(runsOf('test/chaos/nats.test.ts'), ['integration postgresql nats-server'])
   assert.deepEqual(runsOf('test/chaos/kill-pglite.test.ts'), ['integration'])
   assert.deepEqual(runsOf('test/chaos/disk-full.test.ts'), ['integration'])
-  assert.deepEqual(
-    allTestFiles().filter((file) => runsOf(file).length === 0),
-    [],
+  assert.deepEqual(runsOf('examples/bank/bank.test.ts'), ['sim'])
+  assert.deepEqual(runsOf('test/failures/lost-response.test.ts'), ['sim'])
+  assert.deepEqual(runsOf('tools/test/run.test.ts'), ['sim'])
+})
+
+test('`.ci/run --full` runs every test file', () => {
+  const script = readFileSync('.ci/run', 'utf8')
+  // The tests of a template run in the projects that `npm run test:package` creates.
+  const pathspec = ['*.test.ts', ':!packages/create-holdfast/templates']
+  const tracked = execFileSync('git', ['ls-files', ...pathspec], { encoding: 'utf8' })
+  const covered = new Set(
+    SUITES.flatMap((suite) => suiteJobs(suite, 'full')).map(({ file }) => file),
   )
+
+  assert.deepEqual(
+    tracked
+      .trimEnd()
+      .split('\n')
+      .filter((file) => existsSync(file) && !covered.has(file)),
+    [CLUSTER_TEST],
+  )
+  assert.deepEqual(failureModeFiles(['Q3']), [CLUSTER_TEST])
+  assert.match(script, /step npm run test:failures -- Q3/)
+  for (const command of ['test', 'run test:sim', 'run test:integration']) {
+    assert.ok(script.includes(`\nstep npm ${command} -- $full\n`), command)
+  }
+})
+
+test('a push omits only the listed files, and most runs on the older PostgreSQL', () => {
+  const jobsOf = (level: 'push' | 'full') => SUITES.flatMap((suite) => suiteJobs(suite, level))
+  const push = jobsOf('push')
+  const omitted = jobsOf('full').filter((job) => !push.some(({ label }) => label === job.label))
+  const files = omitted
+    .filter(({ env }) => env['TEST_POSTGRES_VERSION'] !== '15')
+    .map(({ file }) => file)
+
+  assert.deepEqual(new Set(files), new Set(FULL_ONLY))
+  assert.ok(push.some(({ label }) => label === 'test/conformance/inbox.test.ts (postgresql-15)'))
+})
+
+test('`.ci/run` and the runner reject unknown arguments', () => {
+  assert.equal(spawnSync('bash', ['.ci/run', '--ful']).status, 2)
+  assert.equal(spawnSync(process.execPath, ['tools/test/run.ts', 'unit', '--ful']).status, 2)
 })
 
 test('a failure mode is selected by ID or name, and an unknown one is an error', () => {

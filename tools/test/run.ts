@@ -1,41 +1,52 @@
 /**
- * The test runner: `run.ts unit|integration [FILE...]`, or `run.ts failures [ID...]`.
+ * The test runner: `run.ts unit|sim|integration [--full | FILE...]`, or `run.ts failures [ID...]`.
  *
  * Exits with 1 if a test fails or is skipped or a file has no tests, and with 2 if the run cannot start.
  */
-import { availableParallelism } from 'node:os'
 import { relative } from 'node:path'
+import { readDurations, saveDurations, sortLongestFirst } from './durations.ts'
 import { failureModeFiles } from './failure-modes.ts'
 import { installServers } from './install-servers.ts'
+import { limitsFor } from './limits.ts'
 import { type Result, runJobs } from './pool.ts'
-import { allTestFiles, CLUSTER_TEST, jobsFor, type SuiteJob } from './suites.ts'
+import { jobsFor, type Suite, type SuiteJob, suiteJobs, SUITES } from './suites.ts'
 
 const SLOWEST_COUNT = 10
+const DURATIONS_FILE = '.holdfast/test-durations.json'
+
+/** The memory for one process. A simulation of one of the examples needs more than 1 GB by itself. */
+const BUDGET_MB = { unit: 1_000, other: 2_000 }
+
+const COMMANDS: Readonly<Record<Suite, string>> = {
+  unit: 'npm test',
+  sim: 'npm run test:sim',
+  integration: 'npm run test:integration',
+}
 
 function selectJobs([command, ...args]: readonly string[]): readonly SuiteJob[] {
   if (command === 'failures') {
-    return failureModeFiles(args).flatMap((file) => [
-      ...jobsFor(file, 'unit'),
-      ...jobsFor(file, 'integration'),
-    ])
+    return failureModeFiles(args).flatMap((file) => SUITES.flatMap((suite) => jobsFor(file, suite)))
   }
-  if (command !== 'unit' && command !== 'integration') {
-    throw new Error('Usage: run.ts unit|integration [FILE...], or run.ts failures [ID...]')
+  const suite = SUITES.find((each) => each === command)
+  const isFull = args.join() === '--full'
+  if (suite === undefined || (!isFull && args.some((arg) => arg.startsWith('-')))) {
+    throw new Error(
+      'Usage: run.ts unit|sim|integration [--full | FILE...], or run.ts failures [ID...]',
+    )
   }
-  if (args.length === 0) {
-    const files = allTestFiles().filter((file) => file !== CLUSTER_TEST)
-    return files.flatMap((file) => jobsFor(file, command))
-  }
-  return args.flatMap((file) => {
-    const selected = jobsFor(relative('.', file), command)
+  if (isFull || args.length === 0) return suiteJobs(suite, isFull ? 'full' : 'push')
+  return args.flatMap((arg) => {
+    const file = relative('.', arg)
+    const selected = jobsFor(file, suite)
     if (selected.length > 0) return selected
-    const other = command === 'unit' ? 'npm run test:integration' : 'npm test'
-    throw new Error(`${file} is not in the ${command} suite. Run \`${other} -- ${file}\`.`)
+    const other = SUITES.find((each) => jobsFor(file, each).length > 0) ?? suite
+    throw new Error(`${arg} is not in the ${suite} suite. Run \`${COMMANDS[other]} -- ${arg}\`.`)
   })
 }
 
-function formatResult({ label, durationMs }: Result): string {
-  return `${(durationMs / 1_000).toFixed(1).padStart(6)} s  ${label}`
+function formatResult({ label, durationMs, peakMb }: Result): string {
+  const seconds = (durationMs / 1_000).toFixed(1)
+  return `${seconds.padStart(6)} s ${peakMb.toFixed(0).padStart(5)} MB  ${label}`
 }
 
 let jobs: readonly SuiteJob[]
@@ -50,11 +61,15 @@ try {
 
 const startedMs = performance.now()
 const results: Result[] = []
-await runJobs(jobs, availableParallelism(), (result) => {
+const limits = limitsFor(process.argv[2] === 'unit' ? BUDGET_MB.unit : BUDGET_MB.other)
+await runJobs(sortLongestFirst(jobs, readDurations(DURATIONS_FILE)), limits, (result) => {
   results.push(result)
   console.log(`${result.failures.length > 0 ? 'FAIL' : 'ok  '} ${formatResult(result)}`)
   for (const failure of result.failures) console.log(`  ${failure.replaceAll('\n', '\n    ')}`)
 })
+
+// The duration of a single file is mostly the startup of its process.
+if (results.length > 1) saveDurations(DURATIONS_FILE, results)
 
 if (results.length > SLOWEST_COUNT) {
   const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SLOWEST_COUNT)
@@ -67,4 +82,6 @@ for (const failure of failures) console.log(`\nFAIL ${failure}`)
 const passed = results.reduce((sum, result) => sum + result.passed, 0)
 const seconds = Math.round((performance.now() - startedMs) / 1_000)
 console.log(`\n${passed} passed, ${failures.length} failed, ${jobs.length} files, ${seconds} s`)
+const peakMb = Math.round(Math.max(...results.map((result) => result.peakMb)))
+console.log(`Up to ${limits.concurrency} processes at once. The largest used ${peakMb} MB.`)
 process.exitCode = failures.length > 0 ? 1 : 0

@@ -7,10 +7,11 @@ import { dirname, join } from 'node:path'
 import type { Job } from './pool.ts'
 import { postgresServers, type Server } from './servers.ts'
 
-/** Files start in this order. Slow folders come first, so that all processes finish at about the same time. */
+/** Without saved durations, files start in this order. Slow folders come first, so that all processes finish at about the same time. */
 const TEST_GLOBS = [
   'test/chaos/**/*.test.ts',
   'examples/**/*.test.ts',
+  'test/injected-bugs/*.test.ts',
   'test/dev/sim/**/*.test.ts',
   'test/**/*.test.ts',
   'bench/*.test.ts',
@@ -22,15 +23,18 @@ const TEST_GLOBS = [
 /** Runs a whole cluster. It needs the machine to itself, so it runs only when it is named. */
 export const CLUSTER_TEST = 'test/failures/simulation-gap.test.ts'
 
-/** `unit` is `npm test`, and `integration` is `npm run test:integration`. */
-export type Suite = 'unit' | 'integration'
+/** `npm test`, `npm run test:sim` and `npm run test:integration`. */
+export const SUITES = ['unit', 'sim', 'integration'] as const
+
+/** The name of a suite. */
+export type Suite = (typeof SUITES)[number]
 
 /** A job, and the servers that must be installed for it. */
 export interface SuiteJob extends Job {
   readonly servers: readonly Server[]
 }
 
-type Need = 'engines' | 'postgres' | Server
+type Need = 'simulator' | 'child-process' | 'engines' | 'postgres' | Server
 
 /** What a file needs if it imports one of these names from one of these modules of `test/support`. */
 const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
@@ -50,13 +54,26 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['docker-compose.ts', /./, 'docker-compose'],
 ]
 
+/** A file runs the simulator if it imports one of these names from one of these modules. */
+const SIMULATOR = /^holdfast-dev\/|\/dev\/src\/|\/pglite\/index|\/simulate\.ts$/
+const RUNS_SIMULATION = /\b(simulate\w*|openPgliteMemory|startTestSystem)\b/
+
 /** Every test file, relative to the repository's root. */
 export function allTestFiles(): readonly string[] {
   const exclude = ['**/node_modules']
   return [...new Set(TEST_GLOBS.flatMap((glob) => globSync(glob, { exclude }).toSorted()))]
 }
 
-/** The runs of a file in a suite: none, one, or one for each PostgreSQL version. */
+/** The jobs of a suite in `.ci/run`, or in `.ci/run --full`. */
+export function suiteJobs(suite: Suite, level: 'push' | 'full'): readonly SuiteJob[] {
+  const files = allTestFiles().filter((file) => file !== CLUSTER_TEST)
+  if (level === 'full') return files.flatMap((file) => jobsFor(file, suite))
+  return files
+    .filter((file) => !FULL_ONLY.includes(file))
+    .flatMap((file) => jobsFor(file, suite).slice(0, EVERY_VERSION.test(file) ? undefined : 1))
+}
+
+/** The runs of a file in a suite: none, one, or one for each PostgreSQL version, newest first. */
 export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
@@ -74,9 +91,12 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     ] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
-  if (suite === 'unit') {
-    const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))
-    return isUnit ? [{ ...job, servers: [] }] : []
+  if (suite !== 'integration') {
+    const needsServer = !needs.has('engines') && (needs.has('postgres') || others.length > 0)
+    const isSlow = needs.has('simulator') || needs.has('child-process')
+    if (isChaos || needsServer || suite !== (isSlow ? 'sim' : 'unit')) return []
+    // To the tests, both suites are the same: they have PGlite and no servers.
+    return [{ ...job, env: { TEST_SUITE: 'unit' }, servers: [] }]
   }
   if (!needs.has('postgres') && !needs.has('engines')) {
     return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []
@@ -115,6 +135,12 @@ const ONE_VERSION = new RegExp(
   ].join('|'),
 )
 
+/** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
+const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost|sharding\/moves\/logical/
+
+/** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
+export const FULL_ONLY: readonly string[] = []
+
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =
   /^test\/conformance\/(database(-values|-concurrency)?|inbox|lease-store)\.test\.ts$/
@@ -131,9 +157,12 @@ function variantsOf(job: SuiteJob): readonly SuiteJob[] {
 /** Follows the file's imports through the helper modules under `test/`. */
 function needsOf(file: string, visited: Set<string>): ReadonlySet<Need> {
   visited.add(file)
-  const imports = readFileSync(file, 'utf8').matchAll(/^import (?!type )([^']+) from '(\.[^']+)'/gm)
+  const imports = readFileSync(file, 'utf8').matchAll(/^import (?!type )([^']+) from '([^']+)'/gm)
   return new Set(
     [...imports].flatMap(([, names = '', specifier = '']) => {
+      if (specifier === 'node:child_process') return ['child-process' as const]
+      if (SIMULATOR.test(specifier) && RUNS_SIMULATION.test(names)) return ['simulator' as const]
+      if (!specifier.startsWith('.')) return []
       const path = join(dirname(file), specifier)
       // A path that does not exist is an import in a fixture's source text.
       if (!/(^|\/)test\//.test(path) || visited.has(path) || !existsSync(path)) return []
