@@ -19,6 +19,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import { serve } from '../../packages/holdfast/src/adapters/serve.ts'
 import { waitUntil } from '../support/broker-rig.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
 
 const till = contract('till', {
   sell: command({ input: z.object({}), idempotencyKey: 'from-caller' }),
@@ -38,6 +39,7 @@ test('a draining instance refuses new connections while it completes in-flight r
   const tillService = service(till, sql({ migrations: pathToFileURL(`${folder}/`) }), {
     handlers: { sell: blockingHandler },
   })
+  await linkTemplate(folder)
   const environment = { PORT: '0', HOLDFAST_DIR: folder }
   const running = await serve(system('till', { services: [tillService] }), {
     environment,

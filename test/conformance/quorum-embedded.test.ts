@@ -9,9 +9,11 @@ import { after, test } from 'node:test'
 import { contract, service, sql } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { createVault } from '../support/vault/vault.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
 
 const directory = await mkdtemp(join(tmpdir(), 'holdfast-quorum-'))
 after(() => rm(directory, { recursive: true, force: true }))
+await linkTemplate(directory)
 
 const start = (nodeEnv: string) =>
   serve(createVault('quorum'), {

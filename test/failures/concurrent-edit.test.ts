@@ -11,6 +11,7 @@ import { simulate } from 'holdfast-dev/sim'
 import { concurrentEdits } from '../../examples/chat/concurrent-edits.ts'
 import { chat } from '../../examples/chat/system.ts'
 import { searchForBug } from '../injected-bugs/main.ts'
+import { scaleSeeds } from '../support/seeds.ts'
 
 test('keeping one version of a message loses an acknowledged edit', async () => {
   const { found, check } = await searchForBug('one-edit-wins')
@@ -22,7 +23,7 @@ test('keeping one version of a message loses an acknowledged edit', async () => 
 test('edits on both sides of a partition are all kept, and the sites converge', async () => {
   const { violations, unreached, faultsFired } = await simulate(chat, {
     ...concurrentEdits,
-    seeds: 8,
+    seeds: scaleSeeds(8),
     faults: ['partition', 'one-way-partition', 'duplicate', 'clock-skew'],
   })
 

@@ -14,17 +14,17 @@
  *   })
  * }
  */
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { after } from 'node:test'
 import { connectPglite } from '../../packages/holdfast/src/adapters/pglite/pglite.ts'
 import {
   connectPostgres,
   ensureDatabase,
 } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import { createRoles } from './documented-roles.ts'
 import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'
+import { TEMPLATES } from './pglite-template.ts'
 import { type PostgresServer, startPostgres } from './postgres-server.ts'
 
 /** A connection pool for a database that belongs to one test. */
@@ -47,8 +47,7 @@ export const pglite: DatabaseEngine = {
   async fresh() {
     const connections =
       spare.pop() ?? (await connectPglite({ templates: TEMPLATES, thread: 'main' }))
-    const fresh = withUrl(connections, undefined)
-    return { ...fresh, [Symbol.asyncDispose]: () => recycle(connections) }
+    return withUrl(recycleOnClose(connections), undefined)
   },
 }
 
@@ -74,7 +73,7 @@ async function applyAccess(url: string): Promise<string> {
 
 const suite = process.env['TEST_SUITE']
 
-/** PGlite in `npm test`, PostgreSQL in `npm run test:integration`, and both in `npm run test:files`. */
+/** PGlite in `npm test` and `test:sim`, PostgreSQL in `test:integration`, and both in `test:files`. */
 export const engines: readonly DatabaseEngine[] = [
   ...(suite === 'integration' ? [] : [pglite]),
   ...(suite === 'unit' ? [] : [postgres]),
@@ -94,7 +93,6 @@ export function afterAllFiles(cleanup: () => Promise<unknown>): void {
 }
 
 const cleanups: (() => Promise<unknown>)[] = []
-const TEMPLATES = join(tmpdir(), 'holdfast-templates')
 const spare: ConnectionPool[] = []
 let server: Promise<PostgresServer> | undefined
 let pooler: Promise<PgBouncer> | undefined
@@ -110,9 +108,22 @@ after(async () => {
   await (await server?.catch(() => undefined))?.stop()
 })
 
+/** Wraps an instance for one test. After `close`, the test can no longer reach the instance. */
+function recycleOnClose(connections: ConnectionPool): ConnectionPool {
+  let closed: Promise<void> | undefined
+  return {
+    exclusive: connections.exclusive,
+    async acquire(waitMsMax) {
+      if (closed === undefined) return connections.acquire(waitMsMax)
+      throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the test has closed this database' })
+    },
+    close: () => (closed ??= recycle(connections)),
+  }
+}
+
 /**
- * Empties the database for the next test. Closes it if that fails, for example because the test has
- * closed it.
+ * Empties the database for the next test. Closes it if that fails, for example because the test
+ * still holds its connection.
  */
 async function recycle(connections: ConnectionPool): Promise<void> {
   try {

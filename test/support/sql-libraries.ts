@@ -16,6 +16,7 @@ import { fromKysely } from '../../packages/holdfast/src/adapters/sql-clients/kys
 import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../packages/holdfast/src/db/schema.ts'
 import { SAGA_MIGRATIONS } from '../../packages/holdfast/src/features/sagas/tables.ts'
+import { openTemplate } from './pglite-template.ts'
 
 /** A client library and its transaction API. */
 export interface SqlLibrary {
@@ -144,7 +145,7 @@ async function openDrizzlePglite(): Promise<SqlLibrary> {
 }
 
 async function createMigratedPglite(): Promise<PGlite> {
-  const pglite = await PGlite.create()
+  const pglite = await PGlite.create({ loadDataDir: await openTemplate() })
   await pglite.exec(
     `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...SAGA_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
   )

@@ -34,6 +34,7 @@ function selectJobs([command, ...args]: readonly string[]): readonly SuiteJob[] 
       'Usage: run.ts unit|sim|integration [--full | FILE...], or run.ts failures [ID...]',
     )
   }
+  if (isFull) process.env['TEST_SEED_MULTIPLIER'] ??= '1'
   if (isFull || args.length === 0) return suiteJobs(suite, isFull ? 'full' : 'push')
   return args.flatMap((arg) => {
     const file = relative('.', arg)

@@ -25,6 +25,7 @@ import { Hono } from 'hono'
 import { type DatabaseEngine, engines, freshPostgresUrl, pglite } from '../../support/databases.ts'
 import { behaviors, type Target } from './behaviors.ts'
 import { notesService, notesSystem, SECRETS, secretVariables, toNotes } from './notes.ts'
+import { linkTemplate } from '../../support/pglite-template.ts'
 
 function sendTo(origin: string): Target['send'] {
   return (path, init) => fetch(`${origin}/api${path}`, { redirect: 'manual', ...init })
@@ -85,6 +86,7 @@ for (const engine of engines) {
     before(async () => {
       const directory = mkdtempSync(join(tmpdir(), 'holdfast-http-'))
       stack.defer(() => rmSync(directory, { recursive: true, force: true }))
+      if (engine === pglite) await linkTemplate(directory)
       const database = engine === pglite ? {} : { DATABASE_URL: await freshPostgresUrl() }
       const settings = { PORT: '0', HOLDFAST_DIR: directory, HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' }
       const running = await serve(notesSystem(), {

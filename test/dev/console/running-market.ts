@@ -12,6 +12,7 @@ import { openDevIssuer } from 'holdfast-dev/tokens'
 import { market } from '../../../examples/market/system.ts'
 import { buildConsole } from '../../../packages/console/build.ts'
 import type { Routes } from '../../../packages/dev/src/console/api.ts'
+import { linkTemplate } from '../../support/pglite-template.ts'
 
 /** Only a hang takes this long, even on a loaded machine. */
 export const TIMEOUT_MS = 240_000
@@ -37,6 +38,7 @@ export async function startMarket(
 ): Promise<RunningMarket> {
   buildConsole()
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
+  await linkTemplate(directory)
   const cli = resolve('packages/holdfast/src/cli/main.ts')
   const dev = spawn(process.execPath, ['--conditions=holdfast-src', cli, 'dev', folder], {
     env: {

@@ -20,6 +20,7 @@ import {
   scenario,
   shop,
 } from './checkout/system.ts'
+import { scaleSeeds } from '../../support/seeds.ts'
 
 const SAGA_FAULTS: readonly FaultKind[] = [
   'saga-refusal',
@@ -47,7 +48,7 @@ test('a correct saga passes, and every case of each reached step is covered', as
 test('a correct saga passes under all faults, on several instances, during a deploy', async () => {
   const { violations } = await simulate(createCheckout(), {
     ...scenario,
-    seeds: 6,
+    seeds: scaleSeeds(6),
     instances: { shop: [1, 2] },
     previousVersion: createCheckout(),
   })

@@ -8,6 +8,7 @@ import { connectPglite } from '../../../../packages/holdfast/src/adapters/pglite
 import { migrate } from '../../../../packages/holdfast/src/db/index.ts'
 import { column, numbered, open, queryInSimulation, shopWith } from '../../../support/migrating.ts'
 import { project } from '../../../support/sim-project.ts'
+import { TEMPLATES } from '../../../support/pglite-template.ts'
 
 const SCHEMA = `
   create extension if not exists citext;
@@ -35,10 +36,10 @@ const UNAVAILABLE = { code: 'HF_MIGRATION_FAILED', message: /"postgis"/, fix: /P
 test('the embedded database has the extensions, also after it is reopened', async (t) => {
   const directory = fileURLToPath((await project(t, {})).url('orders'))
   {
-    await using database = open(await connectPglite({ directory }))
+    await using database = open(await connectPglite({ directory, templates: TEMPLATES }))
     await migrate(database, numbered(SCHEMA))
   }
-  await using database = open(await connectPglite({ directory }))
+  await using database = open(await connectPglite({ directory, templates: TEMPLATES }))
 
   assert.deepEqual(await column(database, USE), [RESULT])
   await assert.rejects(migrate(database, numbered(SCHEMA, 'create extension postgis')), UNAVAILABLE)

@@ -24,6 +24,7 @@ import {
   shopWith,
 } from '../../../support/migrating.ts'
 import { project } from '../../../support/sim-project.ts'
+import { linkTemplate } from '../../../support/pglite-template.ts'
 
 type Files = Readonly<Record<string, string>>
 
@@ -296,9 +297,11 @@ if (engines.includes(pglite)) {
     const files = await project(t, { 'schema.sql': DUMP })
     const shop = shopWith({ migrations: files.url('schema.sql'), migratedBy: 'external' })
     const details: string[] = []
+    const state = fileURLToPath(files.url('state'))
+    await linkTemplate(state)
 
     const running = await serve(shop, {
-      environment: { PORT: '0', HOLDFAST_DIR: fileURLToPath(files.url('state')) },
+      environment: { PORT: '0', HOLDFAST_DIR: state },
       onTelemetry: (event) => void (event.type === 'lifecycle' && details.push(event.detail)),
     })
     await running.drain()

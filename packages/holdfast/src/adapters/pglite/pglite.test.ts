@@ -155,3 +155,11 @@ test(
     await database.close()
   },
 )
+
+test('a closed database is unreachable', async () => {
+  const database = openDatabase(await connectPglite({ templates, thread: 'main' }), world)
+
+  await database.close()
+
+  await assert.rejects(database.query('select 1'), { code: 'HF_DB_UNREACHABLE' })
+})
