@@ -1,14 +1,10 @@
 /**
- * Checks the list of injected bugs and runs a few of them. `npm run injected-bugs` runs them all.
- *
- * The simulator must find each bug, shrink it to a few faults, and explain it. Each bug runs in its own
- * process, which loads a patched version of the framework or the example.
+ * Checks the lists of injected bugs and mutants.
  */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { bugs } from './bugs.ts'
-import { searchForBug, isFoundAndShrunk } from './main.ts'
 import { mutants } from './mutants.ts'
 import { applyPatch, readSource } from './inject.ts'
 
@@ -49,21 +45,3 @@ test('a patch is rejected if its original text is missing or occurs twice', () =
   )
   assert.throws(() => applyPatch('banana', change), /must contain this text exactly once/)
 })
-
-const QUICK_BUGS = [
-  'order-by-wall-clock',
-  'consumer-without-inbox',
-  'dual-write',
-  'double-compensation',
-  // This one is in a program, which the simulator loads itself.
-  'job-taken-twice',
-]
-
-for (const name of QUICK_BUGS) {
-  test(`'${name}' is found, shrunk and explained`, async () => {
-    const found = await searchForBug(name)
-
-    assert.ok(isFoundAndShrunk(found), JSON.stringify(found))
-    assert.equal(found.summary.length, 3)
-  })
-}

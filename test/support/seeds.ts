@@ -1,4 +1,4 @@
-/** Scales the seed searches of tests. See "Seeds" in CONTRIBUTING.md. */
+/** Scales the seed searches of tests. See "The two levels" in CONTRIBUTING.md. */
 import assert from 'node:assert/strict'
 
 const MULTIPLIER = Number(process.env['TEST_SEED_MULTIPLIER'] ?? 0.25)

@@ -44,6 +44,12 @@ export interface FileReport extends Pick<Result, 'passed' | 'failures' | 'peakMb
 /** Many tests start the CLI from its TypeScript sources. With a cache, that takes half the time. */
 const NODE_COMPILE_CACHE = fileURLToPath(new URL('../../node_modules/.cache/node', import.meta.url))
 
+/**
+ * `--liftoff-only` turns off the optimizing compiler for WebAssembly. On PGlite, that compiler adds up to 500 MB to
+ * the peak memory of a process, and takes as much time as it saves in a test.
+ */
+const NODE_FLAGS = ['--conditions=holdfast-src', '--liftoff-only']
+
 const FILE_TIMEOUT_MS = 20 * 60_000
 /** Covers the removal of several hundred test databases, which takes minutes on a loaded machine. */
 const EXIT_TIMEOUT_MS = 5 * 60_000
@@ -72,7 +78,7 @@ function runProcess(
 ): Promise<void> {
   const reporter = new URL('./reporter.ts', import.meta.url)
   const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
-    execArgv: ['--conditions=holdfast-src', `--test-reporter=${reporter.href}`],
+    execArgv: [...NODE_FLAGS, `--test-reporter=${reporter.href}`],
     // With NODE_TEST_CONTEXT inherited from `node --test`, Node would ignore the reporter.
     env: { NODE_COMPILE_CACHE, ...process.env, ...first.env, NODE_TEST_CONTEXT: undefined },
   })

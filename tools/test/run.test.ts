@@ -9,7 +9,7 @@ import { readDurations, saveDurations, sortLongestFirst } from './durations.ts'
 import { failureModeFiles, failureModes } from './failure-modes.ts'
 import { limitsFor } from './limits.ts'
 import { type Result, runJobs } from './pool.ts'
-import { CLUSTER_TEST, FULL_ONLY, jobsFor, suiteJobs, SUITES } from './suites.ts'
+import { CLUSTER_TEST, FULL_ONLY, jobsFor, SLOW, suiteJobs, SUITES } from './suites.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
 after(() => rmSync(directory, { recursive: true }))
@@ -149,6 +149,7 @@ test('a file is assigned to the suites by its folder and its imports', () => {
   assert.deepEqual(runsOf('examples/bank/bank.test.ts'), ['sim'])
   assert.deepEqual(runsOf('test/failures/lost-response.test.ts'), ['sim'])
   assert.deepEqual(runsOf('tools/test/run.test.ts'), ['sim'])
+  for (const file of SLOW) assert.equal(runsOf(file)[0], 'sim', file)
 })
 
 test('`.ci/run --full` runs every test file', () => {

@@ -14,7 +14,7 @@ import { jobsFor, type Suite, type SuiteJob, suiteJobs, SUITES } from './suites.
 const SLOWEST_COUNT = 10
 const DURATIONS_FILE = '.holdfast/test-durations.json'
 
-/** The memory for one process. A simulation of one of the examples needs more than 1 GB by itself. */
+/** The memory for one process. Simulations keep several PGlite instances, and integration tests start servers. */
 const BUDGET_MB = { unit: 1_000, other: 2_000 }
 
 const COMMANDS: Readonly<Record<Suite, string>> = {

@@ -71,7 +71,7 @@ export function findServer(server: Server): string | undefined {
   return found === undefined ? undefined : realpathSync(found)
 }
 
-/** The program of the first of these servers that is installed. Throws if none is, and always under `npm test`. */
+/** The program of the first of these servers that is installed. Throws if none is, and always under `npm test` and `test:sim`. */
 export function requireServer(...servers: readonly Server[]): string {
   const names = servers.join(' or ')
   if (process.env['TEST_SUITE'] === 'unit') {

@@ -58,6 +58,15 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
 const SIMULATOR = /^holdfast-dev\/|\/dev\/src\/|\/pglite\/index|\/simulate\.ts$/
 const RUNS_SIMULATION = /\b(simulate\w*|openPgliteMemory|startTestSystem)\b/
 
+/** Slow files that their imports would assign to `npm test`. They run in `npm run test:sim`. */
+export const SLOW: readonly string[] = [
+  'packages/dev/src/pglite/restorable.test.ts',
+  'test/core/events/queued-broker.test.ts',
+  'test/dev/map/market-pages.test.ts',
+  'test/dev/papers/papers.test.ts',
+  'test/features/sharding/moves/held.test.ts',
+]
+
 /** Every test file, relative to the repository's root. */
 export function allTestFiles(): readonly string[] {
   const exclude = ['**/node_modules']
@@ -93,7 +102,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
   if (suite !== 'integration') {
     const needsServer = !needs.has('engines') && (needs.has('postgres') || others.length > 0)
-    const isSlow = needs.has('simulator') || needs.has('child-process')
+    const isSlow = needs.has('simulator') || needs.has('child-process') || SLOW.includes(file)
     if (isChaos || needsServer || suite !== (isSlow ? 'sim' : 'unit')) return []
     // To the tests, both suites are the same: they have PGlite and no servers.
     return [{ ...job, env: { TEST_SUITE: 'unit' }, servers: [] }]
@@ -139,7 +148,20 @@ const ONE_VERSION = new RegExp(
 const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost|sharding\/moves\/logical/
 
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
-export const FULL_ONLY: readonly string[] = []
+export const FULL_ONLY: readonly string[] = [
+  'examples/homegrown/homegrown.test.ts',
+  'test/dev/compatibility/database.test.ts',
+  'test/dev/papers/papers.test.ts',
+  'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',
+  'test/dev/sim/regressions/failing-handler-passes-sim.test.ts',
+  'test/dev/sim/regressions/package-state-false-violation.test.ts',
+  'test/dev/sim/regressions/shrinker-budget.test.ts',
+  'test/dev/sim/shards.test.ts',
+  'test/dev/sim/versions.test.ts',
+  'test/dev/sim/workers.test.ts',
+  'test/features/sharding/moves/held.test.ts',
+  'test/injected-bugs/search.test.ts',
+]
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =
