@@ -11,7 +11,6 @@ import { simulate } from 'holdfast-dev/sim'
 import { concurrentEdits } from '../../examples/chat/concurrent-edits.ts'
 import { chat } from '../../examples/chat/system.ts'
 import { searchForBug } from '../injected-bugs/main.ts'
-import { scaleSeeds } from '../support/seeds.ts'
 
 test('keeping one version of a message loses an acknowledged edit', async () => {
   const { found, check } = await searchForBug('one-edit-wins')
@@ -23,7 +22,7 @@ test('keeping one version of a message loses an acknowledged edit', async () => 
 test('edits on both sides of a partition are all kept, and the sites converge', async () => {
   const { violations, unreached, faultsFired } = await simulate(chat, {
     ...concurrentEdits,
-    seeds: scaleSeeds(8),
+    seeds: 8,
     faults: ['partition', 'one-way-partition', 'duplicate', 'clock-skew'],
   })
 

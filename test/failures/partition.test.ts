@@ -8,7 +8,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { holdfastShop, orders, simulateShop } from './support/shop.ts'
-import { scaleSeeds } from '../support/seeds.ts'
 
 const faults = ['partition'] as const
 
@@ -34,7 +33,7 @@ test('events wait in the outbox and arrive once and in order after the partition
 test('a call across a cut link ends within its deadline with an unknown outcome', async () => {
   const waits: { readonly durationMs: number; readonly kind: string }[] = []
   const { violations } = await simulate(holdfastShop(), {
-    seeds: scaleSeeds(25),
+    seeds: 25,
     faults,
     workload: async (world) => {
       const { add } = world.client(orders, { deadline: '500ms' })
