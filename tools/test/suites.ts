@@ -64,6 +64,7 @@ export const SLOW: readonly string[] = [
   'test/core/events/queued-broker.test.ts',
   'test/dev/map/market-pages.test.ts',
   'test/dev/papers/papers.test.ts',
+  'test/failures/hot-shard.test.ts',
   'test/features/sharding/moves/held.test.ts',
 ]
 
@@ -150,6 +151,7 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost|sharding\/moves
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
   'examples/homegrown/homegrown.test.ts',
+  'test/chaos/kill.test.ts',
   'test/dev/compatibility/database.test.ts',
   'test/dev/papers/papers.test.ts',
   'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',
@@ -159,6 +161,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/dev/sim/shards.test.ts',
   'test/dev/sim/versions.test.ts',
   'test/dev/sim/workers.test.ts',
+  'test/features/reconciliation/million-rows.test.ts',
   'test/features/sharding/moves/held.test.ts',
   'test/injected-bugs/search.test.ts',
 ]
