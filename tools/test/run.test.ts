@@ -44,6 +44,11 @@ const runsOf = (file: string) =>
     jobsFor(file, suite).map(({ servers }) => [suite, ...servers].join(' ').replace(/-\d+/, '')),
   )
 
+const jobsOf = (level: 'push' | 'full') => SUITES.flatMap((suite) => suiteJobs(suite, level))
+
+const concurrency = (cores: number, availableMb: number) =>
+  limitsFor(1_000, { cores, availableMb }).concurrency
+
 const kindsOf = (file: string) => [...new Set(runsOf(file))]
 
 test("files share a process, and a file's hooks run before the next file", async () => {
@@ -76,9 +81,6 @@ test('a process that has grown too large is replaced, and its peak memory is rep
 })
 
 test('the number of processes is limited by the cores and by the available memory', () => {
-  const concurrency = (cores: number, availableMb: number) =>
-    limitsFor(1_000, { cores, availableMb }).concurrency
-
   assert.equal(concurrency(2, 16_000), 2)
   assert.equal(concurrency(16, 3_900), 3)
   assert.equal(concurrency(16, 500), 1)
@@ -157,9 +159,7 @@ test('`.ci/run --full` runs every test file', () => {
   // The tests of a template run in the projects that `npm run test:package` creates.
   const pathspec = ['*.test.ts', ':!packages/create-holdfast/templates']
   const tracked = execFileSync('git', ['ls-files', ...pathspec], { encoding: 'utf8' })
-  const covered = new Set(
-    SUITES.flatMap((suite) => suiteJobs(suite, 'full')).map(({ file }) => file),
-  )
+  const covered = new Set(jobsOf('full').map(({ file }) => file))
 
   assert.deepEqual(
     tracked
@@ -176,7 +176,6 @@ test('`.ci/run --full` runs every test file', () => {
 })
 
 test('a push omits only the listed files, and most runs on the older PostgreSQL', () => {
-  const jobsOf = (level: 'push' | 'full') => SUITES.flatMap((suite) => suiteJobs(suite, level))
   const push = jobsOf('push')
   const omitted = jobsOf('full').filter((job) => !push.some(({ label }) => label === job.label))
   const files = omitted

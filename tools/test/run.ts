@@ -70,7 +70,7 @@ await runJobs(sortLongestFirst(jobs, readDurations(DURATIONS_FILE)), limits, (re
 })
 
 // The duration of a single file is mostly the startup of its process.
-if (results.length > 1) saveDurations(DURATIONS_FILE, results)
+if (jobs.length > 1) saveDurations(DURATIONS_FILE, results)
 
 if (results.length > SLOWEST_COUNT) {
   const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SLOWEST_COUNT)
