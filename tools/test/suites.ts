@@ -152,6 +152,7 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost|sharding\/moves
 export const FULL_ONLY: readonly string[] = [
   'examples/homegrown/homegrown.test.ts',
   'test/chaos/kill.test.ts',
+  'test/chaos/nats.test.ts',
   'test/dev/compatibility/database.test.ts',
   'test/dev/papers/papers.test.ts',
   'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',
@@ -163,6 +164,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/dev/sim/workers.test.ts',
   'test/features/reconciliation/million-rows.test.ts',
   'test/features/sharding/moves/held.test.ts',
+  'test/features/sharding/moves/streams.test.ts',
   'test/injected-bugs/search.test.ts',
 ]
 
