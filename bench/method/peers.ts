@@ -19,7 +19,6 @@ export function installPeers(): void {
 }
 
 /** Returns the function `group[name]` of a module in `bench/peers`. The caller supplies its type. */
-// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the peers are untyped JavaScript.
 export async function loadPeer<Factory>(
   file: string,
   group: string,

@@ -109,7 +109,11 @@ const errors: unknown[] = []
 
 async function migrateAs(url: string, release: Service): Promise<void> {
   const database = openDatabase(connectPostgres({ url, poolSize: 1 }), world)
-  await migrate(database, [], optionsFor(release)).finally(() => database.close())
+  try {
+    await migrate(database, [], optionsFor(release))
+  } finally {
+    await database.close()
+  }
 }
 
 for (const engine of engines) {

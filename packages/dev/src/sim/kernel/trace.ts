@@ -70,7 +70,7 @@ export class Trace {
    * Appends an entry. The parameters are the fields of {@link TraceStep}. `describe` is called only
    * if entries are kept.
    */
-  // oxlint-disable-next-line max-params -- this runs for every event, and an object would be allocated each time.
+  // It takes no object of options, which would be allocated for every event.
   add(atUs: number, source: string, kind: string, detail: string, describe?: () => StepInfo): void {
     this.#count += 1
     // Hash the fractional part of the time too, because two runs may differ only in that.

@@ -56,7 +56,6 @@ export function borrowConnection(pool: PgPoolLike): ConnectionPool {
       })
       return {
         schema,
-        // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `Connection`.
         async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
           const { rows, rowCount } = await client.query({
             text,

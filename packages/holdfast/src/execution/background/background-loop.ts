@@ -52,7 +52,7 @@ export class BackgroundLoop implements BackgroundWorker {
   readonly #wakeup = new Wakeup()
   readonly #stopping = new AbortController()
   readonly #graceEnded = new AbortController()
-  readonly #tasks = new Set<Promise<void>>()
+  readonly #tasks = new Set<Promise<unknown>>()
   #running: Promise<void> | undefined
 
   constructor(context: ServiceContext, options: LoopOptions) {
@@ -110,8 +110,8 @@ export class BackgroundLoop implements BackgroundWorker {
   /** Lets a task run beside the steps. Its failure is reported, its end wakes the loop, and `stop` waits for it. */
   spawn(task: Promise<unknown>): void {
     const tracked = task
-      .then(undefined, (error: unknown) => this.report(error))
-      .then(() => {
+      .catch((error: unknown) => this.report(error))
+      .finally(() => {
         this.#tasks.delete(tracked)
         this.wake()
       })

@@ -60,7 +60,7 @@ async function parseMultipart(bytes: Uint8Array, contentType: string): Promise<S
   const form = await new Response(Uint8Array.from(bytes), {
     headers: { 'content-type': checkMultipart(bytes, contentType, VALUES_MAX) },
   })
-    // oxlint-disable-next-line typescript/no-deprecated -- it is discouraged for unbounded bodies only.
+    // `formData` is discouraged only for unbounded bodies.
     .formData()
     .catch((cause: unknown) => {
       throw malformedError('the body is not a valid multipart form', cause)
