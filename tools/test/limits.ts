@@ -8,7 +8,7 @@ import { availableParallelism, totalmem } from 'node:os'
 import type { Limits } from './pool.ts'
 
 /** The part of its memory budget beyond which a process takes no further file. The rest is for that file. */
-const REPLACE_AT = 0.6
+const REPLACE_AT = 0.4
 
 /** What a run may use. */
 interface Machine {

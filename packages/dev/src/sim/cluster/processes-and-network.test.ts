@@ -313,8 +313,8 @@ test('an uncaught error crashes its process and is reported with its source line
 
   const reported = world.violations.map((each) => each.replace(/\.ts:\d+/, '.ts:LINE'))
   assert.deepEqual(reported.toSorted(), [
-    'uncaught rejecter#1: Error: rejected (sim/cluster/processes-and-network.test.ts:LINE)',
-    'uncaught thrower#1: Error: thrown (sim/cluster/processes-and-network.test.ts:LINE)',
+    'uncaught rejecter#1: Error: rejected (cluster/processes-and-network.test.ts:LINE)',
+    'uncaught thrower#1: Error: thrown (cluster/processes-and-network.test.ts:LINE)',
   ])
   assert.equal(world.processes.get('thrower')?.alive, undefined)
 })
@@ -331,6 +331,6 @@ test('real I/O from simulated code is reported with its source line', async () =
 
   assert.match(
     world.violations[0] ?? '',
-    /^unsimulated-io a#1: accessed a real file \(\w+\) at sim\/processes-and-network\.test\.ts:\d+/,
+    /^unsimulated-io a#1: accessed a real file \(\w+\) at cluster\/processes-and-network\.test\.ts:\d+/,
   )
 })
