@@ -1,6 +1,7 @@
 /**
  * The commands for operators while `holdfast dev` has the embedded databases open.
  */
+import assert from 'node:assert/strict'
 import { mkdtempDisposable } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -35,4 +36,14 @@ test('each group of commands makes its changes through holdfast dev', async (t) 
       assertAuditedOnce(office, change, { actor: 'ann (token dev)', apply: byCommand(office) }),
     )
   }
+
+  await t.test(
+    'an incident report lists them, although nobody has opened the timeline',
+    async () => {
+      assert.match(
+        (await office.cli('incident', '--since', '1h')).out,
+        /Requested 'pause' for the saga/,
+      )
+    },
+  )
 })

@@ -323,6 +323,7 @@ export {
   plural,
   print,
   printJson,
+  readDevAdminFile,
   reportFailure,
   toLogRecord,
   userName,

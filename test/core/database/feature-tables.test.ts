@@ -215,6 +215,27 @@ if (engines.includes(postgres)) {
     assert.deepEqual(errors, [])
   })
 
+  test('adding a feature waits for no transaction of the previous release', async () => {
+    await using fresh = await postgres.fresh()
+    const database = openDatabase(fresh, world)
+    await migrate(database, [])
+
+    for (const { name } of FEATURES) {
+      const features = ALL_FEATURES.features.map((each) => ({
+        ...each,
+        isUsed: each.name === name,
+      }))
+      const tables = (await listTables(database)).map((table) => `hf.${table}`)
+      const writer = await fresh.acquire(5_000)
+      await writer.script(`begin; lock table ${tables.join(', ')} in row exclusive mode`)
+      try {
+        await migrate(database, [], { features })
+      } finally {
+        writer.release({ broken: true })
+      }
+    }
+  })
+
   test('F2: the previous release can restart while the release that adds sagas is running them', async () => {
     const roles = await openRoles()
     await migrateAs(roles.migrator, plain)

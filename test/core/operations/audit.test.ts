@@ -81,6 +81,30 @@ test('the registry', async (t) => {
     assert.deepEqual(await office.admin('audit.list'), [])
   })
 
+  await t.test('audits a repeated action on a saga only once', async () => {
+    const [one, all] = [
+      { name: 'file', id: 'repeated' },
+      { name: 'file', all: true },
+    ]
+    await office.open(one.id, one.id)
+    const actions = [
+      ['resume', one],
+      ['resume', all],
+      ['pause', one],
+      ['resume', one],
+      ['pause', all],
+      ['resume', all],
+      ['cancel', one],
+    ] as const
+
+    for (const [action, saga] of actions.flatMap((each) => [each, each]))
+      await office.admin(`sagas.${action}`, saga)
+
+    const entries = (await office.admin('audit.list')).map(({ action }) => action)
+    assert.deepEqual(entries.toSorted(), ['cancel', 'pause', 'pause', 'resume', 'resume'])
+    await databases.onEachShard('delete from hf.audit')
+  })
+
   await t.test('commits no change whose entry cannot be written', async () => {
     await databases.onEachShard(`alter table hf.audit add check (reason <> 'refused')`)
     const saga = { name: 'file', id: 'secret' }
@@ -109,6 +133,12 @@ test('the registry', async (t) => {
     assert.deepEqual(await office.admin('audit.list', { service: 'books' }), [])
     for (const command of ['sagas list', 'schedules list', 'projections status', 'reconcile list'])
       assert.equal((await office.cli(...command.split(' '))).errors, '')
+  })
+
+  await t.test('points to `holdfast migrate` if a declared feature has no tables yet', async () => {
+    await databases.onEachShard(`delete from hf.migration where scope = 'hf:schedules'`)
+
+    assert.match((await office.cli('schedules', 'list')).errors, /Run `holdfast migrate`/)
   })
 })
 

@@ -145,6 +145,7 @@ async function start(
   const instruments = new Instruments({
     ...options,
     ...listeners,
+    own: options,
     environment,
     system: system.name,
     services: config.services,

@@ -15,10 +15,12 @@ import {
 import { HoldfastError } from '../base/errors/index.ts'
 import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { FEATURES } from '../features/index.ts'
+import { readConfig } from '../host/index.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
+import { featureTablesOf } from './project/features.ts'
 
 interface Options {
   readonly json?: boolean
@@ -35,7 +37,11 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   const action = skipIds === undefined ? 'repair' : `repair and skip ${skipIds} IDs`
   const services = await withEachDatabase(
     system,
-    async ({ name }, database, shard) => {
+    async (service, database, shard) => {
+      const { name } = service
+      // The backup may be older than some of Holdfast's tables.
+      const features = featureTablesOf(service, readConfig(process.env, system))
+      if (options.yes) await migrate(database, [], { features })
       const audit = auditStatement(operator, { kind: 'database', name, action })
       const sequences = options.yes ? await repair(database, skipIds, audit) : []
       return { service: name, shard, ...(await restoreStatus(database)), sequences }
@@ -58,8 +64,6 @@ async function repair(
   skipIds: number | undefined,
   audit: Statement,
 ): ReturnType<typeof repairRestore> {
-  // The backup may be older than the latest migration of Holdfast's tables.
-  await migrate(database, [], { features: FEATURES.map((each) => ({ ...each, isUsed: false })) })
   const installed = await listInstalledFeatures(database)
   const statements = FEATURES.filter(({ name }) => installed.has(name)).flatMap(
     (each) => each.afterRestoreSql ?? [],

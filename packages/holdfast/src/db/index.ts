@@ -61,6 +61,7 @@ export { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from './sta
 export {
   AUDIT_ENTRIES_MAX,
   AUDIT_RETENTION,
+  type AuditedChange,
   type AuditEntry,
   auditStatement,
   type Operator,

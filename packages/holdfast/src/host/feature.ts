@@ -24,7 +24,8 @@ export interface Feature {
   readonly requires?: readonly Feature[]
   /**
    * Numbered from 1. Never edit a released migration; add a new one. It must stay compatible with the
-   * previous release. Every table needs a primary key, by which a partial restore is recognized.
+   * previous release, and must not lock the tables of the core or of other features, which that release
+   * is writing. Every table needs a primary key, by which a partial restore is recognized.
    */
   readonly migrations: readonly Migration[]
   /** Runs when an operator announces a restore, if the feature's tables exist. */

@@ -33,7 +33,7 @@ export interface OperationCall extends OperationTarget {
 export interface AdminOperation<Result = unknown> {
   readonly isChange: boolean
   readonly parameters: readonly string[]
-  /** The result for a service that lacks the feature's tables. @defaultValue HF_USAGE is thrown */
+  /** The result for a service that has never used the feature. @defaultValue HF_USAGE is thrown */
   readonly withoutTables?: Result
   readonly run: (call: OperationCall) => Promise<Result>
 }
@@ -51,7 +51,7 @@ export function read<Result>(
   return { isChange: false, parameters: ['service', ...parameters], run }
 }
 
-/** Like `read`, for a list that is empty if the service lacks the feature's tables. */
+/** Like `read`, for a list that is empty if the service has never used the feature. */
 export function list<Item>(
   parameters: readonly string[],
   run: AdminOperation<readonly Item[]>['run'],

@@ -28,3 +28,7 @@ test('without NODE_ENV, errors are logged with their trace, and other events are
 test('a program that receives the events itself gets no additional output', () => {
   assert.deepEqual(listLogged('onTelemetry() {}'), [])
 })
+
+test("the admin API's own listeners do not hide errors", () => {
+  assert.deepEqual(listLogged('onTelemetry() {}, own: {}'), ['operation failed abc'])
+})

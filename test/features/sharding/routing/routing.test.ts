@@ -6,6 +6,7 @@ import { describe, test } from 'node:test'
 import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
 import { runOnHost } from '../../../support/operations.ts'
+import { excludeMigrations } from '../../../../packages/holdfast/src/db/index.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 
@@ -171,6 +172,22 @@ describe('a sharded service', () => {
       'its routes are known',
       async () => (await call.outcome(carts.notes, { customer: customerIn(2) })).kind === 'ok',
     )
+  })
+
+  test('a shutdown does not wait for a late shard whose migration is blocked', async () => {
+    await using rig = await Rig.create()
+    await (await rig.start()).drain()
+    rig.down.add('b')
+    const instance = await rig.start()
+    const blocked = `select from pg_locks join pg_database on oid = database
+      where datname = current_database() and locktype = 'advisory' and not granted`
+
+    await rig.database('b').transaction({ timeoutMs: 60_000 }, async (tx) => {
+      await excludeMigrations(tx)
+      rig.down.clear()
+      await waitUntil('the migration waits', async () => (await tx.query(blocked)).rowCount > 0)
+      await instance.drain()
+    })
   })
 
   test('an unsharded service keeps its idempotency keys, pending events and running sagas', async () => {

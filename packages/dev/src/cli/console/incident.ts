@@ -3,6 +3,7 @@
  */
 import { existsSync } from 'node:fs'
 import {
+  type AdminAddress,
   type Duration,
   durationMs,
   HoldfastError,
@@ -10,6 +11,8 @@ import {
   nodeClock,
   parseTimestamp,
   print,
+  readConfig,
+  readDevAdminFile,
   type System,
   writeOutputFile,
 } from 'holdfast/internal'
@@ -41,7 +44,12 @@ export async function incident(folder: string, options: Options): Promise<void> 
     urls.length > 0
       ? (options.storage ?? storageFile(system, 'attached'))
       : findStorage(system, options)
-  const sources = openSources({ system, storageFile: file, urls, adminToken })
+  // Only a running instance has the changes of operators that no console has read yet.
+  const dev =
+    urls.length === 0 && file === storageFile(system, 'dev') ? await findDev(system) : undefined
+  const attached =
+    dev === undefined ? { urls, adminToken } : { urls: [dev.origin], adminToken: dev.token }
+  const sources = openSources({ system, storageFile: file, ...attached })
   try {
     const report = await writeIncidentReport(sources, { sinceMs, untilMs })
     if (options.output === undefined) print(report.trimEnd())
@@ -49,6 +57,12 @@ export async function incident(folder: string, options: Options): Promise<void> 
   } finally {
     await sources.close()
   }
+}
+
+/** Returns the admin port of `holdfast dev`, if it is running. */
+async function findDev(system: System): Promise<AdminAddress | undefined> {
+  const { directory, services } = readConfig(process.env, system)
+  return readDevAdminFile(directory, services[0] ?? '')
 }
 
 function findStorage(system: System, { storage }: Options): string {

@@ -42,6 +42,8 @@ export interface InstrumentListeners {
 
 /** Describes the process. */
 export interface InstrumentOptions extends InstrumentListeners {
+  /** The program's listeners, if Holdfast has wrapped them in its own. @defaultValue these options */
+  readonly own?: Pick<InstrumentOptions, 'onLog' | 'onTelemetry'>
   readonly environment: Environment
   readonly system: string
   /** The names of the services that run in this process. */
@@ -69,7 +71,8 @@ export class Instruments {
     const isProduction = (environment['NODE_ENV'] ?? process.env['NODE_ENV']) === 'production'
     const hasSdk = findRegistrations()?.trace !== undefined
     // Error responses refer to the log, so errors go there unless the program receives them itself.
-    const hasListener = onLog !== undefined || options.onTelemetry !== undefined
+    const { own = options } = options
+    const hasListener = own.onLog !== undefined || own.onTelemetry !== undefined
     const defaultOutput = isProduction ? 'all' : hasListener ? 'handlers' : 'errors'
     this.#options = options
     this.#release = readRelease(environment)

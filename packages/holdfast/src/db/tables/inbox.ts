@@ -1,7 +1,7 @@
 /**
  * The tables with which a service deduplicates and limits what it receives.
  */
-import { BUCKET_COLUMN } from './buckets.ts'
+import { BUCKET_COLUMN, UNASSIGNED_BUCKET } from './buckets.ts'
 
 /** Creates the tables. */
 export const INBOX_TABLES: string = `
@@ -17,6 +17,8 @@ create table hf.inbox (
   ${BUCKET_COLUMN},
   primary key (scope, id)
 );
+-- Finds the few rows without a bucket that a compensation has changed, while a move holds writes.
+create index inbox_unassigned_cancelled on hf.inbox (scope, id) where bucket = ${UNASSIGNED_BUCKET} and state <> 'done';
 comment on table  hf.inbox             is 'Processed commands and events, recorded in the handler''s transaction for deduplication';
 comment on column hf.inbox.scope       is 'call:service.operation:caller, event:edge, or dead:edge';
 comment on column hf.inbox.id          is 'Idempotency key of the call, or ID of the event';

@@ -88,4 +88,8 @@ comment on column hf.cancelable_event.id        is 'Event ID, as in hf.outbox';
 comment on column hf.cancelable_event.event     is 'Name of the event in its contract';
 comment on column hf.cancelable_event.cancel_id is 'ID that the application chose. Several events can share it';
 comment on column hf.cancelable_event.due_at    is 'Time of delivery. Used only to purge events that have no subscriber';
+
+-- A cut-over finds its rows without reading those of other buckets. Unsharded rows are not indexed.
+create index outbox_bucket           on hf.outbox (bucket) where bucket >= 0;
+create index cancelable_event_bucket on hf.cancelable_event (bucket) where bucket >= 0;
 `

@@ -17,7 +17,13 @@
  *   K4. A decision about many messages is applied in ordered batches. If a batch fails, the earlier
  *       ones stay applied, and repeating the decision applies the rest.
  */
-import { auditStatement, type Database, isOwnedSql, type Statement } from '../../db/index.ts'
+import {
+  type AuditedChange,
+  auditStatement,
+  type Database,
+  isOwnedSql,
+  type Statement,
+} from '../../db/index.ts'
 import type { System } from '../../model/index.ts'
 import { keyNotIn } from '../../execution/outbox/index.ts'
 
@@ -312,7 +318,7 @@ async function applyDecision(
       const batch = seqs.slice(from, from + BATCH_SIZE)
       const params = [edge, partition, batch, action, by, reason, blocking, forceExpired]
       count += await applyBatch(database, { text, params }, (changed) =>
-        decisionAuditStatement(decision, { name, action, count: changed }),
+        decisionAuditStatement(decision, { name, item: filter.id, action, count: changed }),
       )
     }
   }
@@ -335,7 +341,7 @@ export async function applyBatch(
 /** Returns the statement that adds `count` messages to the audit entry of a decision. */
 export function decisionAuditStatement(
   { by, reason, entryId }: Decision,
-  change: { readonly name: string; readonly action: string; readonly count: number },
+  change: Omit<AuditedChange, 'kind'>,
 ): Statement {
   return auditStatement({ actor: by, reason, entryId }, { kind: 'dead-letter', ...change })
 }

@@ -197,19 +197,29 @@ export async function cancelSagaAsOperator(
   const { name, id } = target
   return database.transaction(TIMEOUT, async (tx) => {
     const reason = `Canceled by ${operator.actor}${operator.reason ? `: ${operator.reason}` : ''}`
+    const { rowCount: uncanceled } = await tx.query(LOCK_UNCANCELED, [name, id])
     const result = await cancelSaga(tx, target, reason)
     if (result === 'not-found') throw notFound(name, id)
     if (result === 'too-late')
       throw refuse(name, id, 'has passed its pivot or completed', 'It can only continue forward.')
-    await tx.query(SET_PAUSED, [name, id, false])
-    audit(tx, target, 'cancel', operator)
+    const { rowCount: resumed } = await tx.query(SET_PAUSED, [name, id, false])
+    if (uncanceled + resumed > 0) audit(tx, target, 'cancel', operator)
     return result
   })
 }
 
+const LOCK_UNCANCELED = `
+  select from hf.saga where name = $1 and id = $2 and status = 'running' and cancel_reason is null
+  for no key update`
+
+const SET_CONTROL = `
+  insert into hf.saga_control as old values ($1, $2, $3) on conflict (name) do update
+  set is_paused = excluded.is_paused, max_concurrency = excluded.max_concurrency
+  where (old.is_paused, old.max_concurrency) is distinct from (excluded.is_paused, excluded.max_concurrency)`
+
 const SET_PAUSED = `
   update hf.saga as saga set is_paused = $3, ${WAKE_SQL}
-  where name = $1 and id = $2 and expires_at is null`
+  where name = $1 and id = $2 and expires_at is null and is_paused <> $3`
 
 /**
  * Pauses or resumes one saga, or all sagas with a name. A step in progress finishes first, and
@@ -226,16 +236,11 @@ export async function setSagaPaused(
   const { name, id } = target
   const { isPaused, maxConcurrency } = change
   await database.transaction(TIMEOUT, async (tx) => {
-    if (id === undefined) {
-      await tx.query(
-        `insert into hf.saga_control values ($1, $2, $3) on conflict (name) do update
-         set is_paused = excluded.is_paused, max_concurrency = excluded.max_concurrency`,
-        [name, isPaused, maxConcurrency ?? null],
-      )
-    } else {
-      await lockUnfinished(tx, name, id)
-      await tx.query(SET_PAUSED, [name, id, isPaused])
-    }
+    if (id !== undefined) await lockUnfinished(tx, name, id)
+    const { rowCount } = await (id === undefined
+      ? tx.query(SET_CONTROL, [name, isPaused, maxConcurrency ?? null])
+      : tx.query(SET_PAUSED, [name, id, isPaused]))
+    if (rowCount === 0) return
     const limit = maxConcurrency === undefined ? '' : ` with concurrency ${maxConcurrency}`
     audit(tx, target, isPaused ? 'pause' : `resume${limit}`, operator)
   })

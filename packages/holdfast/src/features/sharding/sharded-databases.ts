@@ -30,6 +30,9 @@ import { combineShardHealth } from './shard-health.ts'
 
 const RETRY_MS = 1_000
 
+/** A late shard can wait minutes for a migration, which must not delay a shutdown. */
+const RETRY_ABANDON_MS = 1_000
+
 /** The failures of a shard that do not prevent the start (D2). */
 const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|NO_QUORUM|COMMIT_UNKNOWN)$/
 
@@ -71,6 +74,7 @@ export class ShardedDatabases implements ServiceDatabases {
     this.#retries = new BackgroundLoop(this.first.context, {
       name: 'shards',
       step: () => this.#retry(),
+      abandonMs: RETRY_ABANDON_MS,
     })
   }
 

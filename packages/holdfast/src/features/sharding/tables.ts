@@ -2,7 +2,7 @@
  * The tables of a sharded service: its directory (ADR 0060), its moves (ADR 0061) and its load. The
  * ownership of buckets and their fence belong to the core.
  */
-import { UNASSIGNED_BUCKET, type Migration } from '../../db/index.ts'
+import type { Migration } from '../../db/index.ts'
 
 const INITIAL = `
 create table hf.shard_identity (
@@ -85,11 +85,6 @@ create table hf.move_outbox (like hf.outbox, primary key (bucket, edge, partitio
 create table hf.move_cancelable_event (like hf.cancelable_event, primary key (bucket, id));
 comment on table hf.move_outbox           is 'The rows of hf.outbox whose bucket is in a cut-over';
 comment on table hf.move_cancelable_event is 'The rows of hf.cancelable_event whose bucket is in a cut-over';
--- A cut-over finds its rows without reading those of other buckets. Unsharded rows are not indexed.
-create index outbox_bucket           on hf.outbox (bucket) where bucket >= 0;
-create index cancelable_event_bucket on hf.cancelable_event (bucket) where bucket >= 0;
--- Finds the few rows without a bucket that a compensation has changed, while a move holds writes.
-create index inbox_unassigned_cancelled on hf.inbox (scope, id) where bucket = ${UNASSIGNED_BUCKET} and state <> 'done';
 
 create table hf.shard_load (
   started_at timestamptz not null,

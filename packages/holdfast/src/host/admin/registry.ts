@@ -75,10 +75,16 @@ export async function runOperation(
   const parameters = new Parameters(json, operation.parameters)
   const { feature, withoutTables } = operation
   if (feature !== undefined && !(await hasTables(feature, target))) {
+    if (feature.isUsedBy({ service: target.service, hasReplicas: false })) {
+      throw new HoldfastError('HF_USAGE', {
+        detail: `the service '${target.service.name}' declares ${feature.name}, but its database does not have their tables yet`,
+        fix: 'Run `holdfast migrate`, or start this release.',
+      })
+    }
     if (withoutTables !== undefined) return withoutTables
     throw new HoldfastError('HF_USAGE', {
       detail: `the service '${target.service.name}' has never run with ${feature.name}`,
-      fix: 'Check the name of the service. If this release adds the feature, start it first.',
+      fix: 'Check the name of the service.',
     })
   }
   const operator = readOperator(parameters, target, token)

@@ -7,7 +7,9 @@ import { auditStatement, type Database, type Operator } from '../../../db/index.
 const SELECT = `
   select distinct on (bucket) bucket, shard from hf.shard_isolation order by bucket, at desc`
 
-const INSERT = `insert into hf.shard_isolation (bucket, shard, actor, reason) values ($1, $2, $3, $4)`
+const INSERT = `
+  insert into hf.shard_isolation (bucket, shard, actor, reason) select $1::int, $2::text, $3, $4
+  where $2 is distinct from (select shard from hf.shard_isolation where bucket = $1 order by at desc limit 1)`
 
 /** Returns the buckets that are alone on the shard that was reserved for them. */
 export async function readIsolated(
@@ -29,7 +31,13 @@ export async function writeIsolation(
 ): Promise<void> {
   const action = shard === null ? 'release' : `isolate on ${shard}`
   await database.transaction({ timeoutMs: 5_000 }, async (tx) => {
-    await tx.query(INSERT, [bucket, shard, operator.actor, operator.reason ?? ''])
-    tx.beforeCommit(auditStatement(operator, { kind: 'bucket', name: String(bucket), action }))
+    const { rowCount } = await tx.query(INSERT, [
+      bucket,
+      shard,
+      operator.actor,
+      operator.reason ?? '',
+    ])
+    if (rowCount > 0)
+      tx.beforeCommit(auditStatement(operator, { kind: 'bucket', name: String(bucket), action }))
   })
 }
