@@ -53,10 +53,10 @@ describe('the audit entries of sagas', { concurrency: 4 }, () => {
     await rig.insert(trip, { id: 't1' })
     await deleteAllSagas(rig)
     await rig.insert(trip, { id: 't1' })
-    await setPaused(rig, 't1', false)
+    await setPaused(rig, 't1', true)
 
-    assert.deepEqual(await entriesAfter(rig, 0), ['t1 pause', 't1 deleted', 't1 resume'])
-    assert.deepEqual(await entriesAfter(rig, 91), ['t1 resume'])
+    assert.deepEqual(await entriesAfter(rig, 0), ['t1 pause', 't1 deleted', 't1 pause'])
+    assert.deepEqual(await entriesAfter(rig, 91), ['t1 pause'])
   })
 
   test('E2: for all sagas with a name are kept until 90 days after the next one', async () => {
