@@ -65,6 +65,7 @@ export const SLOW: readonly string[] = [
   'test/dev/map/market-pages.test.ts',
   'test/dev/papers/papers.test.ts',
   'test/failures/hot-shard.test.ts',
+  'test/failures/live-resharding.test.ts',
   'test/features/sharding/moves/held.test.ts',
 ]
 

@@ -12,7 +12,10 @@
  *       ones.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import type { Timers, World } from 'holdfast/internal'
+import { addFrameworkFolder, type Timers, type World } from 'holdfast/internal'
+
+// Every part of the simulator imports this module, and none of them is the user's code in a stack trace.
+addFrameworkFolder(new URL('../..', import.meta.url))
 
 /** A process incarnation or database server on whose behalf code runs. */
 export interface ExecutionContext {

@@ -16,13 +16,11 @@
 import Module, { registerHooks } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { type ExecutionContext, currentExecutionContext } from '../../kernel/current-process.ts'
-import { addFrameworkFolder, isFrameworkFrame } from 'holdfast/internal'
+import { isFrameworkFrame } from 'holdfast/internal'
 
 const TAG = /\?holdfast=\d+$/
 
 const PACKAGE_NAME = /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//
-
-addFrameworkFolder(new URL('../../..', import.meta.url))
 
 /** A CommonJS module cache, keyed by path. */
 type Cache = Record<string | symbol, unknown>
