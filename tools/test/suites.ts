@@ -58,14 +58,17 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
 const SIMULATOR = /^holdfast-dev\/|\/dev\/src\/|\/pglite\/index|\/simulate\.ts$/
 const RUNS_SIMULATION = /\b(simulate\w*|openPgliteMemory|startTestSystem)\b/
 
-/** Slow files that their imports would assign to `npm test`. They run in `npm run test:sim`. */
+/** Slow or large files that their imports would assign to `npm test`. They run in `npm run test:sim`. */
 export const SLOW: readonly string[] = [
   'packages/dev/src/pglite/restorable.test.ts',
+  'packages/holdfast/src/adapters/sql-clients/external-transaction.test.ts',
+  'test/conformance/http/public-api.test.ts',
   'test/core/events/queued-broker.test.ts',
   'test/dev/map/market-pages.test.ts',
   'test/dev/papers/papers.test.ts',
   'test/failures/hot-shard.test.ts',
   'test/failures/live-resharding.test.ts',
+  'test/features/event-sourcing/streams/followers.test.ts',
   'test/features/sharding/moves/held.test.ts',
 ]
 
