@@ -2,11 +2,6 @@
  * `holdfast-dev/check`: checkers for recorded histories of operations. See `docs/test/check.md`.
  */
 export {
-  type Anomaly,
-  type AnomalyKind,
-  type IsolationLevel,
-  checkListAppend,
-  type Isolation,
   type Limits,
   describeCounterexample,
   type Counterexample,
@@ -40,7 +35,4 @@ export {
   checkSessions,
   type SessionEntry,
   type SessionRule,
-  type Item,
-  type ListOperation,
-  type Transaction,
 } from './check/index.ts'

@@ -1,8 +1,6 @@
 /**
- * History checkers for linearizability, transaction anomalies, session guarantees, event delivery
- * and fencing.
+ * History checkers for linearizability, session guarantees, event delivery and fencing.
  */
-export type { Anomaly, AnomalyKind, IsolationLevel } from './anomaly.ts'
 export { stronglyConnectedComponents } from './components.ts'
 export { type Counterexample, describeCounterexample, type Line } from './counterexample.ts'
 export { checkEvents, type EventEntry, type EventRule } from './events.ts'
@@ -13,8 +11,6 @@ export type { Completion, History, Operation } from './history.ts'
 export type { ModelledHistory } from './json-lines.ts'
 export { kv, type KvInput, type KvOutput } from './kv.ts'
 export { checkLinearizable, type Linearizability } from './linearizable.ts'
-export type { Item, ListOperation, Transaction } from './list-append-history.ts'
-export { checkListAppend, type Isolation } from './list-append.ts'
 export type { Model } from './model.ts'
 export { register, type RegisterInput, type RegisterOutput, type Scalar } from './register.ts'
 export type { Limits } from './search-limits.ts'
