@@ -16,6 +16,7 @@ import { type World, sleep } from '../base/world/index.ts'
 import { exponentialBackoffMs } from '../base/async/index.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
 import type { ConnectionPool, Statement } from './connection.ts'
+import { ConnectionShare } from './connection-share.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
 import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { PooledConnection } from './pooled-connection.ts'
@@ -38,22 +39,26 @@ const NO_ROWS = { rows: [], rowCount: 0 }
 
 /**
  * Creates a `Database` that takes ownership of `connections`. Closing the database closes the pool.
+ * Databases on the same pool must have the same `share`.
  */
 export function openDatabase(
   connections: ConnectionPool,
   world: Pick<World, 'clock' | 'timers' | 'random'>,
+  share: ConnectionShare = new ConnectionShare(connections.usage?.().max, world.timers),
 ): Database {
-  return new PooledDatabase(connections, world)
+  return new PooledDatabase(connections, world, share)
 }
 
 class PooledDatabase implements Database {
   readonly '~schema' = DEFAULT_SCHEMA
   readonly exclusive: boolean
   readonly isServer: boolean
+  readonly share: ConnectionShare
   readonly #connections: ConnectionPool
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
 
-  constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>) {
+  constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>, share: ConnectionShare) {
+    this.share = share
     this.exclusive = connections.exclusive
     this.isServer = connections.isServer === true
     this.#connections = connections
@@ -87,9 +92,19 @@ class PooledDatabase implements Database {
     options: TransactionOptions,
     work: (tx: Transaction) => Promise<T>,
   ): Promise<T> {
-    return this.#withRetries(options.timeoutMs, async (pooled, deadline) =>
-      attemptTransaction(pooled, deadline, options, (tx) => insideTransaction(() => work(tx))),
-    )
+    const run = (timeoutMs: number): Promise<T> =>
+      this.#withRetries(timeoutMs, async (pooled, deadline) =>
+        attemptTransaction(pooled, deadline, options, (tx) => insideTransaction(() => work(tx))),
+      )
+    const { share: claim, timeoutMs } = options
+    if (claim === undefined) return run(timeoutMs)
+    assertOutsideTransaction('the database')
+    if (claim.waitMsMax !== undefined)
+      return this.share.run(claim, claim.waitMsMax, () => run(timeoutMs))
+    const deadline = Deadline.in(this.#world.clock, timeoutMs)
+    // Background work that started with little time left would fail, and be blamed for it.
+    const waitMsMax = claim.kind === undefined ? timeoutMs : timeoutMs / 2
+    return this.share.run(claim, waitMsMax, () => run(deadline.remainingMs()))
   }
 
   /**
@@ -120,7 +135,7 @@ class PooledDatabase implements Database {
 
   openDedicated(): Database | undefined {
     const connections = this.#connections.openDedicated?.()
-    return connections && new PooledDatabase(connections, this.#world)
+    return connections && openDatabase(connections, this.#world)
   }
 
   async close(): Promise<void> {

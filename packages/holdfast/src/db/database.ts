@@ -10,6 +10,7 @@
  */
 import type { Rows, SqlExecutor, TransactionIsolation } from '../model/index.ts'
 import type { Statement } from './connection.ts'
+import type { ConnectionShare, ShareClaim } from './connection-share.ts'
 
 /**
  * Runs Holdfast's statements in an open transaction. The application gets `application` instead.
@@ -67,6 +68,8 @@ export interface TransactionOptions {
   readonly bucket?: number | undefined
   /** Gives a read-only transaction one snapshot, also under read committed. @defaultValue false */
   readonly hasOneSnapshot?: boolean
+  /** Set it if the transaction runs the application's code. @defaultValue it can use any connection */
+  readonly share?: ShareClaim | undefined
 }
 
 /** The options of statements outside a transaction. */
@@ -86,6 +89,8 @@ export interface Database {
   readonly base?: Database
   /** See `ConnectionPool.isServer`. */
   readonly isServer?: boolean
+  /** Divides the pool's connections. Absent in a view. */
+  readonly share?: ConnectionShare | undefined
   /** Runs one statement in its own transaction. `timeoutMs` defaults to 5 s. */
   query<Row = Record<string, unknown>>(
     text: string,

@@ -28,7 +28,7 @@ import {
   findRecord,
   findRecordWithTimeout,
 } from './inbox.ts'
-import type { Transaction, TransactionOptions } from '../db/index.ts'
+import { currentShareClaim, type Transaction, type TransactionOptions } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
 import { type OutboxChange, prepareOutboxWrite } from './outbox/index.ts'
 import type { ServiceContext } from './context/index.ts'
@@ -163,6 +163,7 @@ function buildTransactionOptions(
     timeoutMs,
     isolation,
     lockTimeoutMs: Math.min(LOCK_MS_MAX, timeoutMs * LOCK_TIMEOUT_RATIO),
+    share: currentShareClaim(),
   }
 }
 

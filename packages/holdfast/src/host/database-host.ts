@@ -14,6 +14,7 @@ import {
   listInstalledFeatures,
   migrate,
   type MigrateResult,
+  type PoolUsage,
   verifyDurability,
   verifyLinearizable,
 } from '../db/index.ts'
@@ -59,7 +60,7 @@ export class RunningDatabase implements DatabaseHost {
     )
     this.#options = options
     this.inspector = new Inspector(
-      options,
+      { service, system, world, poolUsage: () => this.#poolUsage() },
       (timeoutMs) => this.#measure(timeoutMs),
       replicas?.router,
     )
@@ -158,6 +159,12 @@ export class RunningDatabase implements DatabaseHost {
     const context = shards?.unsharded ?? this.context
     const once = this.#installed.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])
     return [...workers, ...once]
+  }
+
+  #poolUsage(): PoolUsage | undefined {
+    const usage = this.#options.connections.usage?.()
+    const { waiting = 0 } = this.context.database.share ?? {}
+    return usage && { ...usage, waiting: usage.waiting + waiting }
   }
 
   async #measure(timeoutMs: number): Promise<DatabaseSnapshot> {

@@ -26,6 +26,9 @@ export interface PublicClient {
   hasShortDeadline: boolean
 }
 
+/** The kinds of work that a service does without a request. */
+export type BackgroundKind = 'events' | 'sagas' | 'schedules' | 'projections' | 'leaders'
+
 /** Holds the context of the current operation. */
 export interface OperationContext {
   readonly trace: Trace
@@ -56,6 +59,11 @@ export interface OperationContext {
   readonly operation: string
   /** The calling or emitting service, or `public`. @defaultValue the service itself */
   readonly caller?: string | undefined
+  /**
+   * Set unless the operation is a request. It limits the connections that the operation can use
+   * (`db/connection-share.ts`). `account` defaults to that of the principal.
+   */
+  readonly background?: { readonly kind: BackgroundKind; readonly account?: string | undefined }
   /** Set while a saga performs a step. Outgoing requests carry it. */
   readonly sagaAttempt?: SagaAttempt
 }
@@ -97,6 +105,11 @@ export function captureContext(): BindToContext {
         return storage.run(context, () => work(...args))
       return resource.runInAsyncScope(() => work(...args))
     }
+}
+
+/** Returns the name under which a user's work is isolated from that of others: the tenant, or the ID. */
+export function accountNameOf(principal: Partial<Principal> | undefined): string | undefined {
+  return principal?.tenant ?? principal?.id
 }
 
 /** Returns the principal of the current operation. It is plain JSON and holds no credential. */

@@ -3,6 +3,8 @@
  */
 export {
   type BindToContext,
+  accountNameOf,
+  type BackgroundKind,
   captureContext,
   currentContext,
   currentPrincipal,

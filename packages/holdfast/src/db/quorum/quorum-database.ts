@@ -88,13 +88,14 @@ function withGate(
   gate: QuorumGate,
 ): GatedDatabase {
   const reads = openDatabase(connections, world)
-  const writes = openDatabase(guardPool(connections, gate), world)
+  const writes = openDatabase(guardPool(connections, gate), world, reads.share)
   const choose = (texts: readonly { text: string }[], options?: StatementOptions): Database =>
     options?.isLosable !== true && texts.some(({ text }) => WRITES.test(text)) ? writes : reads
   return {
     '~schema': DEFAULT_SCHEMA,
     exclusive: false,
     isServer: connections.isServer === true,
+    share: reads.share,
     query: <Row>(text: string, params?: readonly unknown[], options?: StatementOptions) =>
       choose([{ text }], options).query<Row>(text, params, options),
     queryAll: (statements, options) => choose(statements, options).queryAll(statements, options),

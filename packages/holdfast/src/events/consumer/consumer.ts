@@ -22,6 +22,7 @@ import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/erro
 import { receivePrincipal } from '../../execution/auth/index.ts'
 import { type Call, describeIssues, type Principal, type Subscription } from '../../model/index.ts'
 import {
+  accountNameOf,
   childTrace,
   type OperationContext,
   parseTraceparent,
@@ -151,6 +152,7 @@ async function parseReceivedEvent(
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
   const principal = await validatePrincipal(serviceContext, envelope, subscription)
+  const background = { kind: 'events', account: accountNameOf(principal) } as const
   const { shardBy } = subscription
   return {
     placement:
@@ -159,7 +161,7 @@ async function parseReceivedEvent(
     subscription,
     event,
     parent,
-    context: { trace, deadline, client, principal, operation, caller: subscription.event.contract },
+    context: { trace, deadline, client, principal, operation, background, caller: subscription.event.contract },
   }
 }
 

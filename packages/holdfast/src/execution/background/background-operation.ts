@@ -3,6 +3,7 @@
  */
 import type { Code } from '../../base/errors/index.ts'
 import {
+  type BackgroundKind,
   newTrace,
   type OperationContext,
   reportError,
@@ -16,6 +17,7 @@ export interface BackgroundOperationOptions extends Pick<
   OperationContext,
   'deadline' | 'criticality' | 'lease'
 > {
+  readonly kind: BackgroundKind
   /** The name in logs and metrics, such as `ledger@report`. */
   readonly operation: string
   readonly spanName: string
@@ -36,7 +38,7 @@ export interface BackgroundOperation {
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
   serviceContext: ServiceContext,
-  { spanName, attributes, ...fields }: BackgroundOperationOptions,
+  { kind, spanName, attributes, ...fields }: BackgroundOperationOptions,
 ): BackgroundOperation {
   const { operation } = fields
   const ids = newTrace(serviceContext.world.random)
@@ -47,7 +49,7 @@ export function startBackgroundOperation(
     ids,
     isDetached: true,
   })
-  const context = { ...fields, trace: span ?? ids }
+  const context = { ...fields, background: { kind }, trace: span ?? ids }
   const { traceId } = context.trace
   return {
     traceId,

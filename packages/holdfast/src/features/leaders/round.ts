@@ -38,6 +38,7 @@ export async function runRound(
   const { serviceContext, leader } = dependencies
   const { service, database } = serviceContext
   const operation = startBackgroundOperation(serviceContext, {
+    kind: 'leaders',
     operation: leaderOperation(service.name, leader.name),
     spanName: `leader ${leader.name}`,
     deadline: undefined,

@@ -39,6 +39,7 @@ export async function runAttempt(attempt: Attempt): Promise<void> {
   const startedMs = world.clock.monotonicMs()
   const deadline = Deadline.in(world.clock, declared.timeoutMs)
   const operation = startBackgroundOperation(serviceContext, {
+    kind: 'schedules',
     operation: scheduleOperation(service.name, declared.name),
     spanName: `schedule ${declared.name}`,
     attributes: {

@@ -6,7 +6,7 @@
  *   N2. At most one measurement runs at a time. Its result is reused for at least one second, and
  *       for longer if it was slow, so that frequent scrapes cannot overload the database.
  */
-import type { ConnectionPool } from '../../db/index.ts'
+import type { PoolUsage } from '../../db/index.ts'
 import { edgeOperations, type Objective, type Service, type System } from '../../model/index.ts'
 import type { BreakerCounts, Server } from '../../rpc/index.ts'
 import type { TelemetryEvent, TelemetryListener } from '../../telemetry/index.ts'
@@ -20,7 +20,7 @@ export interface InspectorOptions {
   readonly service: Service
   readonly system: System
   readonly world: World
-  readonly connections: ConnectionPool
+  readonly poolUsage: () => PoolUsage | undefined
 }
 
 type MeasureDatabase = (timeoutMs: number) => Promise<DatabaseSnapshot>
@@ -79,7 +79,7 @@ export class Inspector {
   /** Returns the current state of the service. */
   async inspect(server: Pick<Server, 'calls' | 'inFlight'>): Promise<ServiceSnapshot> {
     // This is read first, so that it does not include the measurement's own connection.
-    const pool = this.#options.connections.usage?.()
+    const pool = this.#options.poolUsage()
     const [database, replicas] =
       this.phase === 'ready' ? await Promise.all([this.#measure(), this.#replicas?.inspect()]) : []
     return {

@@ -8,7 +8,7 @@
 import { confineToTenant } from '../../execution/auth/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { currentTransaction, findDatabaseError } from '../../db/index.ts'
+import { currentShareClaim, currentTransaction, findDatabaseError } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Call } from '../../model/index.ts'
 import type { Deadline } from '../../base/time/index.ts'
@@ -34,7 +34,8 @@ export async function runRead<T>(
     throw new HoldfastError('HF_DEADLINE_EXPIRED', {
       detail: 'the deadline passed before `read` could begin',
     })
-  const options = { timeoutMs, readOnly: true, isolation: db.isolation ?? 'read committed' }
+  const { isolation = 'read committed' } = db
+  const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
   try {
     return await database.transaction(options, async (tx) =>
       work(db.wrapExecutor(confineToTenant(service, tx, principal))),

@@ -7,6 +7,7 @@ import { copyForAttempt } from '../../execution/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import type { Handler } from '../../model/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
+import { currentShareClaim } from '../../db/index.ts'
 import { operationOf, type RequestContext } from './types.ts'
 
 /**
@@ -38,7 +39,7 @@ export async function scatterRows(
   const { shards, service } = serviceContext
   assert(shards !== undefined, 'only a sharded service has scatter-gather queries')
   const { isolation = 'read committed' } = service.db
-  const options = { timeoutMs: deadline.remainingMs(), isolation }
+  const options = { timeoutMs: deadline.remainingMs(), isolation, share: currentShareClaim() }
   const parts = await shards.scatter(options, async (tx, condition) => {
     let isFiltered = false
     const context = {

@@ -65,6 +65,7 @@ export function createBackfillWorker(
 async function attemptPage(backfill: Backfill, name: string): Promise<StepResult> {
   const { serviceContext, follower, signal } = backfill
   const operation = startBackgroundOperation(serviceContext, {
+    kind: 'projections',
     operation: name,
     spanName: `backfill ${follower.name}`,
     deadline: undefined,

@@ -1,0 +1,178 @@
+/**
+ * Divides a pool's connections among the transactions that run the application's code.
+ *
+ * A pool is first come, first served, so a backlog of slow transactions takes every connection and
+ * everything else waits behind it. Such a transaction therefore first needs a place in each group
+ * that it belongs to, and no group has places for the whole pool. Holdfast's own statements and
+ * anonymous requests belong to no group.
+ *
+ * Invariants:
+ *   S1. No group holds more than its part of the pool, which is at least one connection.
+ *   S2. A transaction waits only while one of its groups is full.
+ *   S3. A free place goes to the account that holds the fewest, then to the operation that holds the
+ *       fewest, and then to the transaction that has waited longest.
+ *
+ * Rejected alternative: fair queuing without limits. A request would still wait until a slow
+ * transaction ends (ADR 0078).
+ */
+import { assert, HoldfastError } from '../base/errors/index.ts'
+import type { Timers } from '../base/world/index.ts'
+import { accountNameOf, type BackgroundKind, currentContext } from '../telemetry/index.ts'
+
+/** Describes whose work a transaction does. */
+export interface ShareClaim {
+  readonly operation: string
+  /** Absent for a request. */
+  readonly kind?: BackgroundKind | undefined
+  /** The tenant, or the user if there is no tenant. */
+  readonly account?: string | undefined
+  /**
+   * The longest wait for a place, in ms. The transaction's timeout then starts after the wait.
+   *
+   * @defaultValue the wait is part of the timeout
+   */
+  readonly waitMsMax?: number
+}
+
+/** Returns the claim of the current operation, or `undefined` if it belongs to no group. */
+export function currentShareClaim(): ShareClaim | undefined {
+  const context = currentContext()
+  if (context === undefined) return undefined
+  const { operation, background, principal } = context
+  const account = background?.account ?? accountNameOf(principal)
+  if (background === undefined && account === undefined) return undefined
+  return { operation, kind: background?.kind, account }
+}
+
+interface Group {
+  /** Identifies the group. It can contain an account, so errors use `description` instead. */
+  readonly name: string
+  readonly description: string
+  /** The group's part of the pool. */
+  readonly ratio: number
+}
+
+/**
+ * Returns the groups of a claim, in the order of S3. Each limit of background work is below that of
+ * the group that contains it, so that a full group leaves room for its neighbors.
+ */
+function groupsOf({ operation, kind, account }: ShareClaim): readonly Group[] {
+  const ofAccount = { name: `account ${account}`, description: 'one tenant or user', ratio: 0.8 }
+  if (kind === undefined) return [ofAccount]
+  const ofBackground = [
+    { name: `operation ${operation}`, description: `'${operation}'`, ratio: 0.6 },
+    { name: kind, description: `all ${kind}`, ratio: 0.7 },
+    { name: 'background', description: 'all background work', ratio: 0.8 },
+  ]
+  if (account === undefined) return ofBackground
+  const description = 'the background work of one tenant or user'
+  return [ofAccount, ...ofBackground, { name: `background ${account}`, description, ratio: 0.5 }]
+}
+
+interface Waiter {
+  readonly groups: readonly Group[]
+  readonly admit: () => void
+}
+
+/** The size of a pool that does not report one. It is also the default size of a PostgreSQL pool. */
+const POOL_SIZE_DEFAULT = 10
+
+/**
+ * The places of one pool. Its queue is bounded by the limits on requests and deliveries in flight,
+ * and by the slots of the workers.
+ */
+export class ConnectionShare {
+  readonly #poolSize: number
+  readonly #timers: Timers
+  readonly #held = new Map<string, number>()
+  readonly #waiters = new Set<Waiter>()
+
+  constructor(poolSize: number | undefined, timers: Timers) {
+    this.#poolSize = poolSize ?? POOL_SIZE_DEFAULT
+    this.#timers = timers
+  }
+
+  /** The number of transactions that wait for a place. */
+  get waiting(): number {
+    return this.#waiters.size
+  }
+
+  /**
+   * Runs `work` while it has its places.
+   *
+   * @throws HF_DB_UNREACHABLE (effect none) if it gets none within `waitMsMax`.
+   */
+  async run<T>(claim: ShareClaim, waitMsMax: number, work: () => Promise<T>): Promise<T> {
+    const groups = groupsOf(claim)
+    if (this.#findFull(groups) === undefined) this.#count(groups, 1)
+    else await this.#wait(groups, waitMsMax)
+    try {
+      return await work()
+    } finally {
+      this.#count(groups, -1)
+      for (let next = this.#chooseWaiter(); next; next = this.#chooseWaiter()) next.admit()
+    }
+  }
+
+  #wait(groups: readonly Group[], waitMsMax: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const admit = (): void => {
+        cancel()
+        this.#waiters.delete(waiter)
+        this.#count(groups, 1)
+        resolve()
+      }
+      const waiter = { groups, admit }
+      const cancel = this.#timers.after(waitMsMax, () => {
+        this.#waiters.delete(waiter)
+        reject(this.#timeoutError(groups, waitMsMax))
+      })
+      this.#waiters.add(waiter)
+    })
+  }
+
+  #chooseWaiter(): Waiter | undefined {
+    let best: Waiter | undefined
+    for (const waiter of this.#waiters) {
+      if (this.#findFull(waiter.groups) !== undefined) continue
+      if (best === undefined || this.#holdsFewer(waiter, best)) best = waiter
+    }
+    return best
+  }
+
+  #holdsFewer({ groups: one }: Waiter, { groups: other }: Waiter): boolean {
+    const difference = (index: number): number =>
+      this.#heldBy(one[index]) - this.#heldBy(other[index])
+    return (difference(0) || difference(1)) < 0
+  }
+
+  #findFull(groups: readonly Group[]): Group | undefined {
+    return groups.find((group) => this.#heldBy(group) >= this.#limitOf(group))
+  }
+
+  #heldBy(group: Group | undefined): number {
+    return (group && this.#held.get(group.name)) ?? 0
+  }
+
+  #limitOf({ ratio }: Group): number {
+    return Math.max(1, Math.floor(ratio * this.#poolSize))
+  }
+
+  #count(groups: readonly Group[], change: 1 | -1): void {
+    for (const group of groups) {
+      const held = this.#heldBy(group) + change
+      if (held === 0) this.#held.delete(group.name)
+      else this.#held.set(group.name, held)
+    }
+  }
+
+  #timeoutError(groups: readonly Group[], waitMs: number): HoldfastError {
+    const full = this.#findFull(groups)
+    assert(full !== undefined, 'S2: a transaction waits only while one of its groups is full')
+    const limit = `${full.description} may use ${this.#limitOf(full)}`
+    return new HoldfastError('HF_DB_UNREACHABLE', {
+      detail: `no connection became free within ${Math.ceil(waitMs)} ms: ${limit} of the pool's ${this.#poolSize}`,
+      fix: 'Make these transactions shorter, or raise HOLDFAST_DB_POOL_SIZE.',
+    })
+  }
+}
