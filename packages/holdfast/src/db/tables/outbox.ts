@@ -3,6 +3,19 @@
  */
 import { BUCKET_COLUMN } from './buckets.ts'
 
+// Only their own indexes match these expressions. With plain columns the planner could choose another
+// index, because its statistics usually say that no row has failed.
+
+/** The edge, event type and account of a row that waits for a retry, and otherwise null. */
+export const OUTBOX_FLOW: string = `(case when last_error is not null and due_at < 'infinity'
+  then edge || ' ' || coalesce(headers ->> 'event', '') || ' ' || coalesce(headers ->> 'account', '') end collate "C")`
+
+/** A hash of the edge and the ordering key of a row that has failed, and otherwise null. */
+export const OUTBOX_FAILED_KEY: string = `(case when last_error is not null and key <> '' then hashtext(edge || key) end)`
+
+/** The event type of a dead letter. For any other row it is a word that is no event type. */
+export const OUTBOX_DEAD_TYPE: string = `(coalesce(case when due_at = 'infinity' then headers ->> 'event' end, 'none') collate "C")`
+
 /** Creates the tables. */
 export const OUTBOX_TABLES: string = `
 -- With a cache, each connection would reserve a block of numbers and seq would not follow commit order.
@@ -25,10 +38,14 @@ create table hf.outbox (
   primary key (edge, partition, seq)
 ) with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000,
         autovacuum_vacuum_cost_delay = 0);
--- Finds the keys that are blocked by a failure without scanning delayed events.
+-- Finds the failed rows without scanning delayed events.
 create index outbox_failed on hf.outbox (edge, partition) where last_error is not null;
 -- Finds the first due rows without sorting. Most rows are delivered immediately and never enter this index.
-create index outbox_due on hf.outbox (edge, partition, due_at, seq) where due_at is not null;
+create index outbox_due on hf.outbox (edge, partition, due_at, seq) where due_at is not null and last_error is null;
+-- Finds out whether one key is blocked.
+create index outbox_failed_key on hf.outbox (${OUTBOX_FAILED_KEY}, ${OUTBOX_DEAD_TYPE}) where ${OUTBOX_FAILED_KEY} is not null;
+-- Finds the due retries of one flow without scanning those of others.
+create index outbox_retry on hf.outbox (${OUTBOX_FLOW}, least(attempts, 1), due_at, seq) where ${OUTBOX_FLOW} is not null;
 comment on table  hf.outbox            is 'Undelivered events, one row per subscriber. A row is deleted when its delivery is acknowledged';
 comment on column hf.outbox.edge       is 'producer>consumer';
 comment on column hf.outbox.partition  is 'Partition of the edge. One relay at a time holds its lease';

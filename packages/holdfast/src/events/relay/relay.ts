@@ -18,7 +18,8 @@
  *   Y4. Messages are delivered in order per key. `send-batch.ts` ensures this within a batch, and
  *       `dispatcher.ts` and `execution/outbox/reader.ts` ensure it between batches.
  *   Y5. One edge cannot block another. A partition belongs to one dispatch at a time, alone or with
- *       other partitions of its edge (`dispatcher.ts`).
+ *       other partitions of its edge (`dispatcher.ts`). Its failed rows belong to the edge's one run
+ *       of retries (`retry-dispatcher.ts`).
  *   Y6. No error stops the relay. After database errors it backs off exponentially.
  *   Y7. A relay whose own work keeps failing reports that in `health` (`health.ts`).
  *   Y8. An idle relay holds no lease, so it renews none, and any instance can deliver at once.
@@ -47,6 +48,7 @@ import { type DispatchControl, Dispatcher } from './dispatcher.ts'
 import { type DueAt, IdleBackoff } from '../../execution/background/index.ts'
 import { Notifier } from './notifier.ts'
 import { FailureStreaks, type RelayHealth } from './health.ts'
+import type { RetryControl } from './retry-dispatcher.ts'
 import { backoffMs } from './retry-policy.ts'
 import { SubscriptionMonitor } from './subscription-monitor.ts'
 import { PartitionLeases } from './partition-leases.ts'
@@ -157,10 +159,7 @@ class EventRelay implements Relay {
   wake(edges?: readonly string[]): void {
     this.#idle.markBusy()
     if (edges === undefined || this.#isSleeping) this.#wakeAll()
-    for (const edge of edges ?? []) {
-      this.#edgeWakeCounts.set(edge, (this.#edgeWakeCounts.get(edge) ?? 0) + 1)
-      this.#runInOwnContext(() => this.#dispatchNow(edge))
-    }
+    for (const edge of edges ?? []) this.#runInOwnContext(() => this.#dispatchNewRows(edge))
     if (!(edges ?? [...this.#dispatchers.keys()]).every((edge) => this.#canSkipNotify(edge)))
       this.#notifier.notify()
   }
@@ -172,7 +171,7 @@ class EventRelay implements Relay {
     if (own.length > 0) this.#retryWakeup.signal()
     const problems = [
       ...own,
-      ...[...this.#dispatchers.values()].flatMap((each) => each.problems()),
+      ...[...this.#dispatchers.values()].flatMap((each) => each.sender.problems()),
       ...this.#subscriptions.problems(),
     ]
     if (problems.length === 0) return undefined
@@ -184,6 +183,7 @@ class EventRelay implements Relay {
     this.#retryWakeup.signal()
     this.#pollWakeup.signal()
     this.#notifier.stop()
+    for (const { retries } of this.#dispatchers.values()) retries.wake()
     await this.#maintenance.stop()
     await this.#running
     await Promise.all([this.#backgroundChecks, this.#heartbeat, ...this.#dispatches.values()])
@@ -279,7 +279,8 @@ class EventRelay implements Relay {
     this.#nextBusyPoll = Deadline.in(this.#serviceContext.world.clock, BUSY_POLL_MS)
     if (this.#leases.isRenewalDue) {
       const isWanted = (each: Partition): boolean =>
-        this.#dispatches.has(partitionNameOf(each)) || !this.#dispatcherOf(each).shouldYieldLeases
+        this.#dispatches.has(partitionNameOf(each)) ||
+        !this.#dispatcherOf(each).sender.shouldYieldLeases
       await this.#failures.track(['leases'], this.#leases.renew(isWanted))
     }
     // The database has failed over, possibly without any error other than a timeout.
@@ -308,7 +309,7 @@ class EventRelay implements Relay {
 
   async #dispatchDue(held: readonly Partition[]): Promise<void> {
     const isIdle = (each: Partition): boolean =>
-      !this.#dispatches.has(partitionNameOf(each)) && !this.#dispatcherOf(each).isPaused
+      !this.#dispatches.has(partitionNameOf(each)) && !this.#dispatcherOf(each).sender.isPaused
     const idle = held.filter(isIdle)
     if (idle.length === 0) return
     const found = await this.#failures.track(
@@ -316,7 +317,8 @@ class EventRelay implements Relay {
       findDuePartitions(this.#serviceContext.database, idle, this.#watermarkOf),
     )
     // A dispatch may have started on these partitions while the query ran.
-    const due = found.filter(isIdle)
+    const due = found.filter((each) => each.hasFirstAttempts && isIdle(each))
+    for (const { edge, hasFirstAttempts } of found) if (!hasFirstAttempts) this.#startRetries(edge)
     for (const [edge, dispatcher] of this.#dispatchers) {
       const partitionNumbers = due
         .filter((each) => each.edge === edge)
@@ -343,10 +345,17 @@ class EventRelay implements Relay {
       .catch((error: unknown) => this.#reportError(error))
   }
 
+  /** Makes running dispatches of the edge fetch again, and starts the others. */
+  #dispatchNewRows(edge: string): void {
+    this.#edgeWakeCounts.set(edge, (this.#edgeWakeCounts.get(edge) ?? 0) + 1)
+    this.#dispatchNow(edge)
+  }
+
   /** Dispatches the idle, leased partitions of an edge that is known to have new rows. */
   #dispatchNow(edge: string): void {
     const dispatcher = this.#dispatchers.get(edge)
-    if (dispatcher === undefined || dispatcher.isPaused || this.#shutdown.signal.aborted) return
+    if (dispatcher === undefined || dispatcher.sender.isPaused || this.#shutdown.signal.aborted)
+      return
     const idle = partitionsOf(edge).filter(
       (each) =>
         !this.#dispatches.has(partitionNameOf(each)) && this.#leases.tokenOf(each) !== undefined,
@@ -361,7 +370,7 @@ class EventRelay implements Relay {
    * partitions or the consumer is down.
    */
   #canSkipNotify(edge: string): boolean {
-    if (this.#dispatchers.get(edge)?.shouldYieldLeases === true) return true
+    if (this.#dispatchers.get(edge)?.sender.shouldYieldLeases === true) return true
     return partitionsOf(edge).every((each) => this.#leases.tokenOf(each) !== undefined)
   }
 
@@ -409,25 +418,62 @@ class EventRelay implements Relay {
   ): Promise<boolean> {
     const [first] = partitions
     assert(first !== undefined, 'a dispatch must have at least one partition')
-    const tokens = partitions.map((each) => this.#leases.tokenOf(each))
     return this.#dispatcherOf(first).dispatch(
       partitions.map(({ partition }) => partition),
       {
-        shouldContinue: () =>
-          !this.#shutdown.signal.aborted &&
-          partitions.every((each, index) => {
-            const token = this.#leases.tokenOf(each)
-            return token !== undefined && token === tokens[index]
-          }),
+        ...this.#controlOf(partitions),
         ...callbacks,
-        isRecoveringFromCrash: () => this.#leases.isRecoveringFromCrash,
-        onDelivered: (count) => {
-          if (count > 0) this.#idle.markBusy()
-          this.#watermarks.recordDelivered(count)
-        },
+        onFailedRows: () => this.#startRetries(first.edge),
         watermarkOf: this.#watermarkOf,
       },
     )
+  }
+
+  /** Starts the retries for the leased partitions of an edge, unless they are running. */
+  #startRetries(edge: string): void {
+    const name = `${edge}:retries`
+    const findHeld = (): Partition[] => this.#leases.held().filter((each) => each.edge === edge)
+    const held = findHeld()
+    const [first] = held
+    if (first === undefined || this.#dispatches.has(name)) return
+    const { retries } = this.#dispatcherOf(first)
+    if (!retries.isDue || this.#shutdown.signal.aborted) return
+    const control = this.#controlOf(held)
+    const running = retries.run(
+      held.map(({ partition }) => partition),
+      {
+        ...control,
+        // The next run includes a partition that was acquired in the meantime.
+        shouldContinue: () => control.shouldContinue() && findHeld().length === held.length,
+        onDelivered: (count) => {
+          control.onDelivered(count)
+          if (count > 0) this.#dispatchNewRows(edge)
+        },
+      },
+    )
+    const tracked = this.#failures
+      .track([name], running)
+      .catch((error: unknown) => this.#reportError(error))
+      .finally(() => this.#dispatches.delete(name))
+    this.#dispatches.set(name, tracked)
+  }
+
+  /** Returns the callbacks for sending these partitions under their current leases. */
+  #controlOf(partitions: readonly Partition[]): RetryControl {
+    const tokens = partitions.map((each) => this.#leases.tokenOf(each))
+    return {
+      shouldContinue: () =>
+        !this.#shutdown.signal.aborted &&
+        partitions.every((each, index) => {
+          const token = this.#leases.tokenOf(each)
+          return token !== undefined && token === tokens[index]
+        }),
+      isRecoveringFromCrash: () => this.#leases.isRecoveringFromCrash,
+      onDelivered: (count) => {
+        if (count > 0) this.#idle.markBusy()
+        this.#watermarks.recordDelivered(count)
+      },
+    }
   }
 
   #dispatcherOf({ edge }: Partition): Dispatcher {

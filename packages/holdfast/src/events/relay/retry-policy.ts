@@ -10,7 +10,7 @@
  *      HF_BROKER_FULL), or the consumer denies the producer (HF_CALLER_DENIED). The row is
  *      unchanged, and the whole edge backs off for as long as that lasts.
  *   2. The consumer is temporarily unavailable (status 503), another transaction holds a lock that
- *      the handler needs, or all messages of the type are failing (`event-type-breaker.ts`). The
+ *      the handler needs, or all messages of the type are failing (`flow-breaker.ts`). The
  *      message is retried, and its attempt count is capped below the dead-letter limit.
  *   3. Any other failure counts against the message. That includes unknown outcomes, because a
  *      crash caused by the message looks like a lost connection, and a slow handler looks like a

@@ -14,6 +14,7 @@ function createRow(id: string, overrides: Partial<OutboxRow> = {}): OutboxRow {
     headers,
     attempts: 0,
     hasFailed: false,
+    isCrashSuspect: false,
     ageMs: 0,
   }
   return { seq: id, id, key: id.slice(0, 1), ...rest, ...overrides }
@@ -23,7 +24,7 @@ function createRow(id: string, overrides: Partial<OutboxRow> = {}): OutboxRow {
 async function send(
   batch: readonly OutboxRow[],
   fails: (ids: string) => boolean = () => false,
-  pausedType = '',
+  deferredType = '',
 ): Promise<Record<'requests' | 'delivered' | 'undelivered' | 'deferred', string[]>> {
   const requests: string[] = []
   const request = async (messages: readonly OutboxRow[]): Promise<void> => {
@@ -36,13 +37,13 @@ async function send(
     sendMany: request,
     batchSizeMax: () => 3,
     shouldContinue: () => true,
-    isPaused: ({ headers }) => headers.event === pausedType,
+    findDeferralReason: ({ headers }) => (headers.event === deferredType ? 'failing' : undefined),
   })
   return {
     requests,
     delivered: sent.delivered.map(({ id }) => id),
     undelivered: sent.undelivered.map(({ message }) => message.id),
-    deferred: sent.deferred.map(({ id }) => id),
+    deferred: sent.deferred.map(({ message }) => message.id),
   }
 }
 
@@ -59,7 +60,7 @@ test('the messages of a key with an earlier failure are sent individually and in
   assert.deepEqual(requests, ['a1 a2', 'b1', 'b2'])
 })
 
-test('D1: a message of a paused type is deferred and blocks later messages with its key', async () => {
+test('D1: a deferred message blocks later messages with its key', async () => {
   const headers = { event: 'orders.noted', traceparent: '', time: '' }
   const batch = [
     createRow('a1'),

@@ -23,7 +23,7 @@ import { isUnreachable } from './retry-policy.ts'
  * The number of keys per partition that are sent concurrently, which makes 16 for an edge with four
  * partitions.
  */
-const CONCURRENT_KEYS_MAX = 4
+export const CONCURRENT_KEYS_MAX = 4
 
 /** A message that was not acknowledged, and the reason. */
 export interface Undelivered {
@@ -38,15 +38,15 @@ export interface Undelivered {
 export interface SendResult {
   readonly delivered: readonly OutboxRow[]
   readonly undelivered: readonly Undelivered[]
-  /** The messages that were not sent because their event type is paused. */
-  readonly deferred: readonly OutboxRow[]
+  /** The messages that were not sent because their flow is deferred. */
+  readonly deferred: readonly Undelivered[]
 }
 
 /** A `SendResult` that is still being built. */
 interface MutableSendResult {
   readonly delivered: OutboxRow[]
   readonly undelivered: Undelivered[]
-  readonly deferred: OutboxRow[]
+  readonly deferred: Undelivered[]
 }
 
 /** The functions that send messages and control sending. */
@@ -57,8 +57,8 @@ export interface Senders {
   /** Returns the maximum number of messages for `sendMany`. */
   readonly batchSizeMax: () => number
   readonly shouldContinue: () => boolean
-  /** Returns true while the message's event type is paused. */
-  readonly isPaused: (message: OutboxRow) => boolean
+  /** Returns the reason why the message must not be sent now, or `undefined`. */
+  readonly findDeferralReason: (message: OutboxRow) => unknown
 }
 
 /** Sends every message that is currently allowed to be sent. It never rejects. */
@@ -78,13 +78,15 @@ export async function sendBatch(
   return result
 }
 
-/** Separates the keys that have a failed or paused message, which are sent individually. */
+/** Separates the keys that have a failed or deferred message, which are sent individually. */
 function splitByBatchability(
   batch: readonly OutboxRow[],
-  { isPaused }: Senders,
+  { findDeferralReason }: Senders,
 ): { readonly batchable: OutboxRow[]; readonly individual: OutboxRow[] } {
   const individualKeys = new Set(
-    batch.filter((each) => each.attempts > 0 || isPaused(each)).map(groupKeyOf),
+    batch
+      .filter((each) => each.attempts > 0 || findDeferralReason(each) !== undefined)
+      .map(groupKeyOf),
   )
   return {
     batchable: batch.filter((each) => !individualKeys.has(groupKeyOf(each))),
@@ -95,11 +97,18 @@ function splitByBatchability(
 /** Sends batches sequentially, and returns the messages that must be resent individually. */
 async function sendInBatches(
   messages: readonly OutboxRow[],
-  { sendMany, batchSizeMax, shouldContinue }: Senders & Required<Pick<Senders, 'sendMany'>>,
+  {
+    sendMany,
+    batchSizeMax,
+    shouldContinue,
+    findDeferralReason,
+  }: Senders & Required<Pick<Senders, 'sendMany'>>,
   { delivered, undelivered }: MutableSendResult,
 ): Promise<readonly OutboxRow[]> {
   for (let from = 0; from < messages.length && shouldContinue();) {
     const batch = takeBatch(messages, from, batchSizeMax())
+    // An earlier batch has shown that a flow is slow.
+    if (batch.some((each) => findDeferralReason(each) !== undefined)) return messages.slice(from)
     try {
       await sendMany(batch)
     } catch (failure) {
@@ -134,15 +143,16 @@ function takeBatch(
 
 async function sendIndividually(
   messages: readonly OutboxRow[],
-  { sendOne, shouldContinue, isPaused }: Senders,
+  { sendOne, shouldContinue, findDeferralReason }: Senders,
   { delivered, undelivered, deferred }: MutableSendResult,
 ): Promise<void> {
   const groups = groupByKey(messages)
   const sendGroup = async (group: readonly OutboxRow[]): Promise<void> => {
     for (const message of group) {
       if (!shouldContinue()) return
-      if (isPaused(message)) {
-        deferred.push(message)
+      const reason = findDeferralReason(message)
+      if (reason !== undefined) {
+        deferred.push({ message, failure: reason })
         return
       }
       try {
@@ -163,8 +173,7 @@ async function sendIndividually(
 
 /**
  * Groups the messages by key, in order. A message without a key forms its own group. Groups with
- * the fewest attempts go first, because an untried message is the most likely to close an open
- * event type breaker.
+ * the fewest attempts go first, because an untried message is the most likely to succeed.
  */
 function groupByKey(messages: readonly OutboxRow[]): OutboxRow[][] {
   const groups = new Map<string, OutboxRow[]>()

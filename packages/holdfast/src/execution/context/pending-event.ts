@@ -29,6 +29,8 @@ export interface PendingEvent {
   readonly trace?: Trace | undefined
   /** The encoded principal of the operation that emitted the event, if it has one. */
   readonly principal?: string
+  /** The tenant of that principal, or its ID if it has no tenant. */
+  readonly account?: string | undefined
   /** Present if the event is also stored in a stream. Its message must agree with the stream. */
   readonly stored?: {
     readonly id: string

@@ -21,6 +21,8 @@
  *   L3. Delayed events, dead letters and the events that they block do not count toward the age of
  *       a backlog. After an operator's decision, a dead letter's age counts from that decision, as
  *       does the age of events that it blocked for more than a day (`dead-letters.ts`).
+ *   L4. The events of the account with the largest backlog do not count against other accounts. One
+ *       tenant therefore cannot make the others fail, and a backlog stays below twice its limit.
  */
 import { Deadline } from '../../base/time/index.ts'
 import type { Contract, Event, EventEdge, Rows } from '../../model/index.ts'
@@ -46,7 +48,26 @@ export interface Backlog {
   readonly oldestMs: number
   /** The events with an active subscription on this edge, for example `orders.placed`. */
   readonly subscribed: readonly string[]
+  /** Present once the backlog has reached half of a limit. */
+  readonly largest?: LargestAccount | undefined
 }
+
+/** The tenant or user with the most pending events. Events without one count as one account. */
+interface LargestAccount {
+  readonly account: string
+  readonly events: number
+  /** Like `Backlog.oldestMs`, for the events of all other accounts. */
+  readonly othersOldestMs: number
+}
+
+/** Returns the part of a backlog that counts against the events of an account (L4). */
+export function backlogFor(backlog: Backlog, account = ''): Backlog {
+  const { largest } = backlog
+  if (largest === undefined || largest.account === account) return backlog
+  return { ...backlog, events: backlog.events - largest.events, oldestMs: largest.othersOldestMs }
+}
+
+type Query = (statement: Statement) => Promise<Rows<unknown> | undefined>
 
 /** The minimum interval between measurements. */
 const INTERVAL_MS_MIN = 1_000
@@ -70,6 +91,7 @@ export class BacklogGauge {
    */
   readonly #nonBlockingSubscriptions: readonly string[]
   readonly #countMax: number
+  readonly #events: readonly Event[]
   readonly #producer: string | undefined
   readonly #declared: readonly Route[]
   #nextMeasurement: Deadline
@@ -85,8 +107,9 @@ export class BacklogGauge {
     this.#nonBlockingSubscriptions = edges.flatMap(({ name, source, nonBlockingEvents }) =>
       nonBlockingEvents.map((event) => `${name} ${source}.${event}`),
     )
-    this.#countMax = Math.max(0, ...eventsOf(contract).map(({ backlog }) => backlog.eventsMax))
-    this.#producer = eventsOf(contract).length === 0 ? undefined : contract['~contract'].name
+    this.#events = eventsOf(contract)
+    this.#countMax = Math.max(0, ...this.#events.map(({ backlog }) => backlog.eventsMax))
+    this.#producer = this.#events.length === 0 ? undefined : contract['~contract'].name
     this.#declared = declaredRoutes({ eventEdges: edges })
     this.#nextMeasurement = Deadline.in(clock, 0)
   }
@@ -108,10 +131,21 @@ export class BacklogGauge {
     )
   }
 
-  async #runMeasurement(
-    watermarkOf: WatermarkLookup,
-    query: (statement: Statement) => Promise<Rows<unknown> | undefined>,
-  ): Promise<void> {
+  #isHalfFull({ events, oldestMs }: Backlog): boolean {
+    return this.#events.some(
+      ({ backlog }) => 2 * events >= backlog.eventsMax || 2 * oldestMs >= backlog.ageMsMax,
+    )
+  }
+
+  async #withLargest(backlog: Backlog, query: Query): Promise<Backlog> {
+    const params = [backlog.edge, 2 * this.#countMax, this.#nonBlockingSubscriptions]
+    const result = await query({ text: MEASURE_ACCOUNTS, params })
+    // The query determines the row type.
+    const row = result?.rows[0] as (LargestAccount & { readonly total: number }) | undefined
+    return row === undefined ? backlog : { ...backlog, events: row.total, largest: row }
+  }
+
+  async #runMeasurement(watermarkOf: WatermarkLookup, query: Query): Promise<void> {
     if (this.#edges.length === 0 && this.#producer === undefined) return
     if (!this.#nextMeasurement.hasPassed()) return
     const startedMs = this.#clock.monotonicMs()
@@ -131,7 +165,10 @@ export class BacklogGauge {
       const result = await query({ text: MEASURE, params, isPlannedOnce: true })
       // The query determines the row type.
       const rows = (result?.rows ?? []) as readonly Backlog[]
-      backlogsByDatabase.set(this.#database, new Map(rows.map((row) => [row.edge, row])))
+      const backlogs = new Map<string, Backlog>()
+      for (const row of rows)
+        backlogs.set(row.edge, this.#isHalfFull(row) ? await this.#withLargest(row, query) : row)
+      backlogsByDatabase.set(this.#database, backlogs)
       const active = rows.flatMap(({ edge, subscribed }) =>
         subscribed.map((event) => ({ edge, event })),
       )
@@ -185,11 +222,33 @@ function eventsOf(contract: Contract): readonly Event[] {
   return Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event')
 }
 
+const isOneOf = (subscriptions: string): string =>
+  `edge || ' ' || (headers ->> 'event') = any(${subscriptions}::text[])`
+
 const BLOCKING_ROWS = selectBlockingRows({
   edge: 'held.edge',
   partition: 'one.partition',
-  isSkipped: `edge || ' ' || (headers ->> 'event') = any($5::text[])`,
+  isSkipped: isOneOf('$5'),
 })
+
+const BLOCKING_ROWS_OF_EDGE = selectBlockingRows({
+  edge: '$1',
+  partition: 'partition',
+  isSkipped: isOneOf('$3'),
+})
+
+// Unlike `MEASURE`, this reads every row, so it runs only while the backlog is large.
+const MEASURE_ACCOUNTS = `
+  with account as materialized (
+    select coalesce(headers ->> 'account', '') as name, count(*)::int as events,
+      min(created_at) filter (where due_at = '-infinity' or last_error is not null and due_at < 'infinity'
+        or due_at is null and ${keyNotIn(`select key from (${BLOCKING_ROWS_OF_EDGE}) as failed`)}) as oldest
+    from (select key, headers, due_at, last_error, created_at from hf.outbox where edge = $1 limit $2) as pending
+    group by 1)
+  select name as account, events, (select sum(events)::int from account) as total,
+    (select coalesce(extract(epoch from clock_timestamp() - min(oldest)) * 1000, 0)::float8
+      from account where name <> largest.name) as "othersOldestMs"
+  from (select * from account order by events desc, name limit 1) as largest`
 
 // The scan starts at the low watermark, below which only rows with a `due_at` remain. Conditions on
 // indexed columns alone allow an index-only count. Counting stops at the limit, which applies to
@@ -211,7 +270,10 @@ const MEASURE = `
         where o.edge = held.edge and o.partition = one.partition and o.seq >= one.mark
         union all
         select 1 from hf.outbox o
-        where o.edge = held.edge and o.partition = one.partition and o.due_at is not null and o.seq < one.mark
+        where o.edge = held.edge and o.partition = one.partition and o.due_at is not null and o.last_error is null and o.seq < one.mark
+        union all
+        select 1 from hf.outbox o
+        where o.edge = held.edge and o.partition = one.partition and o.last_error is not null and o.seq < one.mark
       ) as each limit $4) as counted) as counted
     cross join lateral (
       select coalesce(max(extract(epoch from clock_timestamp() - created_at) * 1000), 0)::float8 as age
@@ -225,4 +287,4 @@ const MEASURE = `
           and o.last_error is not null and o.due_at < 'infinity' limit $4)
         union all
         (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
-          and o.due_at = '-infinity' limit $4)) as either) as oldest`
+          and o.due_at = '-infinity' and o.last_error is null limit $4)) as either) as oldest`

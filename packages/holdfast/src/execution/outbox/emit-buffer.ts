@@ -13,7 +13,7 @@ import {
   type SqlExecutor,
   type Stream,
 } from '../../model/index.ts'
-import { currentContext, currentPrincipal } from '../../telemetry/index.ts'
+import { accountNameOf, currentContext, currentPrincipal } from '../../telemetry/index.ts'
 import { encodePrincipal, qualifyId } from '../auth/index.ts'
 import {
   unstorable,
@@ -123,7 +123,9 @@ export function createEmitter(
     isOpen = false
     const { trace, principal } = currentContext() ?? {}
     const origin =
-      principal === undefined ? { trace } : { trace, principal: encodePrincipal(principal) }
+      principal === undefined
+        ? { trace }
+        : { trace, principal: encodePrincipal(principal), account: accountNameOf(principal) }
     const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
     return Promise.all([...events, ...removals])
   }

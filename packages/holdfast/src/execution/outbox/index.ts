@@ -27,6 +27,7 @@ export {
   type OutboxRow,
   deleteDelivered,
 } from './reader.ts'
+export { fetchRetries, findDueFlows, type Flow, flowOf } from './retries.ts'
 export { delayedEventWork, SELECT_RETRY_TIMES, selectUndelivered } from './simulator-sql.ts'
 export {
   ABANDONED_MS,

@@ -10,8 +10,8 @@
  * '-infinity' marks a redriven row, which is due now and is found by `due_at` because its `seq` may
  * be below the low watermark.
  *
- * `last_error` is set if and only if a row has failed, or was deferred because its event type is
- * failing, and has not been redriven since. `created_at` is when the row was written or, once it
+ * `last_error` is set if and only if a row has failed, or was deferred without an attempt, and has
+ * not been redriven since. `retries.ts` reads those rows. `created_at` is when the row was written or, once it
  * has failed, when it was first due. A decision about a dead letter resets `created_at`, both on
  * that row and on rows that it blocked for more than a day.
  *
@@ -27,12 +27,15 @@
  *       the new primary may reuse the `seq` of an in-flight message for a different one.
  *   Q6. A shard returns no row of a bucket that it does not own.
  *
- * Blocked keys are looked up in a hashed set (`keyNotIn`). With an anti-join the planner would sort
- * the whole backlog on every poll, and an array would be searched linearly for every row.
+ * Blocked keys are looked up in subqueries. With an anti-join the planner would sort the whole backlog
+ * on every poll, and an array would be searched linearly for every row.
  */
 import {
   type Database,
   isOwnedSql,
+  OUTBOX_DEAD_TYPE,
+  OUTBOX_FAILED_KEY,
+  OUTBOX_FLOW,
   queryWithRelaySettings,
   type Statement,
 } from '../../db/index.ts'
@@ -73,6 +76,8 @@ export interface OutboxHeaders {
   readonly hlc?: string
   /** The encoded principal that the event was emitted for, if any. */
   readonly principal?: string
+  /** The tenant of that principal, or its ID if it has no tenant. */
+  readonly account?: string
   /** The schema version of the payload. @defaultValue 1 */
   readonly version?: number
   /** The event's place in its stream (`features/event-sourcing/streams/position.ts`), if it was appended to one. */
@@ -95,8 +100,10 @@ export interface OutboxRow {
   readonly bytes: number
   /** The number of failed attempts so far. */
   readonly attempts: number
-  /** True if the row has failed or was deferred without an attempt (`event-type-breaker.ts`). */
+  /** True if the row has failed or was deferred without an attempt (`flow-breaker.ts`). */
   readonly hasFailed: boolean
+  /** True if the last attempt ended in a lost connection or in a crash of the relay. */
+  readonly isCrashSuspect: boolean
   /** The milliseconds from when the row was written or first due until it was read. */
   readonly ageMs: number
 }
@@ -118,6 +125,12 @@ export type WatermarkLookup = (queue: Partition) => string
 /** Scans every partition from its start. */
 export const noWatermark: WatermarkLookup = () => '0'
 
+/** A partition that may have work. */
+export interface DuePartition extends Partition {
+  /** False if its edge only has rows that wait for a retry. */
+  readonly hasFirstAttempts: boolean
+}
+
 /**
  * Returns the partitions that may have messages to send. The query is cheap enough to run on every
  * poll.
@@ -126,7 +139,7 @@ export async function findDuePartitions(
   database: Database,
   candidates: readonly Partition[],
   watermarkOf: WatermarkLookup = noWatermark,
-): Promise<readonly Partition[]> {
+): Promise<readonly DuePartition[]> {
   if (candidates.length === 0) return []
   const params = [
     candidates.map((each) => each.edge),
@@ -137,7 +150,7 @@ export async function findDuePartitions(
     { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
   ])
   // The query determines the row type.
-  return (due?.rows ?? []) as readonly Partition[]
+  return (due?.rows ?? []) as readonly DuePartition[]
 }
 
 /** The options of `deleteAndFetch`. */
@@ -146,8 +159,6 @@ export interface FetchOptions {
   readonly limit: number
   /** The event types whose dead letters do not block their key. */
   readonly skips: readonly string[]
-  /** The event types whose failed rows are not fetched. @defaultValue none */
-  readonly pausedTypes?: readonly string[]
   /** The delivered rows of the previous batch, which are deleted. */
   readonly delivered: readonly OutboxRow[]
   /** Where the scan of each partition starts. @defaultValue `noWatermark` */
@@ -161,6 +172,8 @@ export interface FetchResult {
    * True if no other rows were pending, so the caller need not fetch again after it delivers these.
    */
   readonly isComplete: boolean
+  /** True if the partitions have rows that have failed. They are not among `messages`. */
+  readonly hasFailedRows: boolean
 }
 
 /**
@@ -171,7 +184,7 @@ export interface FetchResult {
 export async function deleteAndFetch(
   database: Database,
   { edge, partitions }: PartitionGroup,
-  { limit, skips, pausedTypes = [], delivered, watermarkOf = noWatermark }: FetchOptions,
+  { limit, skips, delivered, watermarkOf = noWatermark }: FetchOptions,
 ): Promise<FetchResult> {
   const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
   const next = {
@@ -185,10 +198,12 @@ export async function deleteAndFetch(
   ])
   // The query determines the row type.
   const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
-  const { needsFullQuery = false, isReplicated = false } = rows[0] ?? {}
+  const { needsFullQuery = false, hasFailedRows = false, isReplicated = false } = rows[0] ?? {}
   let messages: readonly OutboxRow[] = rows.filter(({ seq }) => seq !== null)
   if (needsFullQuery) {
-    const params = [edge, partitions, limit, skips, watermarks, pausedTypes]
+    // The types that block a key lie in the gaps between these. All names are in ASCII.
+    const sorted = skips.toSorted()
+    const params = [edge, partitions, limit, watermarks, ['', ...sorted], [...sorted, '~']]
     const statement = { text: FETCH_DUE, params, isPlannedOnce: true }
     const [read] = await queryWithRelaySettings(database, [statement], {
       timeoutMs: FETCH_TIMEOUT_MS,
@@ -196,11 +211,21 @@ export async function deleteAndFetch(
     // The query determines the row type.
     messages = (read?.rows ?? []) as readonly OutboxRow[]
   }
-  if ((isReplicated || database.verifyQuorum !== undefined) && messages.length > 0)
-    messages = await keepReplicated(database, { edge, partitions }, messages)
   const isComplete =
     !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
-  return { messages: await claimForDelivery(database, messages), isComplete }
+  messages = await keepSendable(database, { edge, partitions }, messages, isReplicated)
+  return { messages, isComplete, hasFailedRows }
+}
+
+/** Returns the fetched rows that neither a failover nor a cancellation can take back. */
+export async function keepSendable(
+  database: Database,
+  group: PartitionGroup,
+  rows: readonly OutboxRow[],
+  isReplicated: boolean,
+): Promise<readonly OutboxRow[]> {
+  const mustWait = (isReplicated || database.verifyQuorum !== undefined) && rows.length > 0
+  return claimForDelivery(database, mustWait ? await keepReplicated(database, group, rows) : rows)
 }
 
 /**
@@ -222,6 +247,7 @@ async function keepReplicated(
 interface OutboxState {
   /** True if a delayed message is due or a message has failed, so that `FETCH_DUE` is needed. */
   readonly needsFullQuery: boolean
+  readonly hasFailedRows: boolean
   /** True if the server is configured for synchronous replication. */
   readonly isReplicated: boolean
 }
@@ -264,26 +290,43 @@ export async function recordFailures(
   ])
 }
 
-// The subquery evaluates the time once. A direct call could return a different value for each row,
-// so PostgreSQL would have to read every row that is scheduled for later.
-const NOW = '(select clock_timestamp())'
+/**
+ * The subquery evaluates the time once. A direct call could return a different value for each row,
+ * so PostgreSQL would have to read every row that is scheduled for later.
+ */
+export const NOW = '(select clock_timestamp())'
+
+/** Matches the rows that are delayed or redriven, and are due. */
+const IS_SCHEDULED_AND_DUE = `due_at <= ${NOW} and last_error is null`
+
+/** Returns a SQL condition that matches the rows of an edge that wait for a retry, due or not. */
+export const hasRetriesSql = (edge: string): string =>
+  `${OUTBOX_FLOW} > ${edge}::text || ' ' and ${OUTBOX_FLOW} < ${edge}::text || '!'`
 
 const IS_OWNED = isOwnedSql()
 
-// The two conditions are separate subqueries so that each uses its own index. Joined by `or`, they
-// would use neither.
+// The conditions are separate subqueries so that each uses its own index. Joined by `or`, they
+// would use none.
 const SELECT_DUE_PARTITIONS = `
-  select edge, partition from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)
-  where exists (select 1 from hf.outbox o
-      where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark and ${IS_OWNED})
-    or exists (select 1 from hf.outbox o
-      where o.edge = held.edge and o.partition = held.partition and o.due_at <= ${NOW} and ${IS_OWNED})`
+  select * from (
+    select edge, partition, exists (select 1 from hf.outbox o
+        where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark and ${IS_OWNED})
+      or exists (select 1 from hf.outbox o
+        where o.edge = held.edge and o.partition = held.partition and ${IS_SCHEDULED_AND_DUE} and ${IS_OWNED}) as "hasFirstAttempts"
+    from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark) offset 0) as found
+  where "hasFirstAttempts" or exists (select 1 from hf.outbox where ${hasRetriesSql('found.edge')})`
 
-// The size of a large payload comes from its header. Measuring it here would take longer than
-// sending it, and would be done for all candidate rows although only a few are returned.
-const COLUMNS = `seq, id, key, payload, coalesce((headers ->> 'bytes')::int, octet_length(payload::text)) as bytes, headers, attempts, last_error is not null as "hasFailed",
+/**
+ * The size of a large payload comes from its header. Measuring it here would take longer than
+ * sending it, and would be done for all candidate rows although only a few are returned.
+ */
+export const COLUMNS = `seq, id, key, payload, coalesce((headers ->> 'bytes')::int, octet_length(payload::text)) as bytes, headers, attempts, last_error is not null as "hasFailed",
+  attempts > 0 and coalesce(last_error, '') like 'HF_CONNECTION_LOST:%' as "isCrashSuspect",
   (extract(epoch from clock_timestamp() -
     greatest(created_at, case when last_error is null then due_at end)) * 1000)::float8 as "ageMs"`
+
+/** Selects an `OutboxRow` from a subquery that has `partition` and `COLUMNS`. */
+export const RETURNED_COLUMNS = `partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "isCrashSuspect", "ageMs"`
 
 /** The timeout of `FETCH_DUE`, which may have to skip many blocked keys. */
 const FETCH_TIMEOUT_MS = 30_000
@@ -292,7 +335,7 @@ const FETCH_TIMEOUT_MS = 30_000
  * The payload bytes that one fetch returns per partition. The message that crosses the limit is
  * included.
  */
-const FETCH_BYTES_MAX = 2_097_152
+export const FETCH_BYTES_MAX = 2_097_152
 
 /**
  * SQL expressions for a partition, and a SQL condition that matches dead letters that do not block
@@ -314,7 +357,7 @@ export const selectBlockingRows = ({ edge, partition, isSkipped }: PartitionSql)
     and not (due_at = 'infinity' and ${isSkipped})
   union all
   select key, due_at, last_error, headers from hf.outbox
-  where edge = ${edge} and partition = ${partition} and due_at = '-infinity' and key <> ''`
+  where edge = ${edge} and partition = ${partition} and due_at = '-infinity' and last_error is null and key <> ''`
 
 /**
  * Returns a SQL condition that is true if `key` is not among those that the query `keys` selects.
@@ -323,32 +366,34 @@ export const selectBlockingRows = ({ edge, partition, isSkipped }: PartitionSql)
  */
 export const keyNotIn = (keys: string): string => `key not in (select unnest(array(${keys})))`
 
-const IS_SKIPPED = `headers ->> 'event' = any($4::text[])`
+/** True if no failed row blocks the key of the row `o`. It reads one index entry for each gap. */
+const HAS_NO_FAILED_KEY = `(o.key = '' or (
+  select 1 from unnest($5::text[], $6::text[]) as gap(low, high) cross join lateral (
+    select from hf.outbox
+    where ${OUTBOX_FAILED_KEY} = hashtext($1 || o.key) and (edge, key) is not distinct from ($1, o.key)
+      and ${OUTBOX_DEAD_TYPE} > gap.low and ${OUTBOX_DEAD_TYPE} < gap.high limit 1) as failed
+  limit 1) is null)`
 
-/** This also matches deferred rows, which are fetched again when their event type resumes. */
-const IS_PAUSED = `last_error is not null and headers ->> 'event' = any($6::text[])`
-
-/** Selects the rows of one partition that are due. */
+/** Selects the rows of one partition that are due and have not failed. */
 const DUE_IN_PARTITION = `
-  with failed as materialized (
-    select key, due_at > ${NOW} or ${IS_PAUSED} as waits
-    from (${selectBlockingRows({ edge: '$1', partition: 'held.partition', isSkipped: IS_SKIPPED })}) as holding)
+  with redriven as materialized (
+    select key from hf.outbox
+    where edge = $1 and partition = held.partition and due_at = '-infinity' and last_error is null and key <> '')
   select *, sum(bytes) over (order by seq) - bytes as ahead from (
-    (select ${COLUMNS} from hf.outbox
+    (select ${COLUMNS} from hf.outbox o
       where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark and ${IS_OWNED}
-        and ${keyNotIn('select key from failed')}
+        and ${keyNotIn('select key from redriven')} and ${HAS_NO_FAILED_KEY}
       order by seq limit $3)
     union all
-    (select ${COLUMNS} from hf.outbox
-      where edge = $1 and partition = held.partition and due_at <= ${NOW} and not (${IS_PAUSED}) and ${IS_OWNED}
-        and ${keyNotIn('select key from failed where waits')}
-        and (last_error is not null or due_at = '-infinity' or ${keyNotIn('select key from failed')})
+    (select ${COLUMNS} from hf.outbox o
+      where edge = $1 and partition = held.partition and ${IS_SCHEDULED_AND_DUE} and ${IS_OWNED}
+        and (due_at = '-infinity' or ${keyNotIn('select key from redriven')}) and ${HAS_NO_FAILED_KEY}
       order by due_at, seq limit $3)) as either
   order by either.seq limit $3`
 
 const FETCH_DUE = `
-  select partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
-  from unnest($2::smallint[], $5::bigint[]) as held(partition, mark)
+  select ${RETURNED_COLUMNS}
+  from unnest($2::smallint[], $4::bigint[]) as held(partition, mark)
     cross join lateral (${DUE_IN_PARTITION}) as due
   where ahead < ${FETCH_BYTES_MAX}
   order by due.seq`
@@ -356,12 +401,13 @@ const FETCH_DUE = `
 // The fast path, which ignores `due_at` when no scheduled row is due and no row has failed. It
 // takes a tenth of the time of `FETCH_DUE`.
 const FETCH_READY = `
-  select dated as "needsFullQuery", current_setting('synchronous_standby_names') <> '' as "isReplicated",
-    partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
-  from (select exists (select 1 from hf.outbox
-      where edge = $1 and partition = any($2::smallint[]) and due_at <= ${NOW})
-    or exists (select 1 from hf.outbox
-      where edge = $1 and partition = any($2::smallint[]) and last_error is not null) as dated) as state
+  select dated as "needsFullQuery", failed as "hasFailedRows",
+    current_setting('synchronous_standby_names') <> '' as "isReplicated", ${RETURNED_COLUMNS}
+  from (select failed, failed or exists (select 1 from hf.outbox
+        where edge = $1 and partition = any($2::smallint[]) and ${IS_SCHEDULED_AND_DUE}) as dated
+      from (select exists (select 1 from hf.outbox
+        where edge = $1 and partition = any($2::smallint[]) and last_error is not null) as failed offset 0) as failures
+      offset 0) as state
     left join lateral (
       select partition, due.*, sum(bytes) over (partition by partition order by due.seq) - bytes as ahead
       from unnest($2::smallint[], $3::bigint[]) as held(partition, mark)

@@ -32,7 +32,7 @@ import {
 import { sqlTag, type Statement, type Transaction } from '../../db/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import type { PendingEvent, ServiceContext } from '../context/index.ts'
-import { backlogOf, adjustBacklog, undeclaredEdgesOf } from './backlog.ts'
+import { backlogFor, backlogOf, adjustBacklog, undeclaredEdgesOf } from './backlog.ts'
 import { type CancelableEvent, withCancelable } from './cancellation.ts'
 import type { OutboxChange } from './emit-buffer.ts'
 import { KEY_LENGTH_MAX, partitionOf, type LockSlot, lockSlotOf } from './partition.ts'
@@ -253,12 +253,13 @@ function serializePayload(
 function admitEvent(
   serviceContext: WriterContext,
   edge: string,
-  { event: name }: PendingEvent,
+  { event: name, account }: PendingEvent,
   { dropped, acceptedByEdge }: WriteState,
 ): boolean {
   const { database, service } = serviceContext
   const event = service.contract['~contract'].operations[name]
-  const backlog = database && backlogOf(database, edge)
+  const measured = database && backlogOf(database, edge)
+  const backlog = measured && backlogFor(measured, account)
   const own = acceptedByEdge.get(edge) ?? 0
   acceptedByEdge.set(edge, own + 1)
   if (event?.kind !== 'event' || backlog === undefined) return true
@@ -310,6 +311,7 @@ function createHeaderBuilder({
       time: formatTimestamp(pendingEvent.stored?.atMs ?? computeDueTimeMs(pendingEvent, wallMs)),
       hlc,
       ...(pendingEvent.principal === undefined ? {} : { principal: pendingEvent.principal }),
+      ...(pendingEvent.account === undefined ? {} : { account: pendingEvent.account }),
       ...(event.version === 1 ? {} : { version: event.version }),
       ...(pendingEvent.stored === undefined
         ? {}

@@ -78,7 +78,7 @@ const OUTBOX = `
       cross join lateral (
         (${SCAN} order by seq limit ${COUNT_MAX})
         union (${SCAN} order by seq desc limit ${COUNT_MAX / 10})
-        union (${SCAN} and due_at <= statement_timestamp() order by due_at limit ${COUNT_MAX})
+        union (${SCAN} and due_at <= statement_timestamp() and last_error is null order by due_at limit ${COUNT_MAX})
         union (${SCAN} and last_error is not null limit ${COUNT_MAX})) as found
     where has_failed or due_at is null or due_at <= statement_timestamp())
   select route.edge, route.event,

@@ -1,0 +1,99 @@
+/**
+ * Reads the outbox rows that have failed or were deferred, one flow at a time.
+ *
+ * Invariant: the cost of a query does not depend on how many rows other flows have.
+ */
+import { type Database, isOwnedSql, OUTBOX_FLOW, queryWithRelaySettings } from '../../db/index.ts'
+import {
+  COLUMNS,
+  FETCH_BYTES_MAX,
+  hasRetriesSql,
+  keepSendable,
+  NOW,
+  type OutboxHeaders,
+  type OutboxRow,
+  type PartitionGroup,
+  RETURNED_COLUMNS,
+} from './reader.ts'
+
+/** The events of one type that were emitted for one tenant or user, or for none. */
+export interface Flow {
+  /** Identifies the flow within its edge. */
+  readonly name: string
+  readonly event: string
+}
+
+/** Returns the flow of a message. `OUTBOX_FLOW` computes the same name. */
+export function flowOf({ event, account = '' }: Pick<OutboxHeaders, 'event' | 'account'>): Flow {
+  return { name: `${event} ${account}`, event }
+}
+
+/** The number of flows that one search examines. */
+const SEARCHED_MAX = 256
+
+/**
+ * Returns the flows with due rows among the next ones after the flow named `after`. `continuesAfter`
+ * is absent if the search has reached the last flow.
+ */
+export async function findDueFlows(
+  database: Database,
+  edge: string,
+  after: string,
+): Promise<{ readonly due: readonly Flow[]; readonly continuesAfter: string | undefined }> {
+  const statement = { text: SELECT_FLOWS, params: [edge, after], isPlannedOnce: true }
+  const [result] = await queryWithRelaySettings(database, [statement])
+  // The query determines the row type.
+  const rows = (result?.rows ?? []) as readonly (Flow & { readonly isDue: boolean })[]
+  const due = rows.filter(({ isDue }) => isDue).map(({ name, event }) => ({ name, event }))
+  return { due, continuesAfter: rows[SEARCHED_MAX - 1]?.name }
+}
+
+/**
+ * Fetches due rows of a flow: up to `limit` each of the newest and the oldest that were never tried,
+ * and of those that have failed. The newest find a valid event behind any number of failing ones.
+ */
+export async function fetchRetries(
+  database: Database,
+  group: PartitionGroup,
+  flow: Flow,
+  limit: number,
+): Promise<readonly OutboxRow[]> {
+  const params = [`${group.edge} ${flow.name}`, group.partitions, limit]
+  const statement = { text: FETCH_RETRIES, params, isPlannedOnce: true }
+  const [result] = await queryWithRelaySettings(database, [statement])
+  // The query determines the row type.
+  const rows = (result?.rows ?? []) as readonly (OutboxRow & { readonly isReplicated: boolean })[]
+  const distinct = [...new Map(rows.map((row) => [row.seq, row])).values()]
+  return keepSendable(database, group, distinct, rows[0]?.isReplicated === true)
+}
+
+const isDueSql = (flow: string, tried: 0 | 1): string =>
+  `${OUTBOX_FLOW} = ${flow} and least(attempts, 1) = ${tried} and due_at <= ${NOW}`
+
+const selectNextFlow = (after: string): string => `
+  select ${OUTBOX_FLOW} from hf.outbox where ${hasRetriesSql('$1')} and ${OUTBOX_FLOW} > ${after}
+  order by 1 limit 1`
+
+// A loose index scan: each step reads one index entry of the next flow.
+const SELECT_FLOWS = `
+  with recursive found (flow) as (
+    select (${selectNextFlow(`$1::text || ' ' || $2::text`)})
+    union all
+    select (${selectNextFlow('found.flow')}) from found where flow is not null)
+  select substr(flow, length($1) + 2) as name, split_part(flow, ' ', 2) as event,
+    (select 1 from hf.outbox where ${isDueSql('found.flow', 0)}
+     union all
+     select 1 from hf.outbox where ${isDueSql('found.flow', 1)} limit 1) is not null as "isDue"
+  from found where flow is not null limit ${SEARCHED_MAX}`
+
+const selectDue = (tried: 0 | 1, direction: 'asc' | 'desc'): string => `
+  select *, sum(bytes) over (rows unbounded preceding) - bytes as ahead from (
+    select partition, ${COLUMNS} from hf.outbox
+    where ${isDueSql('$1', tried)} and partition = any($2::smallint[]) and ${isOwnedSql()}
+    order by due_at ${direction}, seq ${direction} limit $3) as some_rows`
+
+const FETCH_RETRIES = `
+  select ${RETURNED_COLUMNS}, current_setting('synchronous_standby_names') <> '' as "isReplicated"
+  from (${selectDue(0, 'desc')} union all ${selectDue(0, 'asc')} union all ${selectDue(1, 'asc')}) as due
+  where ahead < ${FETCH_BYTES_MAX}
+  order by due.seq`
