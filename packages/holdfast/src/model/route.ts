@@ -10,6 +10,8 @@ export function matchRoute(
   route: string,
   path: string,
 ): Readonly<Record<string, string>> | undefined {
+  // Node.js also accepts targets such as `*/orders`.
+  if (!path.startsWith('/')) return undefined
   const routeSegments = splitPath(route.slice(route.indexOf('/')))
   const pathSegments = splitPath(path)
   if (routeSegments.length !== pathSegments.length) return undefined

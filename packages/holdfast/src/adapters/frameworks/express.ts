@@ -82,8 +82,8 @@ export function keepRawBody(request: IncomingMessage, _response: unknown, body: 
 }
 
 /**
- * Returns true if middleware for the route's path may not have run. Express ignores everything after
- * a `#`, and Express 4 removes a doubled slash together with the mount path.
+ * Returns true if middleware for the route's path may not have run. The router sees only what
+ * follows the mount path, and Express 4 removes a doubled slash together with that path.
  */
 function isAmbiguous({ originalUrl }: Request): boolean {
   return /#|^[^?]*\/\//.test(originalUrl)

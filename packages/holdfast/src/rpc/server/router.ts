@@ -7,6 +7,8 @@
  *       over a parameter.
  *   R2. Public clients can reach only the routes that contracts declare, even if the same path has
  *       another meaning internally.
+ *   R3. A target that a proxy or a framework could read as another path has no route, because rules
+ *       and middleware for the route's path may not have seen it.
  */
 import { matchRoute, type Operation, type Service, withBasePath } from '../../model/index.ts'
 import { EVENTS_PATH } from '../protocol/headers.ts'
@@ -47,6 +49,12 @@ interface Pattern {
 /** The parameters of a route that has none. */
 const NO_PARAMS: Params = {}
 
+/**
+ * Matches a parameter that others may split (at `\` or `;`), remove (`.` and `..`) or decode to a
+ * literal segment (`%61dmin`). Literal segments need no check, because they must match exactly.
+ */
+const AMBIGUOUS_PARAMETER = /[\\;]|^(?:\.|%2e){1,2}$|%(?:3\d|[46][1-9a-f]|[57][\da])/i
+
 const eventsRoute: Route = { kind: 'events' }
 
 /**
@@ -77,19 +85,24 @@ export function createRouter(
   return (method, path) => {
     const known = literal.get(path)?.get(method)
     if (known !== undefined) return known
+    if (path.includes('#')) return { kind: 'unknown' }
     const [pathname = ''] = path.split('?', 1)
     if (pathname === EVENTS_PATH && audience === 'internal') {
       return method === 'POST' ? eventsRoute : { kind: 'other method', allow: 'POST' }
     }
     const matching = patterns.flatMap((pattern) => {
       const params = matchRoute(pattern.route, pathname)
-      return params === undefined ? [] : [{ ...pattern, params }]
+      return params === undefined || isAmbiguous(params) ? [] : [{ ...pattern, params }]
     })
     const found = matching.find((pattern) => pattern.method === method)
     if (found !== undefined) return toRoute(found, found.params)
     if (matching.length === 0) return { kind: 'unknown' }
     return { kind: 'other method', allow: matching.map((pattern) => pattern.method).join(', ') }
   }
+}
+
+function isAmbiguous(params: Params): boolean {
+  return Object.values(params).some((value) => AMBIGUOUS_PARAMETER.test(value))
 }
 
 function toRoute({ operation, isPublic }: Pattern, params: Params): Route {
