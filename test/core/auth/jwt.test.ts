@@ -57,6 +57,25 @@ test('a valid token gives the handler its principal, without the other claims', 
   assert.equal(response.headers['cache-control'], 'no-store')
 })
 
+test('with `typ`, a token of another type or without one gets a 401', async () => {
+  const { statusOf, world } = await start({ typ: 'at+jwt' })
+  const statusOfType = async (options: JwtOptions): Promise<number> => {
+    const issuing = service(profile, noDatabase, {
+      authenticate: jwt(options),
+      authorize: { me: 'authenticated' },
+      handlers: { me: () => null },
+    })
+    const issuer = createTestIssuer({ system: { services: [issuing] }, clock: world.clock })
+    return statusOf(issuer.token({ sub: 'ada' }))
+  }
+
+  assert.equal(await statusOfType({ typ: 'at+jwt' }), 200)
+  assert.equal(await statusOfType({ typ: 'application/AT+JWT' }), 200)
+  assert.equal(await statusOfType({ typ: 'JWT' }), 401)
+  assert.equal(await statusOfType({}), 401)
+  assert.throws(() => jwt({ typ: '' }), /typ must be a type/)
+})
+
 test('forged, expired and misdirected tokens get a 401 and are never logged', async () => {
   const running = await start()
   const { issuer, world, endpoint } = running

@@ -24,7 +24,12 @@ export interface TestIssuer {
 
 /** Options for `createTestIssuer`. */
 export interface TestIssuerOptions {
-  /** Tokens name every audience that this system's services declare. @defaultValue none */
+  /**
+   * Tokens name every audience that this system's services declare, and have the first `typ` that one
+   * of them requires.
+   *
+   * @defaultValue none
+   */
   readonly system?: Pick<System, 'services'>
   /** Determines the signing key. @defaultValue a constant, so anyone can sign such tokens */
   readonly secret?: string
@@ -46,9 +51,9 @@ export function createTestIssuer(options: TestIssuerOptions = {}): TestIssuer {
   const key = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' })
   const publicKey = createPublicKey(key).export({ format: 'jwk' })
   const header = { alg: 'EdDSA', kid: publicKey.x?.slice(0, 8) }
-  const audiences = (system?.services ?? []).flatMap(({ authenticators }) =>
-    authenticators.flatMap(({ audience }) => audience ?? []),
-  )
+  const authenticators = (system?.services ?? []).flatMap((service) => service.authenticators)
+  const audiences = authenticators.flatMap(({ audience }) => audience ?? [])
+  const [typ] = authenticators.flatMap((each) => each.typ ?? [])
   const aud = [...new Set([NAME, ...audiences])]
   return {
     environment: {
@@ -59,7 +64,7 @@ export function createTestIssuer(options: TestIssuerOptions = {}): TestIssuer {
     token: (claims) => {
       const iat = Math.floor(clock.wallMs() / 1_000)
       const payload = { iss: NAME, aud, iat, exp: iat + LIFETIME_SECONDS, ...claims }
-      const signed = `${encodePart(header)}.${encodePart(payload)}`
+      const signed = `${encodePart({ ...header, typ })}.${encodePart(payload)}`
       return `${signed}.${sign(null, Buffer.from(signed), key).toString('base64url')}`
     },
   }

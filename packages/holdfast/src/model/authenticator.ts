@@ -69,6 +69,8 @@ export interface Authenticator {
   readonly securityScheme: SecurityScheme
   /** For `jwt`: the audience, if the declaration states it. Development tokens include it. */
   readonly audience?: string | undefined
+  /** For `jwt`: the required `typ` header. Development tokens have it. */
+  readonly typ?: string | undefined
   /** Reads the settings and creates the state of one running service. @throws HF_CONFIG_INVALID */
   readonly start: (host: AuthenticatorHost) => Verifier
 }

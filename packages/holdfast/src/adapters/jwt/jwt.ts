@@ -13,6 +13,7 @@ import {
   type Authenticator,
   type AuthenticatorHost,
   type CredentialContext,
+  invalidDeclaration,
   readSetting,
   type Setting,
   Unverified,
@@ -43,6 +44,13 @@ export interface JwtOptions {
   readonly allowInsecureJwks?: boolean
   /** The accepted algorithms. @defaultValue all RS, PS and ES algorithms, EdDSA and Ed25519 */
   readonly algorithms?: readonly string[]
+  /**
+   * The required `typ` header, such as `'at+jwt'` for access tokens (RFC 9068). It keeps the issuer's
+   * other tokens, such as ID tokens, from being accepted. Case and the prefix `application/` are ignored.
+   *
+   * @defaultValue any type, or none
+   */
+  readonly typ?: string
   /**
    * Converts the claims to a principal, or returns `undefined` to reject the token. The result is
    * parsed with the contract's `principal` schema.
@@ -84,13 +92,25 @@ const CLOCK_TOLERANCE_SECONDS = 5
  * @see RFC 7519, RFC 8725 (best current practices) and RFC 6750
  */
 export function jwt(options: JwtOptions = {}): Authenticator {
-  const valid = ['audience', 'issuer', 'jwks', 'allowInsecureJwks', 'algorithms', 'toPrincipal']
+  const valid = [
+    'audience',
+    'issuer',
+    'jwks',
+    'allowInsecureJwks',
+    'algorithms',
+    'typ',
+    'toPrincipal',
+  ]
   assertKnownOptions('jwt', options, valid)
   for (const each of options.algorithms ?? []) assertOneOf('jwt', 'an algorithm', each, ALGORITHMS)
+  const { typ } = options
+  if (typ !== undefined && (typeof typ !== 'string' || typ === ''))
+    throw invalidDeclaration('jwt', "typ must be a type such as 'at+jwt'")
   return {
     kind: 'jwt',
     securityScheme: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },
     audience: typeof options.audience === 'string' ? options.audience : undefined,
+    typ,
     start: (host) => createVerifier(options, host),
   }
 }
@@ -106,6 +126,7 @@ function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier 
     issuer: read('issuer'),
     audience: read('audience'),
     algorithms: [...(options.algorithms ?? ALGORITHMS)],
+    ...(options.typ === undefined ? {} : { typ: options.typ }),
     requiredClaims: ['exp', 'sub'],
     clockTolerance: CLOCK_TOLERANCE_SECONDS,
   }
@@ -140,8 +161,10 @@ function explain(error: unknown): Unverified {
   if (error instanceof KeysUnavailable)
     return new Unverified('unavailable', "the token's signing key cannot be fetched")
   if (error instanceof JWTExpired) return new Unverified('invalid', 'the token has expired')
-  if (error instanceof JWTClaimValidationFailed)
-    return new Unverified('invalid', `the '${error.claim}' claim is missing or invalid`)
+  if (error instanceof JWTClaimValidationFailed) {
+    const part = error.claim === 'typ' ? 'header' : 'claim'
+    return new Unverified('invalid', `the '${error.claim}' ${part} is missing or invalid`)
+  }
   return new Unverified('invalid', 'the token is not signed with a key of the issuer')
 }
 
