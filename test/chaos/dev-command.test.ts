@@ -8,6 +8,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { observeLogs } from '../../packages/dev/src/cli/map/observed.ts'
+import { sendRaw } from '../support/raw-socket.ts'
 import { project } from '../support/sim-project.ts'
 
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
@@ -42,6 +43,8 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
     const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
 
     assert.equal(await (await fetch(`${origin}/settings`)).json(), 'from file 2')
+    const rebound = 'GET /settings HTTP/1.1\r\nHost: evil.test\r\nConnection: close\r\n\r\n'
+    assert.match(await sendRaw(origin ?? '', rebound), /^HTTP\/1.1 403/)
     await (await fetch(`${origin}/buy`, post)).text()
     await (await fetch(`${origin}/buy`, post)).text()
     await (await fetch(`${origin}/missing?token=hunter2`)).text()

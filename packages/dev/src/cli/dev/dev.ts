@@ -32,6 +32,7 @@ import type { Serve, SystemWithConsole } from '../console/dev-console.ts'
 import { loadEnvFile } from './env-file.ts'
 import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
+import { withHostCheck } from './host-check.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 import { type LogFiles, openLogFiles } from './log-files.ts'
 import { type NetworkAccess, watchNetworkAccess } from './network-watch.ts'
@@ -91,7 +92,7 @@ export async function dev(folder: string, options: DevOptions, hooks: DevHooks):
     }
     const start: Serve = async (variables, internal) =>
       serve(system, {
-        ...internal,
+        ...withHostCheck(internal, config, environment),
         environment: variables,
         onTelemetry,
         onLog: (record) => reportLog(record, logs, options.json === true),
