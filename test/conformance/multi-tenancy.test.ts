@@ -10,12 +10,18 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { confineToTenant, verifyTenancy } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { redrive } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { newTrace, runInContext } from '../../packages/holdfast/src/telemetry/index.ts'
+import {
+  newTrace,
+  runInContext,
+  type TelemetryEvent,
+} from '../../packages/holdfast/src/telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { notesSystem } from '../core/auth/notes-system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 interface Running {
+  readonly environment: Readonly<Record<string, string>>
   /** The database of `notes`, as the user that the service connects with. */
   readonly database: Database
   readonly send: (
@@ -53,7 +59,7 @@ async function start(t: TestContext, system = notesSystem()): Promise<Running> {
     if (response.status > 500) return sleep(100).then(async () => send(org, path, note))
     return [response.status, body]
   }
-  return { database, send }
+  return { environment, database, send }
 }
 
 async function until(isDone: () => Promise<boolean>): Promise<void> {
@@ -135,7 +141,7 @@ test('T3: a role that row-level security does not restrict stops the service fro
   const { database } = await start(t)
   const [notes] = notesSystem().services
   assert.ok(notes !== undefined)
-  const verify = async (role: string): Promise<void> =>
+  const verify = async (role: string): Promise<unknown> =>
     verifyTenancy({ ...notes, tenancy: { role } }, database)
   const { rows } = await database.query<{ name: string }>('select current_user::text as name')
 
@@ -145,4 +151,25 @@ test('T3: a role that row-level security does not restrict stops the service fro
   await assert.rejects(verify('notes_tenant'), /owns the table note/)
   await database.query('alter table note disable row level security')
   await assert.rejects(verify('notes_tenant'), /does not enable row-level security/)
+})
+
+test('T5: startup and doctor report a view that shows the rows of all tenants', async (t) => {
+  const { database, environment } = await start(t)
+  await database.query('create view all_notes as select * from note')
+  await database.query('grant select on all_notes to notes_tenant')
+  const errors: unknown[] = []
+  const onTelemetry = (event: TelemetryEvent): void => {
+    if (event.type === 'error' && event.operation === 'tenancy') errors.push(event.error)
+  }
+
+  await (await serve(notesSystem(), { environment, onTelemetry })).drain()
+  const results = await diagnose(notesSystem(), environment, {})
+
+  assert.equal(errors.length, 1)
+  assert.match(String(errors[0]), /view all_notes reads note/)
+  const checks = results.filter(({ check }) => check === 'tenancy')
+  assert.deepEqual(checks.map(({ subject, status }) => `${subject} ${status}`).toSorted(), [
+    'audit pass',
+    'notes fail',
+  ])
 })

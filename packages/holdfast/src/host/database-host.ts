@@ -2,6 +2,7 @@
  * Runs what a service has once per database: its context, relay and background workers. A sharded
  * service has one database per shard.
  */
+import { reportError } from '../telemetry/index.ts'
 import { verifyTenancy } from '../execution/auth/index.ts'
 import type { ServiceContext, ServiceHooks } from '../execution/context/index.ts'
 import type { BackgroundWorker } from '../execution/background/index.ts'
@@ -113,7 +114,8 @@ export class RunningDatabase implements DatabaseHost {
         names.has(name) ? each : [],
       )
       await checkForRestore(this.context)
-      await verifyTenancy(service, database)
+      for (const leak of await verifyTenancy(service, database))
+        reportError(this.context, 'tenancy', leak)
       for (const each of this.#installed) await each.afterMigrations?.(migrated)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)

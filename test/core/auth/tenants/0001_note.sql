@@ -18,3 +18,4 @@ language sql security definer set search_path = public, pg_temp
 as 'select distinct tenant from note order by 1';
 revoke execute on function tenants_with_notes from public;
 grant execute on function tenants_with_notes to notes_tenant;
+comment on function tenants_with_notes is 'holdfast:shared';

@@ -39,6 +39,7 @@ import {
 } from './server-checks.ts'
 import { checkReplicas } from './replicas.ts'
 import { checkStandbys } from './standbys.ts'
+import { checkTenancy } from './tenancy.ts'
 
 /** What the checks need to know about the deployment. */
 export interface Deployment {
@@ -147,6 +148,9 @@ async function checkServer(
     run('restore', () => checkRestore(database)),
     run('migrations', () => checkMigrations(database, service, featureTablesOf(service, config))),
   ])
+  const { tenancy } = service
+  if (tenancy !== undefined)
+    results.push(await run('tenancy', () => checkTenancy(database, tenancy.role)))
   const replicas = replicaOptionsOf(config, service)
   results.push(...(await checkReplicas(service.name, { primary: postgres, replicas }, clock)))
   if (demand !== undefined) return { results: [...results, pooler], demand }

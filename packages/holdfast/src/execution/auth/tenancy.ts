@@ -11,6 +11,8 @@
  *   T2. Both settings are local to the transaction, so a pooled connection keeps neither.
  *   T3. A service does not start if its tenant role is exempt from row-level security.
  *   T4. A statement runs without a tenant only for an entry point that is in `withoutTenant`.
+ *   T5. Any other way to other tenants' rows is reported, but does not stop the service: a migration
+ *       that opens one would also keep the previous release from starting.
  */
 import type { Database, Statement, Transaction } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -23,6 +25,7 @@ import {
   type SqlExecutor,
 } from '../../model/index.ts'
 import { currentContext } from '../../telemetry/index.ts'
+import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
 
 const ENTER = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
 const LEAVE: Statement = { text: `select set_config('role', null, true)`, params: [] }
@@ -84,15 +87,44 @@ interface RoleRow {
   readonly disabled: string | null
 }
 
-/** Checks that row-level security applies to the tenant role (T3). @throws HF_CONFIG_INVALID */
-export async function verifyTenancy({ name, tenancy }: Service, database: Database): Promise<void> {
-  if (tenancy === undefined) return
-  const { rows } = await database.query<RoleRow>(INSPECT_ROLE, [tenancy.role])
-  const problem = describeRoleProblem(rows[0])
-  if (problem === undefined) return
-  throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `service '${name}': the tenant role '${tenancy.role}' ${problem}`,
-    fix: 'Set up the role and the policies in a migration, as docs/build/multi-tenancy.md describes.',
+/** The result of `inspectTenancy`. */
+export interface TenancyReport extends TenantAccess {
+  /** Why the service cannot start with this role (T3). */
+  readonly problem: string | undefined
+}
+
+/** How to correct the `problem` of a `TenancyReport`. */
+export const TENANT_ROLE_FIX =
+  'Set up the role and the policies in a migration, as docs/build/multi-tenancy.md describes.'
+
+/** Checks the tenant role, and everything that it can read. @throws HF_DB_* (effect none) */
+export async function inspectTenancy(database: Database, role: string): Promise<TenancyReport> {
+  const [row] = (await database.query<RoleRow>(INSPECT_ROLE, [role])).rows
+  const problem = describeRoleProblem(row)
+  if (row === undefined || row.isExempt) return { problem, leaks: [], shared: [] }
+  return { problem, ...(await inspectTenantAccess(database, role)) }
+}
+
+/**
+ * Checks that row-level security applies to the tenant role (T3). Returns one error to report for
+ * each other way to the rows of all tenants (T5), because a log line has a limited length.
+ *
+ * @throws HF_CONFIG_INVALID
+ */
+export async function verifyTenancy(
+  { name, tenancy }: Service,
+  database: Database,
+): Promise<readonly HoldfastError[]> {
+  if (tenancy === undefined) return []
+  const { problem, leaks } = await inspectTenancy(database, tenancy.role)
+  const subject = `service '${name}': the tenant role '${tenancy.role}'`
+  if (problem !== undefined) {
+    const detail = [`${subject} ${problem}`, ...leaks].join('; ')
+    throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_ROLE_FIX })
+  }
+  return leaks.map((leak) => {
+    const detail = `${subject} can reach other tenants' rows: ${leak}`
+    return new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_LEAK_FIX })
   })
 }
 
