@@ -10,21 +10,52 @@
  *   F1. Two inputs match if their raw forms are equal or their parsed forms are equal.
  *   F2. If the parsed form cannot be represented as JSON, such as a `Map` or a class instance, only
  *       the raw form is compared.
+ *   F3. A fingerprint is salted, so a guess of the input can be tested against only one row.
+ *   F4. For an input with a guessable secret, testing a guess costs one scrypt (ADR 0082).
  */
-import { createHash } from 'node:crypto'
+import { createHash, scrypt, scryptSync } from 'node:crypto'
 import { canonicalJson, isRepresentableAsJson } from '../model/serialization/index.ts'
 
 /** The length of a SHA-256 digest. */
 const DIGEST_BYTES = 32
 
+/** 16 MiB and tens of milliseconds. A change would make retries differ from the stored inputs. */
+const SCRYPT_COST = { N: 2 ** 14, r: 8, p: 1 }
+
 /**
  * Returns the digest of the raw input, followed by the digest of the parsed input if the two
  * differ.
  */
-export function fingerprint(raw: unknown, parsed: unknown): Uint8Array {
+export function fingerprint(raw: unknown, parsed: unknown, salt = ''): Uint8Array {
+  return Buffer.concat(formsOf(raw, parsed).map((json) => sha256(salt + json)))
+}
+
+/** Like `fingerprint`, for an input that holds a guessable secret (F4). */
+export async function slowFingerprint(
+  raw: unknown,
+  parsed: unknown,
+  salt: string,
+): Promise<Uint8Array> {
+  return Buffer.concat(await Promise.all(formsOf(raw, parsed).map((json) => slowHash(json, salt))))
+}
+
+function slowHash(text: string, salt: string): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    scrypt(text, salt, DIGEST_BYTES, SCRYPT_COST, (error, digest) =>
+      error === null ? resolve(digest) : reject(error),
+    )
+  })
+}
+
+/** Hashes a text that holds a guessable secret, for a caller that cannot wait. */
+export function slowHashSync(text: string, salt: string): Buffer {
+  return scryptSync(text, salt, DIGEST_BYTES, SCRYPT_COST)
+}
+
+function formsOf(raw: unknown, parsed: unknown): readonly string[] {
   const rawJson = canonicalJson(raw)
   const parsedJson = isRepresentableAsJson(parsed) ? canonicalJson(parsed) : rawJson
-  return parsedJson === rawJson ? sha256(rawJson) : Buffer.concat([rawJson, parsedJson].map(sha256))
+  return parsedJson === rawJson ? [rawJson] : [rawJson, parsedJson]
 }
 
 /** Returns true if two fingerprints identify the same input, or if both are absent. */

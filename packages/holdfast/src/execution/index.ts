@@ -15,7 +15,7 @@ export {
   type Outbox,
   outboxOf,
 } from './external-transaction.ts'
-export { fingerprint } from './fingerprint.ts'
+export { fingerprint, slowFingerprint, slowHashSync } from './fingerprint.ts'
 export {
   type CommandResponse,
   type HandlerResult,

@@ -23,7 +23,7 @@ comment on table  hf.inbox             is 'Processed commands and events, record
 comment on column hf.inbox.scope       is 'call:service.operation:caller, event:edge, or dead:edge';
 comment on column hf.inbox.id          is 'Idempotency key of the call, or ID of the event';
 comment on column hf.inbox.state       is 'done: processed; cancelled: canceled before it arrived; dead: an operator''s decision about a dead letter';
-comment on column hf.inbox.fingerprint is 'SHA-256 of the input. A different input with the same key is rejected';
+comment on column hf.inbox.fingerprint is 'Salted hash of the input. A different input with the same key is rejected';
 comment on column hf.inbox.status      is 'HTTP status of the stored response';
 comment on column hf.inbox.response    is 'Stored response body. It is text because jsonb would not preserve the exact bytes';
 comment on column hf.inbox.bucket is 'Bucket of the shard key. -1: written while the service was not sharded';

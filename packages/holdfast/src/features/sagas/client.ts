@@ -7,7 +7,7 @@
  *       and the start therefore lock the same row, and neither can miss the other.
  *   C3. The `id` of a row includes the tenant (`qualifyId`), so no tenant reaches another's saga.
  */
-import { createHash } from 'node:crypto'
+import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
 import { parsePrincipal, qualifyId } from '../../execution/auth/index.ts'
 import { type Executor, IN_CURRENT_BUCKET, inFrameworkSchema } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -21,7 +21,7 @@ import {
   type SagaStatus,
   type StartedSaga,
 } from '../../model/index.ts'
-import { canonicalJson, unstorable } from '../../model/serialization/index.ts'
+import { holdsSecret, unstorable } from '../../model/serialization/index.ts'
 import { currentContext, currentPrincipal, formatTraceparent } from '../../telemetry/index.ts'
 import type { Progress } from './progress.ts'
 import { definitionOf } from './releases.ts'
@@ -80,7 +80,8 @@ export async function insertSaga<Input>(
   const key = keyOf && checkIdentifier(keyOf(value as never), `the key of '${saga.name}'`)
   // Defaults can differ between two starts, so the fingerprint covers only what the caller passed.
   const passed = await toStoredJson(saga.state, state, 'the state')
-  const fingerprint = createHash('sha256').update(canonicalJson(passed)).digest()
+  const hashInput = holdsSecret(saga.state, passed, value) ? slowFingerprint : fastFingerprint
+  const fingerprint = await hashInput(passed, passed, `${saga.name}\0${id}\0`)
   const progress: Progress = { state: json, version: saga.version, steps: [] }
   const { hash } = definitionOf(saga)
   const values = [

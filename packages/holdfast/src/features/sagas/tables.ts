@@ -43,7 +43,7 @@ comment on table  hf.saga               is 'One row per saga, with its state and
 comment on column hf.saga.status        is 'unmatched: events have arrived, but the saga has not started';
 comment on column hf.saga.key           is 'Concurrency key, or empty if the saga declares none';
 comment on column hf.saga.definition    is 'Hash of the definition that last ran the saga (hf.saga_definition)';
-comment on column hf.saga.fingerprint   is 'SHA-256 of the initial state. A start with a different state is rejected';
+comment on column hf.saga.fingerprint   is 'Salted hash of the initial state. A start with a different state is rejected';
 comment on column hf.saga.context       is 'Trace context and principal of the transaction that started the saga';
 comment on column hf.saga.progress      is 'The state, and a record of each step that was reached';
 comment on column hf.saga.signals       is 'Events that no step has consumed';

@@ -111,7 +111,8 @@ function acceptsAsJson(parse: Parse, value: unknown): boolean {
   }
 }
 
-function clone(value: unknown): unknown {
+/** Copies the arrays and plain objects of a value. */
+export function clone(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(clone)
   if (!isPlainObject(value)) return value
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, clone(field)]))
@@ -155,7 +156,8 @@ function mayHoldDate(root: Shape): boolean {
   return isFound
 }
 
-function childrenOf(shape: Shape): readonly LazyShape[] {
+/** Returns the shapes that a shape contains, apart from those that depend on a value. */
+export function childrenOf(shape: Shape): readonly LazyShape[] {
   if (shape.kind === 'preprocessed') return [shape.inner]
   if (shape.kind === 'object')
     return [...shape.fields.values(), ...shape.rest.map((each) => each.shape)]

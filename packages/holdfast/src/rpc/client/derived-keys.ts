@@ -17,6 +17,7 @@
  *       handler's key, they must share the keys of the commands that it calls.
  *   K5. Calls that name different principals never share a key. The callee does not scope a
  *       generated key by principal.
+ *   K6. The callee stores the key, so the key of an input with a guessable secret is a slow hash.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
@@ -29,8 +30,8 @@ import {
   IDEMPOTENCY_SCOPES,
   invalidDeclaration,
 } from '../../model/index.ts'
-import type { Claim } from '../../execution/index.ts'
-import { capture, canonicalJson } from '../../model/serialization/index.ts'
+import { type Claim, slowHashSync } from '../../execution/index.ts'
+import { capture, canonicalJson, holdsSecret } from '../../model/serialization/index.ts'
 import { withInternalOptions } from './internal-options.ts'
 
 /** Derives the idempotency keys for one run of a handler. */
@@ -68,7 +69,10 @@ export class IdempotencyKeyDeriver {
     if (isUnmatched && !isCompensation) return options
     this.#counts.set(counter, occurrence)
     const hashInput = JSON.stringify([scope, id, request, occurrence])
-    const idempotencyKey = createHash('sha256').update(hashInput).digest('hex')
+    const digest = holdsSecret(operation.input, sent.json)
+      ? slowHashSync(hashInput, id)
+      : createHash('sha256').update(hashInput).digest()
+    const idempotencyKey = digest.toString('hex')
     return withInternalOptions({ ...options, idempotencyKey }, { isKeyGenerated: true })
   }
 

@@ -11,6 +11,7 @@
  */
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Handler } from '../../model/index.ts'
+import { holdsSecret } from '../../model/serialization/index.ts'
 import {
   type Claim,
   type CommandResponse,
@@ -20,6 +21,7 @@ import {
   fingerprint,
   copyForAttempt,
   openHandlerScope,
+  slowFingerprint,
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
@@ -131,7 +133,7 @@ async function handleCommand(
   handler: AnyHandler,
 ): Promise<Reply> {
   const { serviceContext } = server
-  const claim = buildClaim(incoming)
+  const claim = await buildClaim(incoming)
   if (claim !== undefined && needsBinding(serviceContext, incoming))
     await bindKey(serviceContext, incoming, claim)
   if (claim !== undefined && handler.prepare !== undefined) {
@@ -158,7 +160,7 @@ async function handleCompensation(
 ): Promise<Reply> {
   const { serviceContext } = server
   const operation = operationOf(incoming)
-  const claim = buildClaim(incoming, compensates)
+  const claim = await buildClaim(incoming, compensates)
   assert(claim !== undefined, 'C3: a compensation has an idempotency key')
   if (needsBinding(serviceContext, incoming)) await bindKey(serviceContext, incoming, claim)
   const response = await compensate(serviceContext, {
@@ -200,7 +202,10 @@ async function runTimedPrepare(
  * idempotency key.
  * A compensation uses the claim of the command that it `compensates`.
  */
-function buildClaim(incoming: RequestContext, compensates?: string): Claim | undefined {
+async function buildClaim(
+  incoming: RequestContext,
+  compensates?: string,
+): Promise<Claim | undefined> {
   const { key, rawInput, input } = incoming
   const operation = operationOf(incoming)
   if (key === undefined || operation.kind !== 'command') return undefined
@@ -208,7 +213,11 @@ function buildClaim(incoming: RequestContext, compensates?: string): Claim | und
   const sharedBy = operation.idempotencyScope
   // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
   if (operation.http?.webhook !== undefined) return { scope, id: key, sharedBy }
-  return { scope, id: key, fingerprint: fingerprint(rawInput, input), sharedBy }
+  const salt = `${scope}\0${key}\0`
+  const digest = holdsSecret(operation.input, rawInput, input)
+    ? await slowFingerprint(rawInput, input, salt)
+    : fingerprint(rawInput, input, salt)
+  return { scope, id: key, fingerprint: digest, sharedBy }
 }
 
 /** Runs a command handler once, inside its transaction. */
