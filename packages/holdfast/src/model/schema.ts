@@ -46,13 +46,17 @@ export const voidSchema: Schema<void> = {
   },
 }
 
+/** A path or a message can quote a whole request. */
+const ISSUE_CHARS_MAX = 1_000
+
 /** Formats the first five issues as one line, such as `items.0.quantity: expected a number`. */
 export function describeIssues(issues: readonly Issue[]): string {
   return issues
     .slice(0, 5)
     .map(({ path, message }) =>
-      escapeText(path?.length ? `${path.map(formatSegment).join('.')}: ${message}` : message),
+      path?.length ? `${path.map(formatSegment).join('.')}: ${message}` : message,
     )
+    .map((text) => escapeText(text.slice(0, ISSUE_CHARS_MAX)))
     .join('; ')
 }
 

@@ -117,6 +117,7 @@ function readStructure({ props, index = [], undeclared, sequence }: Structure): 
       shape: shapeOf(value),
     })),
     needsKey: (key) => props.some((each) => each.key === key && distinguishesUndefined(each)),
+    acceptsArray: true,
     isStrict: undeclared === 'reject',
   }
 }

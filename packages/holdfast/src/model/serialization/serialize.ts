@@ -134,7 +134,7 @@ function attempt(run: () => unknown): Captured {
         isUnstorable: cause.reason === 'text',
         isFromSchema: cause.reason === 'schema',
       }
-    if (cause instanceof TooComplexError) return { issues: [{ message: cause.message }] }
+    if (cause instanceof TooComplexError) return { issues: cause.issues }
     const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
     return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }
   }

@@ -10,17 +10,22 @@
  *   K1. At most `SHAPES_MAX` unions, intersections and lazy schemas are applied to one position,
  *       each once.
  */
+import type { Issue } from '../index.ts'
 import type { Shape } from './shape.ts'
 
 /** A schema that creates new nodes as it recurses never hits the cache, so it needs a limit. */
 const SHAPES_MAX = 256
 
-/** Thrown when a value reaches the limit of K1. The message is safe to show to the sender. */
+const TOO_MANY_SHAPES = `more than ${SHAPES_MAX} unions or intersections apply to one nested value. Send the field that selects each union's option, and make a recursive schema refer to itself instead of building a new schema for each level`
+
+/** Thrown when a value reaches a limit on the work that it may cause. */
 export class TooComplexError extends Error {
-  constructor() {
-    super(
-      `more than ${SHAPES_MAX} unions or intersections apply to one nested value. Send the field that selects each union's option, and make a recursive schema refer to itself instead of building a new schema for each level`,
-    )
+  /** The limit, followed by the issues that were found before it. They can be shown to the sender. */
+  readonly issues: readonly Issue[]
+
+  constructor(message: string, found: readonly Issue[] = []) {
+    super(message)
+    this.issues = [{ message }, ...found]
   }
 }
 
@@ -32,7 +37,7 @@ export class ShapeCache<Result> {
   get(shape: Shape, compute: () => Result): Result {
     const cached = this.#results.get(shape)
     if (cached !== undefined) return cached.result
-    if (this.#results.size >= SHAPES_MAX) throw new TooComplexError()
+    if (this.#results.size >= SHAPES_MAX) throw new TooComplexError(TOO_MANY_SHAPES)
     const result = compute()
     this.#results.set(shape, { result })
     return result

@@ -6,10 +6,14 @@
  * library's own definitions. A shape never decides whether a value is valid: the schema does.
  */
 import { types } from 'node:util'
-import type { SchemaResult } from '../index.ts'
+import type { Schema, SchemaResult } from '../index.ts'
 
 /** A shape that is read on first use, so that schemas can be recursive. */
-export type LazyShape = () => Shape
+export interface LazyShape {
+  (): Shape
+  /** Runs the part of the schema that has this shape, if there is one. */
+  readonly parse?: Parse
+}
 
 /** Runs one part of a schema. */
 export type Parse = (value: unknown) => SchemaResult<unknown> | Promise<unknown>
@@ -44,6 +48,10 @@ export interface ObjectShape {
     readonly matches?: (key: string) => boolean
     readonly shape: LazyShape
   }[]
+  /** What a record requires of its keys. */
+  readonly keys?: LazyShape | undefined
+  /** True if the library also reads an array as this object. */
+  readonly acceptsArray?: boolean
   /**
    * True if the field gives one result when it is `undefined` and another when its key is absent.
    */
@@ -68,6 +76,8 @@ export interface UnionShape {
   readonly options: readonly UnionOption[]
   /** True if only the first option that accepts a value applies, false if all of them do. */
   readonly isOrdered: boolean
+  /** The field by which the library selects an option without trying the others. */
+  readonly discriminator?: string | undefined
 }
 
 /** One option of a union. */
@@ -101,13 +111,15 @@ export const DATE: Shape = { kind: 'date' }
 export const anyShape: LazyShape = () => ANY
 
 /** Wraps `read` so that it runs at most once for each node of a schema, on first use. */
-export function memoized<Node extends object>(
+export function memoized<Node extends Schema>(
   read: (node: Node) => Shape,
 ): (node: Node) => LazyShape {
   const known = new WeakMap<Node, LazyShape>()
   return (node) => {
     let shape: Shape | undefined
-    const lazy = known.get(node) ?? ((): Shape => (shape ??= read(node)))
+    const lazy =
+      known.get(node) ??
+      Object.assign((): Shape => (shape ??= read(node)), { parse: parserOf(node) })
     known.set(node, lazy)
     return lazy
   }

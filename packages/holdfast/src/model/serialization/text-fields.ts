@@ -15,6 +15,7 @@ import { restoreDates } from './dates.ts'
 import { parseJson } from './json.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { ANY, fieldShape, isPlainObject, itemShape, type Shape, type UnionShape } from './shape.ts'
+import { assertAffordable } from './validation-cost.ts'
 
 /** The values that were sent for one field, in order. */
 export interface TextField {
@@ -129,8 +130,11 @@ function decodeText(shape: Shape, text: string): unknown {
 function chooseOption<T>({ options }: UnionShape, decodeAs: (shape: Shape) => T): T | undefined {
   const readings = options.map((option) => ({ option, value: decodeAs(option.shape()) }))
   const accepted = readings.find(({ option, value }) =>
-    // A transform may modify its argument.
-    isAccepted(() => option.parse(restoreDates(option.shape(), structuredClone(value)))),
+    isAccepted(() => {
+      assertAffordable(option.shape(), value)
+      // A transform may modify its argument.
+      return option.parse(restoreDates(option.shape(), structuredClone(value)))
+    }),
   )
   return (accepted ?? readings[0])?.value
 }

@@ -22,6 +22,8 @@ interface ValibotNode extends Schema {
   readonly pipe?: readonly [ValibotNode, ...ValibotNode[]]
   readonly entries: Readonly<Record<string, ValibotNode>>
   readonly rest?: ValibotNode
+  /** The schema of a record's keys, or the name of a variant's discriminator. */
+  readonly key: ValibotNode & string
   readonly value: ValibotNode
   readonly item: ValibotNode
   readonly items: readonly ValibotNode[]
@@ -56,14 +58,16 @@ function read(node: ValibotNode): Shape {
   switch (node.type) {
     case 'record': {
       const rest = [{ shape: shapeOf(node.value) }]
-      return { kind: 'object', fields: new Map(), rest, isStrict: true }
+      const keys = shapeOf(node.key)
+      return { kind: 'object', fields: new Map(), keys, rest, acceptsArray: true, isStrict: true }
     }
     case 'array':
       return { kind: 'array', first: [], rest: shapeOf(node.item), last: [], isStrict: true }
     case 'union':
     case 'variant': {
       const options = node.options.map((each) => ({ shape: shapeOf(each), parse: parserOf(each) }))
-      return { kind: 'union', options, isOrdered: true }
+      const discriminator = node.type === 'variant' ? node.key : undefined
+      return { kind: 'union', options, isOrdered: true, discriminator }
     }
     case 'intersect':
       return { kind: 'intersection', parts: node.options.map(shapeOf) }
@@ -95,6 +99,7 @@ function readContainer(node: ValibotNode): Shape {
     fields,
     rest: rest === undefined ? [] : [{ shape: rest }],
     needsKey,
+    acceptsArray: true,
     isStrict,
   }
 }

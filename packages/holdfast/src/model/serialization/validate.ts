@@ -2,15 +2,17 @@
  * Validates a value against its schema. Both sides of an edge use this module.
  *
  * Invariants:
- *   V1. The sender of an invalid value receives at most 20 issues, each with a message of at most
- *       200 characters.
+ *   V1. The sender of an invalid value receives at most 20 issues, each with a path and a message
+ *       of at most 200 characters.
  *   V2. If a schema throws, the value is invalid. The sender receives only the name of the error,
  *       because its message may contain sensitive data.
+ *   V3. A value reaches its schema only if that has a bounded cost (`validation-cost.ts`).
  */
 import type { Issue, Schema, SchemaResult } from '../index.ts'
 import { restoreDates } from './dates.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
+import { assertAffordable } from './validation-cost.ts'
 
 /** An issue in its wire format: `{ path: 'items.0.quantity', message: 'expected a number' }`. */
 export interface PublicIssue {
@@ -64,6 +66,7 @@ function parse<Output>(
   value: unknown,
 ): ValidationResult<Output> | Promise<ValidationResult<Output>> {
   try {
+    assertAffordable(shapeOf(schema), value)
     const verdict = schema['~standard'].validate(toSchemaInput(schema, value))
     return verdict instanceof Promise ? verdict.catch(resultOfError) : verdict
   } catch (cause) {
@@ -72,7 +75,7 @@ function parse<Output>(
 }
 
 function resultOfError(cause: unknown): ValidationResult<never> {
-  if (cause instanceof TooComplexError) return { issues: [{ message: cause.message }] }
+  if (cause instanceof TooComplexError) return { issues: cause.issues }
   const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
   return { issues: [{ message: `the schema threw ${kind}` }], cause }
 }
@@ -80,7 +83,10 @@ function resultOfError(cause: unknown): ValidationResult<never> {
 /** Returns the issues in a bounded form that can be sent to the client (V1). */
 export function publicIssues(issues: readonly Issue[]): readonly PublicIssue[] {
   return issues.slice(0, ISSUES_MAX).map(({ path = [], message }) => ({
-    path: path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.'),
+    path: path
+      .map((part) => String(typeof part === 'object' ? part.key : part))
+      .join('.')
+      .slice(0, MESSAGE_CHARS_MAX),
     message: message.slice(0, MESSAGE_CHARS_MAX),
   }))
 }

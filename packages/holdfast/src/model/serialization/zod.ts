@@ -33,6 +33,7 @@ interface Definition {
   readonly items: readonly ZodNode[]
   readonly rest?: ZodNode | null
   readonly options: readonly ZodNode[]
+  readonly discriminator?: string
   readonly left: ZodNode
   readonly right: ZodNode
   readonly in: ZodNode
@@ -67,7 +68,7 @@ function read(node: ZodNode): Shape {
     }
     case 'union': {
       const options = def.options.map((each) => ({ shape: shapeOf(each), parse: parserOf(each) }))
-      return { kind: 'union', options, isOrdered: true }
+      return { kind: 'union', options, isOrdered: true, discriminator: def.discriminator }
     }
     case 'intersection':
       return { kind: 'intersection', parts: [shapeOf(def.left), shapeOf(def.right)] }
@@ -93,8 +94,12 @@ function readObject({ shape, catchall }: Definition): Shape {
 
 function readRecord({ keyType, valueType, mode }: Definition): Shape {
   const shape = shapeOf(valueType)
-  if (mode !== 'loose')
-    return { kind: 'object', fields: new Map(), rest: [{ shape }], isStrict: true }
+  if (mode !== 'loose') {
+    // A record requires each key of an enum, and converts a key that must be a number.
+    const fields = new Map([...(keyType['_zod'].values ?? [])].map((key) => [String(key), shape]))
+    const keys = keyType['_zod'].def.type === 'number' ? undefined : shapeOf(keyType)
+    return { kind: 'object', fields, keys, rest: [{ shape }], isStrict: true }
+  }
   const parseKey = parserOf(keyType)
   const matches = (key: string): boolean => !Reflect.get(parseKey(key), 'issues')
   const rest = [{ matches, shape }, { shape: anyShape }]
