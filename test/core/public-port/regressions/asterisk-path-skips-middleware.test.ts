@@ -138,6 +138,8 @@ class AppModule {
   }
 }
 
+const useFactory = () => ({ system: staffSystem, environment })
+
 const ADAPTERS = {
   Express: () => new ExpressAdapter(),
   Fastify: () => new FastifyAdapter(),
@@ -147,7 +149,6 @@ const ADAPTERS = {
 
 for (const [name, createAdapter] of Object.entries(ADAPTERS)) {
   test(`NestJS on ${name}`, async (t) => {
-    const useFactory = () => ({ system: staffSystem, environment })
     const root = { module: AppModule, imports: [HoldfastModule.registerAsync({ useFactory })] }
     const options = { logger: false, abortOnError: false } as const
     const app = await NestFactory.create(root, createAdapter(), options)

@@ -17,7 +17,7 @@ const VARIABLE = 'HOLDFAST_DEV_ALLOWED_HOSTS'
 
 /** Returns the options of `serve` with the check added to every port. */
 export function withHostCheck(
-  { [WRAP_NETWORK]: wrap = (network) => network }: InternalServeOptions,
+  { [WRAP_NETWORK]: wrap = (network: Network) => network }: InternalServeOptions,
   { host, internalHost, advertise }: Pick<Config, 'host' | 'internalHost' | 'advertise'>,
   environment: Readonly<Record<string, string | undefined>>,
 ): Required<InternalServeOptions> {
