@@ -17,17 +17,18 @@ const MEMBER = /^([a-z0-9][a-z0-9_\-*/@]{0,255})=[\x20-\x2b\x2d-\x3c\x3e-\x7e]{1
 
 /**
  * Returns the header without empty members and optional whitespace, shortened by whole members to
- * 512 characters. Returns `undefined` if a member is invalid, a key is repeated, or there are none
- * or more than 32.
+ * 512 characters. Of a repeated key, it keeps the first member, which is the most recent. Returns
+ * `undefined` if a member is invalid, or there are none or more than 32.
  */
 export function parseTracestate(header: string): string | undefined {
-  const members = header
+  const all = header
     .split(',')
     .map(trimOptionalWhitespace)
     .filter((member) => member !== '')
-  if (members.length > MEMBERS_MAX) return undefined
-  const keys = new Set(members.map((member) => MEMBER.exec(member)?.[1]))
-  if (keys.has(undefined) || keys.size < members.length) return undefined
+  if (all.length > MEMBERS_MAX) return undefined
+  const keys = all.map((member) => MEMBER.exec(member)?.[1])
+  if (keys.includes(undefined)) return undefined
+  const members = all.filter((_, index) => keys.indexOf(keys[index]) === index)
   while (members.join(',').length > CHARS_MAX) {
     // If no member is long, the index is -1, which removes the last one.
     members.splice(
