@@ -1,5 +1,5 @@
 /**
- * Reports an unsupported Node.js version clearly, before undici fails with a less helpful error.
+ * Reports an unsupported runtime or Node.js version clearly, before undici fails with a less helpful error.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 
@@ -9,9 +9,20 @@ import { HoldfastError } from '../../base/errors/index.ts'
  */
 const NODE_MAJOR_MIN = 22
 
-if (Number.parseInt(process.versions.node, 10) < NODE_MAJOR_MIN) {
+const { node, bun, deno } = process.versions
+
+// Bun and Deno also report a Node version.
+if (bun !== undefined || deno !== undefined) {
+  const runtime = bun === undefined ? `Deno ${deno}` : `Bun ${bun}`
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `Holdfast needs Node 24 or later, but the current version is ${process.versions.node}`,
+    detail: `Holdfast needs Node 24 or later, but this is ${runtime}`,
+    fix: 'Run the program with `node`. Install it from https://nodejs.org.',
+  })
+}
+
+if (Number.parseInt(node, 10) < NODE_MAJOR_MIN) {
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `Holdfast needs Node 24 or later, but the current version is ${node}`,
     fix: 'Install it from https://nodejs.org, or run: npm install --save-dev node@24',
   })
 }
