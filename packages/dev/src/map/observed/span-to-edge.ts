@@ -9,6 +9,7 @@
  *       address. A refused connection leaves no server span, so a service that is down would
  *       otherwise appear as an unknown peer.
  */
+import { isIPv6 } from 'node:net'
 import type { Span } from './otlp.ts'
 
 /** One observed call or event delivery. */
@@ -79,15 +80,22 @@ function toEdgeSample(
   byId: ReadonlyMap<string, Span>,
   callee: Callee,
 ): EdgeSample | undefined {
-  if (isOwnDatabase(span)) return undefined
+  if (!isCall(span)) return undefined
   if (span.kind === 'client') return fromClientSpan(span, callee)
   if (span.kind === 'server') return fromServerSpan(span, byId)
   return span.kind === 'consumer' ? fromConsumerSpan(span, byId) : undefined
 }
 
-/** The database of a Holdfast service is part of that service, so a statement is not an edge. */
-export function isOwnDatabase({ attributes }: Span): boolean {
-  return attributes.has('holdfast.service') && attributes.has('db.system.name')
+/** The spans with which OpenTelemetry's instrumentations report the steps of opening a connection. */
+const CONNECTION_STEP = /^(?:dns\.\w+|(?:tcp|tls|ipc)\.connect)$/
+
+/**
+ * Returns false for a step of opening a connection, and for a statement of a Holdfast service, whose
+ * database is part of that service.
+ */
+export function isCall({ name, attributes }: Span): boolean {
+  if (CONNECTION_STEP.test(name)) return false
+  return !(attributes.has('holdfast.service') && attributes.has('db.system.name'))
 }
 
 function fromClientSpan(span: Span, { serverSpan, targetService }: Callee): EdgeSample {
@@ -157,12 +165,18 @@ const PEER_ATTRIBUTES = [
   'db.system',
 ]
 
-/** Returns the name that a client span gives to its target. */
+/** Some clients report these ports and others omit them, so they would split one server in two. */
+const DEFAULT_PORTS = new Set(['80', '443'])
+
+/** Returns the name that a client span gives to its target. An address includes its port. */
 export function peerOf({ attributes }: Span): string {
-  const named = PEER_ATTRIBUTES.map((each) => attributes.get(each)).find(
-    (each) => each !== undefined,
-  )
-  return String(named ?? 'unknown')
+  const key = PEER_ATTRIBUTES.find((each) => attributes.has(each))
+  if (key === undefined) return 'unknown'
+  const name = String(attributes.get(key))
+  const port = attributes.get('server.port') ?? attributes.get('net.peer.port')
+  const isAddress = key === 'server.address' || key === 'net.peer.name'
+  if (!isAddress || port === undefined || DEFAULT_PORTS.has(String(port))) return name
+  return `${isIPv6(name) ? `[${name}]` : name}:${port}`
 }
 
 /**

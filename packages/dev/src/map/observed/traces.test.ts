@@ -131,7 +131,7 @@ test('G3: a service that refused a connection is not mistaken for an uninstrumen
     edges.map(({ target, count, failed, missingEnd }) => [target, count, failed, missingEnd]),
     [
       ['orders', 2, 1, undefined],
-      ['orders.internal', 1, 0, 'target'],
+      ['orders.internal:5432', 1, 0, 'target'],
     ],
   )
 })

@@ -18,7 +18,7 @@
 import { Histogram } from './histogram.ts'
 import type { Percentiles } from './aggregate.ts'
 import type { TraceExport, Span } from './otlp.ts'
-import { isOwnDatabase, peerOf, type EdgeSample, extractEdgeSamples } from './span-to-edge.ts'
+import { isCall, peerOf, type EdgeSample, extractEdgeSamples } from './span-to-edge.ts'
 
 /** An edge observed in traces, with its statistics. */
 export interface ObservedTraceEdge extends Percentiles {
@@ -135,7 +135,7 @@ function findMaxDepth(spans: readonly Span[], byId: ReadonlyMap<string, Span>): 
   let deepest: readonly string[] = []
   for (const each of spans) {
     if (each.kind !== 'server' && each.kind !== 'client') continue
-    if (isOwnDatabase(each)) continue
+    if (!isCall(each)) continue
     // A callee that reported no span still counts as the end of the path.
     const isCalleeMissing = each.kind === 'client' && !parentsOfServerSpans.has(each.id)
     const path = [...pathTo(each, byId), ...(isCalleeMissing ? [peerOf(each)] : [])]
