@@ -222,6 +222,7 @@ test('in production, handlers and the framework write JSON lines without any set
     NODE_ENV: 'production',
     HOLDFAST_ALLOW_PLAINTEXT: 'true',
     HOLDFAST_RELEASE: 'v7',
+    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     PORT: '0',
     DATABASE_URL: await freshPostgresUrl(),
   }

@@ -15,21 +15,27 @@ export interface Nginx extends AsyncDisposable {
   setUpstreams(ports: readonly number[]): Promise<void>
 }
 
-/** Starts an nginx that keeps upstream connections alive and never retries, so every error shows. */
-export async function startNginx(upstreams: readonly number[]): Promise<Nginx> {
+/** Returns the `upstream` and `server` blocks of an nginx that listens on `port`. */
+export type Site = (port: number, upstreams: readonly number[]) => string
+
+/** By default, nginx keeps upstream connections alive and never retries, so every error shows. */
+export async function startNginx(
+  upstreams: readonly number[],
+  site: Site = withoutRetries,
+): Promise<Nginx> {
   const program = requireServer('nginx')
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-nginx-'))
-  const port = await freePorts(1)
+  const port = await freePorts(2)
   const origin = `http://127.0.0.1:${port}`
   const file = join(directory, 'nginx.conf')
   const write = async (ports: readonly number[]): Promise<void> => {
-    await writeFile(`${file}.new`, configuration(port, ports))
+    await writeFile(`${file}.new`, configuration(site(port, ports), port + 1, ports))
     await rename(`${file}.new`, file)
   }
   const waitUntilUsed = (ports: readonly number[]): Promise<void> =>
     waitFor('nginx has loaded its configuration', async () => {
       const init = { headers: { connection: 'close' } }
-      const response = await fetch(`${origin}/upstreams`, init).catch(() => undefined)
+      const response = await fetch(`http://127.0.0.1:${port + 1}`, init).catch(() => undefined)
       return (await response?.text()) === ports.join()
     })
   await write(upstreams)
@@ -54,7 +60,7 @@ export async function startNginx(upstreams: readonly number[]): Promise<Nginx> {
   }
 }
 
-function configuration(port: number, upstreams: readonly number[]): string {
+function configuration(site: string, statusPort: number, upstreams: readonly number[]): string {
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
   return `
     daemon off;
@@ -63,21 +69,29 @@ function configuration(port: number, upstreams: readonly number[]): string {
     http {
       access_log off;
       ${temporary.map((each) => `${each}_temp_path ${each};`).join(' ')}
-      upstream instances {
-        ${upstreams.map((each) => `server 127.0.0.1:${each} max_fails=0;`).join(' ')}
-        keepalive 16;
-      }
       server {
-        listen 127.0.0.1:${port};
-        # A reload closes idle client connections, which would race with the client's next request.
-        keepalive_timeout 0;
-        location = /upstreams { return 200 '${upstreams.join()}'; }
-        location / {
-          proxy_pass http://instances;
-          proxy_http_version 1.1;
-          proxy_set_header Connection '';
-          proxy_next_upstream off;
-        }
+        listen 127.0.0.1:${statusPort};
+        return 200 '${upstreams.join()}';
+      }
+      ${site}
+    }`
+}
+
+function withoutRetries(port: number, upstreams: readonly number[]): string {
+  return `
+    upstream instances {
+      ${upstreams.map((each) => `server 127.0.0.1:${each} max_fails=0;`).join(' ')}
+      keepalive 16;
+    }
+    server {
+      listen 127.0.0.1:${port};
+      # A reload closes idle client connections, which would race with the client's next request.
+      keepalive_timeout 0;
+      location / {
+        proxy_pass http://instances;
+        proxy_http_version 1.1;
+        proxy_set_header Connection '';
+        proxy_next_upstream off;
       }
     }`
 }

@@ -26,7 +26,7 @@ const blocksIn = (language: string) => blocks.filter(({ info }) => info === lang
 
 test('every block is in a language that is checked, or is an excerpt or output', () => {
   // test/core/metrics/runbooks.test.ts checks `promql`.
-  const known = /^(ts|ts fragment|sh|json|yaml|sql|promql|text)$/
+  const known = /^(ts|ts fragment|sh|json|yaml|sql|promql|nginx|text)$/
   const unchecked = blocks.filter(
     ({ info, comment, place }) =>
       !known.test(info) && !place.startsWith(TUTORIAL) && !comment.startsWith('excerpt '),

@@ -7,7 +7,9 @@
  * that declare an `http` route.
  *
  * Invariants:
- *   Y1. Ports are bound before any database is opened, so a port conflict fails fast.
+ *   Y1. The public port opens only when the services are ready, because a proxy tries another
+ *       instance after a refused connection, but not after a 503. The other ports, and in development
+ *       all of them, are bound before any database is opened, so a port conflict fails fast.
  *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
  *   Y3. Draining closes the public port first and then the services, so accepted requests finish.
  *   Y4. The configurations of all services are checked together, before anything is started.
@@ -102,6 +104,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
   const listeners: Listener[] = []
+  let publicListener: Listener | undefined
   const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
   const shutdownDelay = new ShutdownDelay(world.timers, hosts)
@@ -118,15 +121,15 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     const stopped = registrations.map(async (each) => each.stop())
     await Promise.allSettled([shutdownDelay.wait(delayMs), ...stopped])
     topology.stop()
-    await drainAll(hosts, listeners)
+    await drainAll(hosts, publicListener, listeners)
   }
   try {
     const gateway = createGateway({ ...system, services: localServices }, hosts, {
       isDevelopment,
       onUnknownRoute: options.onUnknownRoute,
     })
-    const publicListener = await listenPublic(options, shutdownDelay.closingConnections(gateway))
-    listeners.push(publicListener)
+    const publicHandler = shutdownDelay.closingConnections(gateway)
+    if (isDevelopment) publicListener = await listenPublic(options, publicHandler)
     if (config.healthPort !== undefined) {
       const address = { host: config.internalHost, port: config.healthPort, isPublic: true }
       listeners.push(await world.network.listen(address, onlyHealthChecks(gateway)))
@@ -145,6 +148,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
       resolve: createResolver(config, topology, origins),
       topology,
     })
+    publicListener ??= await listenPublic(options, publicHandler)
     for (const host of hosts.values()) options.onHostStarted?.(host)
     for (const [name, found] of origins)
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
@@ -321,7 +325,8 @@ function forwardToHost(hosts: ReadonlyMap<string, ServiceHost>, name: string): W
 
 async function drainAll(
   hosts: ReadonlyMap<string, ServiceHost>,
-  [publicListener, ...internalListeners]: readonly Listener[],
+  publicListener: Listener | undefined,
+  internalListeners: readonly Listener[],
 ): Promise<void> {
   await Promise.allSettled([publicListener?.close()])
   const drained = [...hosts.values()].map(async (host) => host.drain())

@@ -209,9 +209,12 @@ function readServicePorts(
   return ports
 }
 
-/** Only production has a load balancer to wait for. */
+/**
+ * Only production has a load balancer to wait for. In a rolling restart, nginx by default avoids the
+ * previous instance for up to 11 seconds after it is ready, so this one has to serve for longer.
+ */
 function readShutdownDelay(environment: Environment, problems: string[]): number {
-  const fallback = environment['NODE_ENV'] === 'production' ? 5_000 : 0
+  const fallback = environment['NODE_ENV'] === 'production' ? 12_000 : 0
   const limits = { fallback, min: 0, max: 300_000 }
   return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
 }
