@@ -190,7 +190,7 @@ async function attempt(
 }
 
 const POSITION = 'holdfast-position'
-const POSITION_ENTRY = /^(\w{1,63})=(latest(?:~[\w.]*)?|\d{1,20}\.\d{1,10}\.[0-9a-f]{1,16})$/
+const POSITION_ENTRY = /^(\w{1,63})=(latest(?:~[\w.]*)?|\d{1,20}\.\d{1,10}\.(?:[0-9a-f]{1,8}\.)?[0-9a-f]{1,16})$/
 
 /** The clients of different services are separate modules, so they share their memory through a global. */
 function positionStoreOf(client: ClientOptions): PositionStore {
@@ -248,11 +248,12 @@ function advancePositions(client: ClientOptions, sent: Positions, header: string
 
 function isLater(one: string, other: string): boolean {
   if (other === 'latest' || one.startsWith('latest')) return other !== 'latest'
-  const [cluster, timeline, lsn = ''] = one.split('.')
-  const [otherCluster, otherTimeline, otherLsn = ''] = other.split('.')
+  const [cluster, timeline] = one.split('.')
+  const [otherCluster, otherTimeline] = other.split('.')
   if (cluster !== otherCluster) return false
   if (timeline !== otherTimeline) return Number(timeline) > Number(otherTimeline)
-  return lsn.padStart(16, '0') > otherLsn.padStart(16, '0')
+  const lsnOf = (position: string): string => position.replace(/.*\./, '').padStart(16, '0')
+  return lsnOf(one) > lsnOf(other)
 }
 
 function untilAborted<T>(value: T | Promise<T>, signal: AbortSignal): Promise<T> {

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { appendFile, symlink } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { symlink } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -17,49 +17,17 @@ import {
 } from '../../../../packages/holdfast/src/db/index.ts'
 import { findServer, postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { freePorts } from '../../../support/free-ports.ts'
 import { startCandidate } from '../../../support/leaders/rig.ts'
 import { waitFor } from '../../../support/leaders/wait-for.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { column, numbered, open, script } from '../../../support/migrating.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
-import { createPostgresDirectory } from '../../../support/postgres-server.ts'
+import { createServers } from '../../../support/postgres-servers.ts'
 import { Deployment, release } from '../../../support/releases.ts'
 import { project } from '../../../support/sim-project.ts'
 
 const SHOP = release('placed')
 const run = promisify(execFile)
-
-/** Servers in one temporary directory, whose files a test can copy. */
-async function createServers(program?: string) {
-  const directory = await createPostgresDirectory(program)
-  const { bin, options } = directory
-  const control = (name: string, ...args: string[]) =>
-    run(join(bin, 'pg_ctl'), ['-D', name, '-w', '-t', '120', ...args], options)
-  const started: string[] = []
-  return {
-    ...directory,
-    shell: (command: string) =>
-      run('sh', ['-c', command], { ...options, env: { PATH: `${bin}:/usr/bin:/bin` } }),
-    configure: (name: string, lines: string) =>
-      appendFile(join(options.cwd, name, 'postgresql.conf'), `${lines}\n`),
-    stop: (name: string) => control(name, '-m', 'fast', 'stop'),
-    async start(name: string): Promise<string> {
-      const port = await freePorts(1)
-      const flags = `-p ${port} -c fsync=off -c unix_socket_directories= -h 127.0.0.1`
-      started.push(name)
-      await control(name, '-l', `${name}.log`, '-o', flags, 'start')
-      const url = `postgres://postgres@127.0.0.1:${port}/postgres`
-      const isPrimary = 'select where not pg_is_in_recovery()'
-      await waitFor('recovery ends', async () => (await queryOnce(url, isPrimary)).length > 0)
-      return url
-    },
-    async [Symbol.asyncDispose]() {
-      await Promise.allSettled(started.map((name) => control(name, '-m', 'immediate', 'stop')))
-      await directory.remove()
-    },
-  }
-}
 
 /** Copies a database to one on this process's server, with the tools of that server's version. */
 async function dumpAndRestore(from: string, to: string, ...flags: string[]): Promise<void> {

@@ -1,12 +1,12 @@
 /**
  * The position token: for each service, how far a caller has written or read that service's database.
  *
- * Its text is `orders=7412345678901234567.1.16b3748,profiles=latest`. A position is the cluster's
- * system identifier, the timeline and the LSN in hexadecimal. A token is not signed, because it
- * grants nothing: it only makes its own request wait, or fail.
+ * Its text is `orders=7412345678901234567.1.9f2c41d0.16b3748,profiles=latest`. A position is the
+ * cluster's system identifier, the timeline, optionally the server, and the LSN in hexadecimal. A token
+ * is not signed, because it grants nothing: it only makes its own request wait, or fail.
  *
  * Invariants:
- *   K1. A token has at most `TOKEN_ENTRIES_MAX` entries, and its text at most 3,600 characters.
+ *   K1. A token has at most `TOKEN_ENTRIES_MAX` entries, and its text at most 4,000 characters.
  *   K2. LSNs are compared only within one cluster and timeline.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -17,6 +17,8 @@ export interface WalPosition {
   readonly cluster: string
   readonly timeline: number
   readonly lsn: bigint
+  /** If a primary reported the position: a hash that changes when that server restarts. */
+  readonly server?: string
 }
 
 /** `latest` stands for a position that was not measured. The primary's current one includes it. */
@@ -31,7 +33,8 @@ export const EMPTY_TOKEN: PositionToken = new Map()
 /** The most services that one token describes. */
 export const TOKEN_ENTRIES_MAX = 32
 
-const ENTRY = /^(\w{1,63})=(?:latest|(\d{1,20})\.(\d{1,10})\.([0-9a-f]{1,16}))$/
+const ENTRY =
+  /^(\w{1,63})=(?:latest|(\d{1,20})\.(\d{1,10})\.(?:([0-9a-f]{1,8})\.)?([0-9a-f]{1,16}))$/
 
 /** Returns `undefined` if the text is not a token. */
 export function parseToken(text: string): PositionToken | undefined {
@@ -39,13 +42,19 @@ export function parseToken(text: string): PositionToken | undefined {
   if (entries.length > TOKEN_ENTRIES_MAX) return undefined
   const token = new Map<string, Position>()
   for (const entry of entries) {
-    const [, service, cluster, timeline, lsn] = ENTRY.exec(entry.trim()) ?? []
+    const [, service, cluster, timeline, server, lsn] = ENTRY.exec(entry.trim()) ?? []
     if (service === undefined || token.has(service)) return undefined
     token.set(
       service,
       cluster === undefined
         ? { kind: 'latest' }
-        : { kind: 'wal', cluster, timeline: Number(timeline), lsn: BigInt(`0x${lsn}`) },
+        : {
+            kind: 'wal',
+            cluster,
+            timeline: Number(timeline),
+            lsn: BigInt(`0x${lsn}`),
+            ...(server === undefined ? {} : { server }),
+          },
     )
   }
   return token
@@ -56,7 +65,7 @@ export function formatToken(token: PositionToken): string {
   return Array.from(token, ([service, at]) =>
     at.kind === 'latest'
       ? `${service}=latest`
-      : `${service}=${at.cluster}.${at.timeline}.${at.lsn.toString(16)}`,
+      : `${service}=${at.cluster}.${at.timeline}.${at.server === undefined ? '' : `${at.server}.`}${at.lsn.toString(16)}`,
   ).join(',')
 }
 

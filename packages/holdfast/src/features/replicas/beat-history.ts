@@ -10,7 +10,7 @@ import type { Beat } from './server-state.ts'
 /** At the shortest interval, this covers more than the lag at which a replica is no longer used. */
 const BEATS_MAX = 2_048
 
-/** The recent beats on the primary's current timeline. */
+/** The recent beats of the primary, since its last start. */
 export class BeatHistory {
   readonly #intervalMs: number
   #id: string | undefined
@@ -26,6 +26,11 @@ export class BeatHistory {
     if (id !== this.#id || beat <= (this.#beats.at(-1)?.beat ?? 0n)) this.#beats = []
     this.#id = id
     if (this.#beats.push({ beat, sentMs }) > BEATS_MAX) this.#beats.shift()
+  }
+
+  /** Forgets all beats, so that no replica qualifies before it has a new one. */
+  clear(): void {
+    this.#beats = []
   }
 
   /**

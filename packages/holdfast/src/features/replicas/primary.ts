@@ -4,9 +4,12 @@
  * Invariants:
  *   P1. A beat never waits for a standby, so it cannot hang when the quorum is missing.
  *   P2. At most one beat and one request for the position are in progress, however many callers ask.
+ *   P3. Beats from before a restart of the primary prove nothing after it. It may have been restored
+ *       from a snapshot, and then reuses the timeline, LSNs and beats that a replica already has.
  */
 import { type Connection, type ConnectionPool, qualify, type WalState } from '../../db/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { hash32 } from '../../policy/index.ts'
 import { BeatHistory } from './beat-history.ts'
 import { identifyServer, type ReplicaWorld, withConnection } from './server-probe.ts'
 import { readStateBetween, send, type ServerState } from './server-state.ts'
@@ -18,10 +21,13 @@ const BEGIN = 'begin isolation level read committed; set local synchronous_commi
 
 /** A new row continues the counter, so the highest beat identifies the current timeline. */
 const BEAT = `
-  insert into hf.heartbeat as own (cluster, timeline, beat, lsn, promoted_at_lsn)
-  select $1, $2, coalesce(max(beat), 0) + 1, $3, $4 from hf.heartbeat
+  insert into hf.heartbeat as own (cluster, timeline, beat, lsn, promoted_at_lsn, incarnation)
+  select $1, $2, coalesce(max(beat), 0) + 1, $3, $4, coalesce($5, extract(epoch from pg_postmaster_start_time())::text)
+  from hf.heartbeat
   on conflict (cluster, timeline) do update
-    set beat = greatest(own.beat + 1, excluded.beat), lsn = greatest(own.lsn, excluded.lsn)
+    set beat = greatest(own.beat + 1, excluded.beat), lsn = greatest(own.lsn, excluded.lsn),
+      id = case when own.incarnation = excluded.incarnation then own.id else excluded.id end,
+      incarnation = excluded.incarnation
   returning id::text, beat::text`
 
 const TIMELINES = `
@@ -37,7 +43,8 @@ interface TimelineRow {
 /** Returns the position of a primary, or `undefined` if the server is none or does not tell. */
 export function primaryPositionOf(wal: WalState | undefined): WalPosition | undefined {
   if (wal?.timeline === undefined || wal.isReplica) return undefined
-  return { kind: 'wal', cluster: wal.cluster, timeline: wal.timeline, lsn: wal.lsn }
+  const { cluster, timeline, lsn, incarnation } = wal
+  return { kind: 'wal', cluster, timeline, lsn, server: hash32(incarnation).toString(16) }
 }
 
 /** One process's view of the primary. */
@@ -46,9 +53,12 @@ export class Primary {
   /** Writes a heartbeat. @throws HF_DB_* */
   readonly beat: () => Promise<void> = coalesce(async () => this.#beat())
   /** Returns a position that includes every commit before this call. @throws HF_DB_* */
-  readonly readPosition: () => Promise<WalPosition | undefined> = coalesce(async () =>
-    primaryPositionOf((await withConnection(this.#pool, this.#world, this.#readState)).wal),
-  )
+  readonly readPosition: () => Promise<WalPosition | undefined> = coalesce(async () => {
+    const { wal } = await withConnection(this.#pool, this.#world, this.#readState)
+    if (wal?.isReplica === false && wal.incarnation !== this.state.wal?.incarnation)
+      this.beats.clear()
+    return primaryPositionOf(wal)
+  })
   readonly #pool: ConnectionPool
   readonly #world: ReplicaWorld
   #state: ServerState | undefined
@@ -100,9 +110,21 @@ export class Primary {
     await withConnection(this.#pool, this.#world, async (connection) => {
       const parts = { wal: this.hasPositions, heartbeat: false }
       const { state } = await readStateBetween(connection, parts, [{ text: BEGIN }])
-      const { cluster = '', timeline = 0, lsn = 0n, promotedAtLsn } = state.wal ?? {}
+      const {
+        cluster = '',
+        timeline = 0,
+        lsn = 0n,
+        promotedAtLsn,
+        incarnation = null,
+      } = state.wal ?? {}
       const { schema = 'hf' } = connection
-      const params = [cluster, timeline, String(lsn), promotedAtLsn?.toString() ?? null]
+      const params = [
+        cluster,
+        timeline,
+        String(lsn),
+        promotedAtLsn?.toString() ?? null,
+        incarnation,
+      ]
       const [written, history] = await send<unknown>(connection, [
         { text: qualify(BEAT, schema), params },
         { text: qualify(TIMELINES, schema), params: [cluster] },

@@ -154,7 +154,10 @@ export class ReplicaSet implements ReplicaRouter {
     if (required === undefined) return undefined
     if (!this.#primary.hasPositions) return LATEST
     const known = primaryPositionOf(this.#primary.state.wal)
-    if (required.kind === 'wal' && known && isSameTimeline(required, known)) return required
+    if (required.kind === 'wal' && known && isSameTimeline(required, known)) {
+      // Another instance may be the first to reach a primary that has restarted (P3 in `primary.ts`).
+      if ((required.server ?? known.server) === known.server) return required
+    }
     return (await this.#verifyNow(session)) ?? LATEST
   }
 

@@ -14,7 +14,7 @@ import type { Rows } from '../../model/index.ts'
 
 /** The latest row of `hf.heartbeat` that a server has. */
 export interface Beat {
-  /** Identifies the row, and thereby one timeline of one database. */
+  /** Identifies one timeline of one database, between two starts of its primary. */
   readonly id: string
   readonly timeline: number
   readonly beat: bigint
