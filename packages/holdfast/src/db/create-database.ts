@@ -20,7 +20,8 @@ import { ConnectionShare } from './connection-share.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
 import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { PooledConnection } from './pooled-connection.ts'
-import { databaseError } from './sqlstate.ts'
+import { recoverFromRestore } from './restore.ts'
+import { databaseError, isUncheckedServer } from './sqlstate.ts'
 import { runStandalone } from './migrations/standalone-statement.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
@@ -120,6 +121,9 @@ class PooledDatabase implements Database {
     for (let attempts = 1; ; attempts += 1) {
       const result = await runAttempt(await this.#acquire(deadline), deadline)
       if (result.outcome === 'committed') return result.value
+      // If the check fails, so does the next attempt. The host's own check reports the reason.
+      if (isUncheckedServer(result.error))
+        await recoverFromRestore(this, deadline.remainingMs()).catch(() => undefined)
       const waitMs =
         this.#world.random.float() * exponentialBackoffMs(BACKOFF_MS_BASE, attempts - 1)
       const shouldRetry =

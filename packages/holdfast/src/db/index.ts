@@ -28,7 +28,13 @@ export {
   REQUIRE_QUORUM,
   STANDBY_WAIT_MS_MAX,
 } from './quorum/quorum-sql.ts'
-export { type RestoreStatus, recoverFromRestore, repairRestore, restoreStatus } from './restore.ts'
+export {
+  IS_CHECK_DUE,
+  type RestoreStatus,
+  recoverFromRestore,
+  repairRestore,
+  restoreStatus,
+} from './restore.ts'
 export { purgeQuotas, takeQuota } from './rate-limit-store.ts'
 export {
   databaseError,

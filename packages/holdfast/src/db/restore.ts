@@ -1,21 +1,28 @@
 /**
- * Checks and repairs Holdfast's tables after a restore from a dump or a move to another cluster.
+ * Checks and repairs Holdfast's tables whenever they are on a new server (ADR 0081).
  *
- * Little depends on the cluster. Event IDs are made of the time and random bits, so they are never
- * issued twice. Only projections use transaction IDs, and they start a new epoch after a restore
- * (`features/event-sourcing/projections/registration.ts`). What remains is `hf.seq`,
- * which logical replication does not copy, and the fencing tokens. Leaders raise theirs in
- * `features/leaders/token-epoch.ts`, which also covers physical restores.
+ * A restart, a failover, a restore and a switch to a copy can all happen under a running service, and
+ * behind a pooler without closing a connection. So `hf.restore` records which server was checked, and
+ * the statements that depend on the server compare that record themselves (`tables/recovery.ts`).
+ *
+ * Little depends on the server. Event IDs are made of the time and random bits, so they are never
+ * issued twice. What remains is transaction IDs, `hf.seq`, which logical replication does not copy,
+ * and the fencing tokens. Leaders raise theirs in `features/leaders/token-epoch.ts`.
  *
  * Invariants:
  *   T1. A service does not start on a restored database that lacks the constraints of Holdfast's
  *       tables. `pg_restore` creates them last, and deduplication depends on them.
  *   T2. After a restore, new outbox rows sort after all restored ones.
- *   T3. On a database that was not restored, the check writes nothing. That includes a failover.
+ *   T3. A restart or a failover is not reported as a restore, and revokes no lease.
+ *   T4. Each server has its own epoch, and no transaction ID is stored before the check has begun
+ *       it. The identity is not enough: a physical clone that then follows by logical replication,
+ *       as in a managed blue/green deployment, keeps the identity but counts its own transactions.
  */
 import { HoldfastError } from '../base/errors/index.ts'
+import { isOwnedSql } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'
 import type { Database, Transaction } from './database.ts'
+import { IS_SERVER_CHECKED } from './tables/recovery.ts'
 
 /** Says whether a database is a restored copy. A physical restore looks like a failover. */
 export type RestoreStatus =
@@ -54,19 +61,24 @@ export async function restoreStatus(database: Database): Promise<RestoreStatus> 
 }
 
 /**
- * Repairs a migrated database if it was restored, and returns true if this call did that.
+ * Checks a migrated database if its server is new, and repairs it if it was restored.
  *
  * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
  */
-export async function recoverFromRestore(database: Database): Promise<boolean> {
-  const { rows } = await database.query(IS_ORIGINAL)
-  if (rows.length > 0) return false
-  return database.transaction(TIMEOUTS, async (tx) => {
+export async function recoverFromRestore(
+  database: Database,
+  timeoutMs: number = TIMEOUTS.timeoutMs,
+): Promise<void> {
+  await database.transaction({ timeoutMs, lockTimeoutMs: timeoutMs }, async (tx) => {
     await tx.query(LOCK)
     const status = await readStatus(tx)
     if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
-    if (status.state === 'restored') await repair(tx)
-    return status.state === 'restored'
+    if (status.state === 'restored') return repair(tx)
+    // A clone has the identity of its origin, and only its sequence can show that it is a copy. The
+    // rows of a bucket that is arriving were numbered by another shard.
+    const isNewServer = (await tx.query(RECORD_SERVER)).rowCount > 0
+    if (isNewServer && (await advanceSequence(tx, isOwnedSql()))) await repair(tx)
+    return undefined
   })
 }
 
@@ -107,32 +119,49 @@ async function readStatus(tx: Transaction): Promise<RestoreStatus> {
 }
 
 async function repair(tx: Transaction): Promise<void> {
-  const numbered = (await tx.query<{ name: string }>(SELECT_NUMBERED)).rows.map(
-    ({ name }) => `hf.${name}`,
-  )
-  const highest = `greatest(${numbered.map((table) => `(select max(seq) from ${table})`).join(', ')})`
-  const { rows } = await tx.query<{ canUpdate: boolean }>(`
-    select has_sequence_privilege('hf.seq', 'update') as "canUpdate" from hf.seq
-    where last_value - (not is_called)::int < ${highest}`)
-  const [behind] = rows
-  if (behind?.canUpdate === false) {
-    throw new HoldfastError('HF_DB_RESTORE_INCOMPLETE', {
-      detail: "the outbox's sequence is behind its rows, and this role may not advance it",
-      fix: 'Run `holdfast restored --yes` with the role that owns the tables.',
-    })
-  }
-  if (behind !== undefined) {
-    // The lock waits for transactions that are drawing numbers, so the sequence cannot go back.
-    await tx.query(`lock table ${numbered.join(', ')} in share row exclusive mode`)
-    await tx.query(`select setval('hf.seq', greatest(last_value, ${highest})) from hf.seq`)
-  }
+  await advanceSequence(tx)
   await tx.query(RESET_RELAY_LEASES)
+  await tx.query(RECORD_SERVER)
   await tx.query(
     'update hf.restore set identity = hf.database_identity(), restored_at = clock_timestamp()',
   )
 }
 
-const IS_ORIGINAL = 'select from hf.restore where identity = hf.database_identity()'
+/** Returns true if `hf.seq` was behind those of its rows that match `condition`. */
+async function advanceSequence(tx: Transaction, condition = 'true'): Promise<boolean> {
+  const numbered = (await tx.query<{ name: string }>(SELECT_NUMBERED)).rows.map(
+    ({ name }) => `hf.${name}`,
+  )
+  const highest = `greatest(${numbered.map((table) => `(select max(seq) from ${table} where ${condition})`).join(', ')})`
+  const { rows } = await tx.query<{ canUpdate: boolean }>(`
+    select has_sequence_privilege('hf.seq', 'update') as "canUpdate" from hf.seq
+    where last_value - (not is_called)::int < ${highest}`)
+  const [behind] = rows
+  if (behind === undefined) return false
+  if (!behind.canUpdate) {
+    throw new HoldfastError('HF_DB_RESTORE_INCOMPLETE', {
+      detail: "the outbox's sequence is behind its rows, and this role may not advance it",
+      fix: 'Run `holdfast restored --yes` with the role that owns the tables.',
+    })
+  }
+  // The lock waits for transactions that are drawing numbers, so the sequence cannot go back.
+  await tx.query(`lock table ${numbered.join(', ')} in share row exclusive mode`)
+  await tx.query(`select setval('hf.seq', greatest(last_value, ${highest})) from hf.seq`)
+  return true
+}
+
+const IS_NEW_SERVER = `(server_started_at is null or not ${IS_SERVER_CHECKED})`
+
+/**
+ * A SQL expression that is true if `recoverFromRestore` has work to do. A server that accepts no
+ * writes needs no check yet.
+ */
+export const IS_CHECK_DUE: string = `(current_setting('transaction_read_only') = 'off'
+  and not exists (select from hf.restore where not ${IS_NEW_SERVER}))`
+
+const RECORD_SERVER = `
+  update hf.restore set epoch = epoch + 1, server_started_at = pg_postmaster_start_time(), table_oid = tableoid
+  where ${IS_NEW_SERVER}`
 
 const LOCK = 'select from hf.restore for update'
 

@@ -43,9 +43,9 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     name: 'core',
     sql: [
       LEASE_TABLES,
+      RECOVERY_TABLES,
       OUTBOX_TABLES,
       INBOX_TABLES,
-      RECOVERY_TABLES,
       BUCKET_TABLES,
       AUDIT_TABLES,
     ].join(''),

@@ -14,6 +14,7 @@
  */
 import { type Code, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
+import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
 import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 import { WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
 
@@ -38,6 +39,7 @@ const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
   ],
   '40001': ['HF_DB_CONFLICT', 'a concurrent transaction changed the same rows'],
   '40P01': ['HF_DB_CONFLICT', 'the transaction deadlocked with another transaction'],
+  [UNCHECKED_SERVER_SQLSTATE]: ['HF_DB_CONFLICT', 'the server is new and has not been checked yet'],
   '25006': ['HF_DB_READ_ONLY', 'the transaction is read-only, or the server is a standby'],
   [STALE_TOKEN_SQLSTATE]: ['HF_LEASE_LOST', 'the database rejected a stale fencing token'],
   [NO_QUORUM_SQLSTATE]: ['HF_DB_NO_QUORUM', "the server's synchronous_standby_names is empty"],
@@ -88,7 +90,7 @@ const CAUSE_DEPTH_MAX = 8
 /**
  * Finds the database error in a thrown value's `cause` chain, because libraries such as Drizzle
  * wrap it in their own errors. Returns `undefined` if there is none. If the error was wrapped, the
- * result's `cause` is the thrown value.
+ * result's `cause` is the thrown value. A statement can also fail because it read a half-built table.
  */
 export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
   let error = thrown
@@ -96,7 +98,8 @@ export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
     if (isHoldfastError(error)) break
     error = error.cause
   }
-  if (!isHoldfastError(error) || !/^HF_(DB_|LEASE_LOST)/.test(error.code)) return undefined
+  if (!isHoldfastError(error) || !/^HF_(DB_|LEASE_LOST|PROJECTION_NOT_READY)/.test(error.code))
+    return undefined
   if (error === thrown) return error
   const { code, detail, effect, data } = error
   return new HoldfastError(code, { detail, effect, data, cause: thrown })
@@ -116,6 +119,11 @@ export function isConnectionLost(error: unknown): boolean {
  */
 export function isServerError(error: unknown): boolean {
   return /^[0-9A-Z]{5}$/.test(parseDriverError(error).code) && !isConnectionLost(error)
+}
+
+/** Returns true if a statement failed because the server has not been checked (T4 in `restore.ts`). */
+export function isUncheckedServer(thrown: unknown): boolean {
+  return Object(findDatabaseError(thrown)?.data).sqlState === UNCHECKED_SERVER_SQLSTATE
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Builds the part of a handler's context that every read-write transaction has.
  */
-import { confineToTenant } from './auth/index.ts'
+import { openExecutor } from './application-executor.ts'
 import {
   type BindToContext,
   captureContext,
@@ -57,7 +57,7 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
   const principal = currentPrincipal()
   const executor = parts.reduce(
     (inner, part) => part.wrapExecutor?.(inner) ?? inner,
-    confineToTenant(service, tx, principal),
+    openExecutor(serviceContext, tx, principal, 'read-write'),
   )
   const context = {
     tx: service.db.wrapExecutor(executor),

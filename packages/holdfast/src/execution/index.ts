@@ -1,6 +1,7 @@
 /**
  * Runs a command or event handler in one transaction, at most once per idempotency key or event ID.
  */
+export { openExecutor } from './application-executor.ts'
 export {
   beginCompensationStatement,
   type CompensatedCall,

@@ -25,7 +25,7 @@ import { activateSubscriptions } from '../execution/outbox/index.ts'
 import { type CallFactory, verifyKeyScopes } from '../rpc/index.ts'
 import { guardListener } from '../telemetry/index.ts'
 import type { HostOptions } from './host-options.ts'
-import { checkForRestore } from './restore-check.ts'
+import { RestoreCheck } from './restore-check.ts'
 import { type Feature, type FeatureInstance, featureTablesFor } from './feature.ts'
 import type { DatabaseHost } from './service-databases.ts'
 
@@ -40,6 +40,7 @@ export class RunningDatabase implements DatabaseHost {
   readonly #options: HostOptions
   readonly #tables: readonly FeatureTables[]
   readonly #instances: ReadonlyMap<string, FeatureInstance>
+  readonly #restoreCheck: RestoreCheck | undefined
   /** The features whose tables exist. They are known after the migrations. */
   #installed: readonly FeatureInstance[] = []
   #calls: CallFactory | undefined
@@ -86,6 +87,7 @@ export class RunningDatabase implements DatabaseHost {
       logs: options.logs,
       wake: (edges) => this.#relay?.wake(edges),
     }
+    if (database.isServer === true) this.#restoreCheck = new RestoreCheck(this.context)
     this.#tables = featureTablesFor(features, { service, hasReplicas: replicas !== undefined })
     this.#instances = new Map(
       features.map((each) => [each.name, each.attach?.(this.context) ?? {}]),
@@ -112,7 +114,7 @@ export class RunningDatabase implements DatabaseHost {
       this.#installed = [...this.#instances].flatMap(([name, each]) =>
         names.has(name) ? each : [],
       )
-      await checkForRestore(this.context)
+      await this.#restoreCheck?.run()
       await verifyTenancy(service, database)
       for (const each of this.#installed) await each.afterMigrations?.(migrated)
       // No other process can have this database open, so any previous lease holder is dead.
@@ -155,6 +157,7 @@ export class RunningDatabase implements DatabaseHost {
     assert(calls !== undefined, 'a database is attached before it is activated')
     const { shards, shard } = this.context
     const workers = this.#installed.flatMap((each) => each.createWorker?.(calls) ?? [])
+    if (this.#restoreCheck !== undefined) workers.push(this.#restoreCheck)
     if (shard !== shards?.all[0]?.name) return workers
     const context = shards?.unsharded ?? this.context
     const once = this.#installed.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])

@@ -54,6 +54,24 @@ for (const engine of engines) {
     assert.deepEqual([progress?.isComplete, progress?.lastError], [true, null])
   })
 
+  test(`${engine.name}: F3: a follower reports an owner that issues a version again`, async () => {
+    const release = { follower: createFollower() }
+    await using rig = await StreamRig.open(engine, release)
+    await rig.deploy('reports', release)
+    const isReported = (): boolean =>
+      rig.telemetry.some((each) => each.type === 'error' && each.code === 'HF_DB_RESTORED')
+    await append(rig, 'a', 2)
+    await assertSeenOnce(rig)
+    assert.equal(isReported(), false)
+
+    await rig.column('bank', 'delete from hf.stream_event where version = 2')
+    await rig.column('bank', 'update hf.stream set version = 1')
+    await append(rig, 'a', 1)
+    await rig.settle()
+
+    assert.equal(isReported(), true)
+  })
+
   test(`${engine.name}: lost messages are read from the owner at the next event or the next scan`, async () => {
     const options = { events: [bank.deposited] }
     const release = { follower: createFollower(options) }

@@ -11,7 +11,7 @@ create sequence hf.seq cache 1;
 create table hf.outbox (
   edge       text     not null,
   partition  smallint not null,
-  seq        bigint   not null default nextval('hf.seq'),
+  seq        bigint   not null default hf.next_seq(),
   id         text     not null,
   key        text     not null default '',
   payload    jsonb    not null,

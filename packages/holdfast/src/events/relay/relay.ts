@@ -103,7 +103,7 @@ class EventRelay implements Relay {
   readonly #backlogGauge: BacklogGauge
   readonly #transactionMonitor: LongTransactionMonitor
   readonly #watermarks: LowWatermarks
-  readonly #watermarkOf: WatermarkLookup = (partition) => this.#watermarks.get(partition)
+  readonly #watermarkOf: WatermarkLookup
   readonly #notifier: Notifier
   readonly #idle: IdleBackoff
   #isSleeping = false
@@ -141,6 +141,7 @@ class EventRelay implements Relay {
     )
     this.#transactionMonitor = new LongTransactionMonitor(serviceContext.database, clock)
     this.#watermarks = new LowWatermarks(serviceContext.database, clock)
+    this.#watermarkOf = this.#watermarks.lookup
     this.#notifier = new Notifier(serviceContext.database, serviceContext.world.timers)
     this.#maintenance = new Maintenance(serviceContext, {
       onError: (error) => this.#reportError(error),

@@ -21,6 +21,8 @@ export interface HandlerHooks<Context> {
   openReadScope?(context: Context, tx: Transaction, onIndirectRead: () => void): object
   /** Returns the members that it adds to the context of a prepare phase. */
   openPrepareScope?(context: Context, scope: PrepareScope): object
+  /** Wraps the executor of the application's statements, in every context that has one. */
+  guardExecutor?(executor: SqlExecutor, tx: Transaction, access: Access): SqlExecutor
   /** Wraps the transaction of a delivery. It may call `transact` again after a failure. */
   aroundDelivery?<T>(delivery: Delivery, transact: () => Promise<T>): Promise<T>
   /** Runs in the transaction of a subscription, before its handler. */
@@ -28,6 +30,9 @@ export interface HandlerHooks<Context> {
   /** Runs in the transaction of a subscription, after its handler. */
   afterEvents?(context: Context, tx: Transaction, events: readonly DeliveredEvent[]): Promise<void>
 }
+
+/** What a transaction may do. */
+export type Access = 'read-only' | 'read-write'
 
 /** One attempt of a handler in a read-write transaction. */
 export interface WriteScope {

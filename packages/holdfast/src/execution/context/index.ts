@@ -6,6 +6,7 @@ export type { AccessMode, ServiceHooks } from './service-context.ts'
 export { throwUnlisted, useOf } from './use.ts'
 export type { Placement, RoutingTarget, Shard, ShardRouter } from './shards.ts'
 export type {
+  Access,
   DeliveredEvent,
   Delivery,
   PrepareScope,

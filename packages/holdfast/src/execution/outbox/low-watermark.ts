@@ -21,6 +21,8 @@
  *   W3. An unexpected state can delay messages but cannot lose them. The lowest row is searched for
  *       from the start every FULL_SCAN_INTERVAL_MS, and all watermarks are reset if the sequence
  *       goes backward or the database connection is lost.
+ *   W4. Watermarks hold only on the server on which they were found, because another one may lack
+ *       commits and reuse their numbers. Each scan reports its server, even behind a pooler.
  *
  * Rejected alternative: the `xmin` horizon. The long-running transaction itself holds it back, and
  * it ignores a transaction that has allocated a `seq` but has no transaction ID yet.
@@ -31,7 +33,7 @@
 import { Deadline } from '../../base/time/index.ts'
 import { type Database, queryWithRelaySettings } from '../../db/index.ts'
 import type { Clock } from '../../base/world/index.ts'
-import type { Partition } from './reader.ts'
+import { type Partition, SERVER_SQL, type WatermarkLookup } from './reader.ts'
 
 /**
  * The minimum interval between advances. Skipping the rows that are delivered in this time takes
@@ -60,6 +62,7 @@ const SCAN_TIMEOUT_MS = 60_000
 /** A sequence value and the transactions that could still commit rows below it. */
 interface Checkpoint {
   readonly seq: bigint
+  readonly server: string
   readonly writers: ReadonlySet<string>
 }
 
@@ -85,6 +88,18 @@ export class LowWatermarks {
   get(partition: Partition): string {
     return String(this.#watermarks.get(nameOf(partition)) ?? 0n)
   }
+
+  /** The watermarks for the scans of a relay (W4). */
+  readonly lookup: WatermarkLookup = Object.assign((partition: Partition) => this.get(partition), {
+    validator: () => {
+      const expected = this.#checkpoint?.server
+      return (server: string): boolean => {
+        if (expected === undefined || expected === server) return true
+        this.reset()
+        return false
+      }
+    },
+  })
 
   /** Records delivered messages, whose dead index entries later scans have to skip. */
   recordDelivered(count: number): void {
@@ -123,8 +138,9 @@ export class LowWatermarks {
   async advance(partitions: readonly Partition[]): Promise<void> {
     if (this.#database.exclusive || !this.#nextAdvance.hasPassed()) return
     this.#nextAdvance = Deadline.in(this.#clock, ADVANCE_INTERVAL_MS)
-    const now = { seq: await this.#readSequence(), writers: await this.#readWriters() }
-    if (this.#checkpoint !== undefined && now.seq < this.#checkpoint.seq) this.reset()
+    const now = { ...(await this.#readSequence()), writers: await this.#readWriters() }
+    const last = this.#checkpoint ?? now
+    if (now.seq < last.seq || now.server !== last.server) this.reset()
     const before = this.#checkpoint
     if (before !== undefined && hasActiveWriters(before, now)) return
     this.#checkpoint = now
@@ -132,11 +148,11 @@ export class LowWatermarks {
     if (settled !== undefined) await this.#updateWatermarks(partitions, settled.seq)
   }
 
-  async #readSequence(): Promise<bigint> {
-    const { rows } = await this.#database.query<{ seq: string }>(
-      'select last_value::text as seq from hf.seq',
+  async #readSequence(): Promise<Pick<Checkpoint, 'seq' | 'server'>> {
+    const { rows } = await this.#database.query<{ seq: string; server: string }>(
+      `select ${SERVER_SQL} as server, last_value::text as seq from hf.seq`,
     )
-    return BigInt(rows[0]?.seq ?? 0)
+    return { seq: BigInt(rows[0]?.seq ?? 0), server: rows[0]?.server ?? '' }
   }
 
   async #readWriters(): Promise<ReadonlySet<string>> {

@@ -113,7 +113,17 @@ export interface FailureUpdate extends Pick<OutboxRow, 'partition' | 'seq' | 'id
  * Returns the `seq` at which the scan of a partition starts. No row with a null `due_at` can be
  * below it (`low-watermark.ts`).
  */
-export type WatermarkLookup = (queue: Partition) => string
+export interface WatermarkLookup {
+  (queue: Partition): string
+  /**
+   * Call it when reading the watermarks. The result says whether they hold on the server that then ran
+   * the scan, and discards them if not.
+   */
+  readonly validator?: () => (server: string) => boolean
+}
+
+/** A SQL expression that differs between servers, and after a restart. */
+export const SERVER_SQL = 'extract(epoch from pg_postmaster_start_time())::text'
 
 /** Scans every partition from its start. */
 export const noWatermark: WatermarkLookup = () => '0'
@@ -128,6 +138,7 @@ export async function findDuePartitions(
   watermarkOf: WatermarkLookup = noWatermark,
 ): Promise<readonly Partition[]> {
   if (candidates.length === 0) return []
+  const isValid = watermarkOf.validator?.()
   const params = [
     candidates.map((each) => each.edge),
     candidates.map((each) => each.partition),
@@ -137,7 +148,8 @@ export async function findDuePartitions(
     { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
   ])
   // The query determines the row type.
-  return (due?.rows ?? []) as readonly Partition[]
+  const { server, partitions } = due?.rows[0] as { server: string; partitions: Partition[] }
+  return isValid?.(server) === false ? candidates : partitions
 }
 
 /** The options of `deleteAndFetch`. */
@@ -174,6 +186,7 @@ export async function deleteAndFetch(
   { limit, skips, pausedTypes = [], delivered, watermarkOf = noWatermark }: FetchOptions,
 ): Promise<FetchResult> {
   const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
+  const isValid = watermarkOf.validator?.()
   const next = {
     text: FETCH_READY,
     params: [edge, partitions, watermarks, limit],
@@ -185,7 +198,14 @@ export async function deleteAndFetch(
   ])
   // The query determines the row type.
   const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
-  const { needsFullQuery = false, isReplicated = false } = rows[0] ?? {}
+  const { needsFullQuery = false, isReplicated = false, server = '' } = rows[0] ?? {}
+  // This scan may have skipped earlier messages with the same keys.
+  if (isValid?.(server) === false)
+    return deleteAndFetch(
+      database,
+      { edge, partitions },
+      { limit, skips, pausedTypes, delivered: [] },
+    )
   let messages: readonly OutboxRow[] = rows.filter(({ seq }) => seq !== null)
   if (needsFullQuery) {
     const params = [edge, partitions, limit, skips, watermarks, pausedTypes]
@@ -224,6 +244,7 @@ interface OutboxState {
   readonly needsFullQuery: boolean
   /** True if the server is configured for synchronous replication. */
   readonly isReplicated: boolean
+  readonly server: string
 }
 
 function totalBytes(messages: readonly OutboxRow[]): number {
@@ -273,7 +294,9 @@ const IS_OWNED = isOwnedSql()
 // The two conditions are separate subqueries so that each uses its own index. Joined by `or`, they
 // would use neither.
 const SELECT_DUE_PARTITIONS = `
-  select edge, partition from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)
+  select ${SERVER_SQL} as server,
+    coalesce(json_agg(json_build_object('edge', edge, 'partition', partition)), '[]') as partitions
+  from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)
   where exists (select 1 from hf.outbox o
       where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark and ${IS_OWNED})
     or exists (select 1 from hf.outbox o
@@ -357,7 +380,7 @@ const FETCH_DUE = `
 // takes a tenth of the time of `FETCH_DUE`.
 const FETCH_READY = `
   select dated as "needsFullQuery", current_setting('synchronous_standby_names') <> '' as "isReplicated",
-    partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
+    ${SERVER_SQL} as server, partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
   from (select exists (select 1 from hf.outbox
       where edge = $1 and partition = any($2::smallint[]) and due_at <= ${NOW})
     or exists (select 1 from hf.outbox

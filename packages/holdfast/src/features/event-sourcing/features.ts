@@ -6,13 +6,13 @@ import type { ServiceHooks } from '../../execution/context/index.ts'
 import { createBackfillWorker, FOLLOWER_HOOKS, FOLLOWER_MIGRATIONS } from './followers/index.ts'
 import { measureFollowers, measureStreams } from './measure.ts'
 import {
-  advanceStreamEpoch,
   createProjectionReader,
   createProjectionWorker,
   listProjections,
   projectAppended,
   PROJECTION_MIGRATIONS,
   PROJECTION_OPERATIONS,
+  ProjectionGuard,
 } from './projections/index.ts'
 import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
 import {
@@ -56,11 +56,6 @@ export const streamsFeature: Feature = {
   operations: STREAM_OPERATIONS,
   attach: ({ service, database }) => ({
     hooks: STREAM_HOOKS,
-    async afterMigrations() {
-      // Only a database on a server is ever restored from a dump.
-      if (database.isServer === true && service.streams.length > 0)
-        await advanceStreamEpoch(database)
-    },
     measure: (timeoutMs) => measureStreams(database, service, timeoutMs),
   }),
 }
@@ -73,14 +68,19 @@ export const projectionsFeature: Feature = {
   migrations: PROJECTION_MIGRATIONS,
   dueWork: PROJECTION_DUE_WORK,
   operations: PROJECTION_OPERATIONS,
-  attach: (context) => ({
-    createWorker: () => createProjectionWorker(context),
-    async measure(timeoutMs) {
-      const { service, database } = context
-      if (service.projections.length === 0) return {}
-      return { projections: await listProjections(service, database, timeoutMs) }
-    },
-  }),
+  attach(context) {
+    const { service, database } = context
+    if (service.projections.length === 0) return {}
+    const guard = new ProjectionGuard(service)
+    return {
+      hooks: { guardExecutor: (...args) => guard.wrap(...args) },
+      afterMigrations: () => guard.findIndirectReaders(database),
+      createWorker: () => createProjectionWorker(context),
+      measure: async (timeoutMs) => ({
+        projections: await listProjections(service, database, timeoutMs),
+      }),
+    }
+  },
 }
 
 /** Read models of other services' streams. */

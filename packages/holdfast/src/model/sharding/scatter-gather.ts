@@ -1,6 +1,7 @@
 /**
  * Declares a query of a sharded service that reads every shard.
  */
+import type { ProjectionReader } from '../event-sourcing/projection.ts'
 import type { BasePrepareContext, Handler } from '../handler.ts'
 import { assertKnownOptions, invalidDeclaration } from '../options.ts'
 
@@ -11,6 +12,8 @@ export type ScatterContext<PrepareCtx> = Pick<
 > & {
   /** A read-only transaction on one shard. All its statements use one snapshot. */
   readonly tx: PrepareCtx extends BasePrepareContext<infer Tx> ? Tx : never
+  /** Finds the version of a projection to read on this shard. Shards can have different ones. */
+  readonly projections: ProjectionReader
   /**
    * Returns the SQL condition that every statement needs in its `where` clause. It selects the rows
    * that this shard is responsible for, because a shard also holds copies during and after a move.
@@ -28,7 +31,7 @@ export interface ScatterGatherOptions<PrepareCtx, Row, Context, Result> {
   readonly scatter: (context: ScatterContext<PrepareCtx>) => Promise<readonly Row[]>
   /** Builds the output from the rows of all shards, which are in no particular order. */
   readonly gather: (
-    context: Omit<Context, 'tx' | 'sagas'> & { readonly rows: Row[] },
+    context: Omit<Context, 'tx' | 'sagas' | 'streams' | 'projections'> & { readonly rows: Row[] },
   ) => Promise<Result> | Result
 }
 

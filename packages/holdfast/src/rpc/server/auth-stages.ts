@@ -12,10 +12,10 @@
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { routeRequest } from './shard-routing.ts'
-import { confineToTenant, receivePrincipal } from '../../execution/auth/index.ts'
+import { receivePrincipal } from '../../execution/auth/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { copyForAttempt } from '../../execution/index.ts'
+import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import {
   type AuthorizationRule,
   type RowMode,
@@ -206,11 +206,13 @@ function createReader(
   { deadline, principal }: RequestContext,
   tenancy: Service['tenancy'],
 ): SqlExecutor {
+  const scope = { ...serviceContext, service: { tenancy } }
   const query = captureContext()(
     async <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) =>
       serviceContext.database.transaction(
         { timeoutMs: deadline.remainingMs(), readOnly: true },
-        async (tx) => confineToTenant({ tenancy }, tx, principal).query<Row>(text, params, rowMode),
+        async (tx) =>
+          openExecutor(scope, tx, principal, 'read-only').query<Row>(text, params, rowMode),
       ),
   )
   return { query }

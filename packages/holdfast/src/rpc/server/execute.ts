@@ -14,18 +14,18 @@ import type { Handler } from '../../model/index.ts'
 import {
   type Claim,
   type CommandResponse,
-  type HandlerResult,
+  copyForAttempt,
   executeCommand,
   findStoredResponse,
   fingerprint,
-  copyForAttempt,
+  type HandlerResult,
+  openExecutor,
   openHandlerScope,
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
 import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
-import { confineToTenant } from '../../execution/auth/index.ts'
 import { createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf } from './idempotency-scope.ts'
@@ -292,7 +292,7 @@ async function runQueryHandler(
     incoming.trace.traceId,
   )
   const { refuse } = encoder
-  const executor = confineToTenant(serviceContext.service, tx, incoming.principal)
+  const executor = openExecutor(serviceContext, tx, incoming.principal, 'read-only')
   const context = {
     tx: serviceContext.service.db.wrapExecutor(executor),
     '~executor': executor,

@@ -5,7 +5,7 @@
  *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
  *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
  */
-import { confineToTenant } from '../../execution/auth/index.ts'
+import { openExecutor } from '../../execution/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { currentShareClaim, currentTransaction, findDatabaseError } from '../../db/index.ts'
@@ -23,10 +23,11 @@ export function isReadError(error: HoldfastError): boolean {
 
 /** Runs `work` in a read-only transaction (P1). */
 export async function runRead<T>(
-  { database, service }: ServiceContext,
+  serviceContext: ServiceContext,
   deadline: Deadline,
   work: (tx: unknown) => T | PromiseLike<T>,
 ): Promise<T> {
+  const { database, service } = serviceContext
   const { db } = service
   const principal = currentPrincipal()
   const timeoutMs = deadline.remainingMs()
@@ -38,7 +39,7 @@ export async function runRead<T>(
   const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
   try {
     return await database.transaction(options, async (tx) =>
-      work(db.wrapExecutor(confineToTenant(service, tx, principal))),
+      work(db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only'))),
     )
   } catch (cause) {
     const error = findDatabaseError(cause)

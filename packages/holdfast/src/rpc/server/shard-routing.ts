@@ -1,9 +1,8 @@
 /**
  * Chooses the bucket of a request to a sharded service, and runs scatter-gather queries.
  */
-import { confineToTenant } from '../../execution/auth/index.ts'
 import { type ServiceContext, useOf } from '../../execution/context/index.ts'
-import { copyForAttempt } from '../../execution/index.ts'
+import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import type { Handler } from '../../model/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
@@ -36,14 +35,17 @@ export async function scatterRows(
   { input, principal, deadline }: RequestContext,
   { read, maxRowsPerShard }: NonNullable<Handler<never, never, unknown>['scatter']>,
 ): Promise<unknown[]> {
-  const { shards, service } = serviceContext
+  const { shards, service, hooks = [] } = serviceContext
   assert(shards !== undefined, 'only a sharded service has scatter-gather queries')
   const { isolation = 'read committed' } = service.db
   const options = { timeoutMs: deadline.remainingMs(), isolation, share: currentShareClaim() }
   const parts = await shards.scatter(options, async (tx, condition) => {
     let isFiltered = false
+    const members = hooks.map((each) => each.openReadScope?.(serviceContext, tx, () => {}))
     const context = {
-      tx: service.db.wrapExecutor(confineToTenant(service, tx, principal)),
+      tx: service.db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')),
+      // The other members work on one key, which this shard may not own.
+      projections: Object.assign({}, ...members).projections,
       input: copyForAttempt(input),
       principal,
       use: useOf(serviceContext),

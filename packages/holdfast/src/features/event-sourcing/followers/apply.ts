@@ -5,15 +5,20 @@
  * Invariants:
  *   F1. An event is applied only if its version is one above its stream's position.
  *   F2. The position's row is locked first, and changes in the handler's transaction.
+ *   F3. If the owner has lost commits and issues the version of the position again, that is reported.
  */
-import { confineToTenant } from '../../../execution/auth/index.ts'
 import { type ServiceContext, useOf } from '../../../execution/context/index.ts'
 import type { Transaction } from '../../../db/index.ts'
-import { assert } from '../../../base/errors/index.ts'
-import { executeTransaction } from '../../../execution/index.ts'
+import { assert, HoldfastError } from '../../../base/errors/index.ts'
+import { executeTransaction, openExecutor } from '../../../execution/index.ts'
 import type { Follower, HistoryEntry, HistoryPosition } from '../../../model/index.ts'
 import { decodeEvent } from '../streams/index.ts'
-import { createLogger, currentContext, runInContext } from '../../../telemetry/index.ts'
+import {
+  createLogger,
+  currentContext,
+  reportError,
+  runInContext,
+} from '../../../telemetry/index.ts'
 
 /** A follower in a running service. */
 export interface FollowerScope {
@@ -32,16 +37,27 @@ export async function applyToStream(
 ): Promise<number> {
   const [{ tenant, streamId }] = entries
   const key = [scope.follower.name, tenant, streamId]
-  const { rows } = await tx.frameworkQuery<{ readonly version: number }>(LOCK, key)
-  const before = rows[0]?.version ?? 0
+  const { rows } = await tx.frameworkQuery<{ version: number; eventId: string | null }>(LOCK, key)
+  const { version: before = 0, eventId = null } = rows[0] ?? {}
   let position = before
   for (const entry of entries) {
+    if (entry.version === before && eventId !== null && eventId !== (entry.event?.id ?? eventId))
+      reportRewoundOwner(scope, before)
     if (entry.version !== position + 1) continue
     await runHandler(scope, tx, entry)
     position = entry.version
   }
-  if (position > before) tx.beforeCommit({ text: ADVANCE, params: [...key, position] })
+  const lastId = entries.find(({ version }) => version === position)?.event?.id ?? null
+  if (position > before) tx.beforeCommit({ text: ADVANCE, params: [...key, position, lastId] })
   return position
+}
+
+function reportRewoundOwner({ serviceContext, follower }: FollowerScope, version: number): void {
+  const error = new HoldfastError('HF_DB_RESTORED', {
+    detail: `'${follower.history.target}' has lost events that the follower '${follower.name}' has applied: version ${version} of a stream is now another event`,
+    fix: 'Rebuild the follower, as docs/build/event-sourcing.md describes. Until then it has the lost events, and lacks those that replaced them.',
+  })
+  reportError(serviceContext, `follower ${follower.name}`, error)
 }
 
 /** Applies a page of the history, in one transaction for each tenant. */
@@ -81,7 +97,7 @@ async function runHandler(
   await runInContext({ ...outer, operation, principal }, () =>
     // The handler was declared for these events and this database.
     follower.handler({
-      tx: service.db.wrapExecutor(confineToTenant(service, tx, principal)),
+      tx: service.db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-write')),
       event,
       tenant: principal?.tenant,
       use: useOf(serviceContext),
@@ -92,7 +108,9 @@ async function runHandler(
 
 const LOCK = `
   insert into hf.follower_position as old (follower, tenant, stream_id) values ($1, $2, $3)
-  on conflict (follower, tenant, stream_id) do update set version = old.version returning version`
+  on conflict (follower, tenant, stream_id) do update set version = old.version
+  returning version, event_id as "eventId"`
 
 const ADVANCE = `
-  update hf.follower_position set version = $4 where follower = $1 and tenant = $2 and stream_id = $3`
+  update hf.follower_position set version = $4, event_id = $5
+  where follower = $1 and tenant = $2 and stream_id = $3`

@@ -24,9 +24,11 @@ create table hf.follower_position (
   tenant    text collate "C" not null,
   stream_id text collate "C" not null,
   version   int not null default 0,
+  event_id  text,
   primary key (follower, tenant, stream_id)
 ) with (fillfactor = 70);
 comment on table hf.follower_position is 'Version of the last event of each stream that a follower has applied';
+comment on column hf.follower_position.event_id is 'ID of that event, unless the follower leaves it out';
 `
 
 /** See `Feature.migrations` for the rules. */

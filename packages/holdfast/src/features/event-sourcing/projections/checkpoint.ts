@@ -11,7 +11,8 @@
  *   P2. Snapshots are taken under that lock, so always on the primary. A standby's snapshot does
  *       not list open transactions, and their events would count as applied.
  *   P3. Each committed event belongs to exactly one pass. An open transaction delays no other event.
- *   P4. Transaction IDs are compared only within an epoch, and a restore starts a new one.
+ *   P4. Transaction IDs are compared only within an epoch, and each server starts a new one
+ *       (T4 in `db/restore.ts`).
  *
  * Based on the ticks of PgQ (Kreen, PGCon 2009). ADR 0058 has the rejected alternatives.
  */
@@ -101,7 +102,7 @@ interface PageRow extends EventRow {
 // snapshot is returned so that the simulator, which replays suspended transactions, notices when it
 // gets another one.
 const START_PASS = `
-  update hf.projection p set target_epoch = hf.current_stream_epoch(),
+  update hf.projection p set target_epoch = hf.current_epoch(),
     target_snapshot = pg_current_snapshot(), target_at = clock_timestamp(),
     (first_seq, next_seq, last_seq) = (
       select low, low, high from (

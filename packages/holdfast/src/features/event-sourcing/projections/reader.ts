@@ -9,8 +9,15 @@
  *   P9. An inline version is read only if it includes every committed event.
  */
 import type { Transaction } from '../../../db/index.ts'
+import type { Access } from '../../../execution/context/index.ts'
 import { HoldfastError } from '../../../base/errors/index.ts'
-import { invalidDeclaration, type ProjectionReader, type Service } from '../../../model/index.ts'
+import {
+  invalidDeclaration,
+  type ProjectionId,
+  projectionLabel,
+  type ProjectionReader,
+  type Service,
+} from '../../../model/index.ts'
 import { preventClearing } from './clearing-lock.ts'
 
 /** A version that has been built. */
@@ -32,7 +39,13 @@ export function chooseVersion<V extends LiveVersion>(live: readonly V[]): V | un
   return usable.find(({ lagMs }) => (lagMs ?? 0) <= STALE_MS) ?? usable[0]
 }
 
-type Access = 'read-only' | 'read-write'
+/** The versions that each transaction may read, by their labels. */
+const heldByTransaction = new WeakMap<Transaction, Set<string>>()
+
+/** Returns true if `holdLiveVersion` has returned this version in the transaction. */
+export function isHeld(tx: Transaction, id: ProjectionId): boolean {
+  return heldByTransaction.get(tx)?.has(projectionLabel(id)) === true
+}
 
 /** Creates the `projections` of a handler's context. */
 export function createProjectionReader(
@@ -62,6 +75,26 @@ async function readVersion(
   const versions = service.projections.flatMap((each) => (each.name === name ? each.version : []))
   if (versions.length === 0)
     throw invalidDeclaration(`service '${service.name}'`, `there is no projection '${name}'`)
+  return holdLiveVersion(tx, { name, versions, choose: chooseVersion }, access)
+}
+
+interface Choice {
+  readonly name: string
+  readonly versions: readonly number[]
+  readonly choose: <V extends LiveVersion>(live: readonly V[]) => V | undefined
+}
+
+/**
+ * Chooses among the live ones of `versions`, and keeps the transaction from committing if that one is
+ * cleared (P8).
+ *
+ * @throws HF_PROJECTION_NOT_READY (effect none)
+ */
+export async function holdLiveVersion(
+  tx: Transaction,
+  { name, versions, choose }: Choice,
+  access: Access,
+): Promise<number> {
   // A business error discards the check below, and is stored. A command therefore needs the lock.
   const locks =
     access === 'read-write' ? versions.map((version) => preventClearing({ name, version })) : []
@@ -71,7 +104,7 @@ async function readVersion(
   ])
   // The statement determines the row type.
   const rows = (results.at(-1)?.rows ?? []) as readonly (LiveVersion & { generation: string })[]
-  const chosen = chooseVersion(rows)
+  const chosen = choose(rows)
   if (chosen === undefined) {
     throw new HoldfastError('HF_PROJECTION_NOT_READY', {
       detail: `the projection '${name}' ${rows.length === 0 ? 'is being built' : 'has not applied every event yet'}`,
@@ -80,6 +113,8 @@ async function readVersion(
   }
   // This raises a conflict if a rebuild has begun since, and the transaction runs again (P8).
   tx.beforeCommit({ text: 'select hf.assert_projection($1)', params: [chosen.generation] })
+  const held = heldByTransaction.get(tx) ?? new Set()
+  heldByTransaction.set(tx, held.add(projectionLabel({ name, version: chosen.version })))
   return chosen.version
 }
 

@@ -1,5 +1,5 @@
 /**
- * The startup steps of projections: the checkpoint of a new version, and the epoch after a restore.
+ * The startup step of projections: creates the checkpoint of a new version.
  *
  * Invariant P7: a version starts on empty tables that no other version has, and its streams,
  * tables and mode never change. Otherwise events would be applied twice or not at all.
@@ -62,7 +62,7 @@ export async function registerProjection(
 const INSERT = `
   insert into hf.projection (name, version, streams, tables, is_inline, state, applied_epoch, applied_snapshot)
   select $1, $2, $3, $4, $5, case when must_build then 'building' else 'live' end,
-    case when must_build then -1 else hf.current_stream_epoch() end,
+    case when must_build then -1 else hf.current_epoch() end,
     case when must_build then '1:1:' else pg_current_snapshot() end
   from (select exists (select from hf.stream where stream = any($3::text[]) and version > 0)
     or ${IS_MOVING_SQL} as must_build) as history
@@ -101,19 +101,5 @@ const INSPECT_TABLE = `
 function refusal(projection: Projection, problem: string): HoldfastError {
   return new HoldfastError('HF_PROJECTION_RELEASE_REFUSED', {
     detail: `${projectionLabel(projection)} ${problem}`,
-  })
-}
-
-/** Starts a new epoch if the database was restored (P4). Call it before any event is appended. */
-export async function advanceStreamEpoch(database: Database): Promise<void> {
-  const isRestored = 'identity <> hf.database_identity()'
-  const { rowCount } = await database.query(`select from hf.stream_epoch where ${isRestored}`)
-  if (rowCount === 0) return
-  await database.transaction(TIMEOUTS, async (tx) => {
-    // An event of the old epoch must not commit after a checkpoint has entered the new one.
-    await tx.query('lock table hf.stream_event in share row exclusive mode')
-    await tx.query(
-      `update hf.stream_epoch set epoch = epoch + 1, identity = hf.database_identity() where ${isRestored}`,
-    )
   })
 }

@@ -94,7 +94,7 @@ begin
     select unseen.seq, unseen.recorded_at, unseen.bucket
     from (select seen_epoch, running, running from pg_snapshot_xip(seen) as running
         union all select seen_epoch, pg_snapshot_xmax(seen), xid_max
-        union all select later, '0', xid_max from generate_series(seen_epoch + 1, hf.current_stream_epoch()) as later
+        union all select later, '0', xid_max from generate_series(seen_epoch + 1, (select r.epoch from hf.restore r)) as later
       ) as xids (epoch, low, high)
       cross join unnest(p.streams) as declared (stream)
       cross join lateral (select e.seq, e.recorded_at, e.bucket from hf.stream_event e

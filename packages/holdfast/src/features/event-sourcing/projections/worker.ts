@@ -24,9 +24,9 @@ const BATCHING_DELAY_MS = 10
 
 const SHUTDOWN_GRACE_MS = 5_000
 
-/** Creates the worker, or returns `undefined` if the service declares no projections. */
-export function createProjectionWorker(context: ServiceContext): BackgroundWorker | undefined {
-  return context.service.projections.length === 0 ? undefined : new ProjectionWorker(context)
+/** Creates the worker of a service that declares projections. */
+export function createProjectionWorker(context: ServiceContext): BackgroundWorker {
+  return new ProjectionWorker(context)
 }
 
 class ProjectionWorker implements BackgroundWorker {

@@ -4,20 +4,6 @@
 import { BUCKET_COLUMN, type Migration } from '../../../db/index.ts'
 
 const INITIAL = `
-create table hf.stream_epoch (
-  is_only_row boolean primary key default true check (is_only_row),
-  identity    text not null,
-  epoch       int  not null
-);
-insert into hf.stream_epoch (identity, epoch) values (hf.database_identity(), 1);
-comment on table  hf.stream_epoch          is 'Counts restores, because transaction IDs from before and after one cannot be compared';
-comment on column hf.stream_epoch.identity is 'hf.database_identity() when the epoch began';
-
-create function hf.current_stream_epoch() returns int language plpgsql stable as $$
-begin
-  return (select epoch from hf.stream_epoch);
-end $$;
-
 create table hf.stream (
   stream    text collate "C" not null,
   tenant    text collate "C" not null,
@@ -46,7 +32,7 @@ create table hf.stream_event (
   recorded_at     timestamptz not null,
   xid             xid8   not null default pg_current_xact_id(),
   seq             bigint not null default nextval('hf.seq'),
-  epoch           int not null default hf.current_stream_epoch(),
+  epoch           int not null default hf.current_epoch(),
   ${BUCKET_COLUMN},
   origin          text collate "C" not null default
     case when current_setting('holdfast.bucket', true) <> '' then hf.shard_origin() else '' end,

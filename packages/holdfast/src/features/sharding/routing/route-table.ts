@@ -5,7 +5,8 @@
  * shards themselves, so it does not depend on any one database.
  *
  * Invariants:
- *   T1. A route is never replaced by one with a lower epoch.
+ *   T1. A route is never replaced by one with a lower epoch. It is forgotten if its own shard no
+ *       longer knows that epoch, because that shard was restored to an earlier time.
  *   T2. Each shard is polled by one loop, however many requests wait, and only while some do. A
  *       shard that does not respond does not delay the others.
  */
@@ -13,7 +14,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Database } from '../../../db/index.ts'
 import type { Deadline } from '../../../base/time/index.ts'
 import { sleep, type World } from '../../../base/world/index.ts'
-import { readDirectory, type Route } from './ownership.ts'
+import { type BucketOwnership, readDirectory, type Route } from './ownership.ts'
 
 /** A shard that the table can ask. */
 export interface RouteSource {
@@ -25,8 +26,8 @@ export interface RouteSource {
 /** The interval between polls is a tenth of the youngest wait, within these limits. */
 const POLL_MS = { min: 2, max: 100 }
 
-const SELECT_OWNED = `select bucket::int, epoch::float8 from hf.shard_bucket
-  where state = 'owned' and ($1::int[] is null or bucket = any($1))`
+const SELECT_BUCKETS = `select bucket::int, state, epoch::float8 from hf.shard_bucket
+  where $1::int[] is null or bucket = any($1)`
 
 /** The routes that one instance knows. */
 export class RouteTable {
@@ -93,9 +94,16 @@ export class RouteTable {
 
   async #ask(source: RouteSource, buckets: readonly number[] | null): Promise<void> {
     if (!source.isAvailable) return
-    const { rows } = await source.database.query<Omit<Route, 'shard'>>(SELECT_OWNED, [buckets])
-    for (const { bucket, epoch } of rows) {
-      if (!this.#learn({ bucket, epoch, shard: source.name })) continue
+    // A route that is learned during the query can be newer than its result.
+    const known = (buckets ?? [...this.#routes.keys()]).flatMap((each) => this.get(each) ?? [])
+    const { rows } = await source.database.query<BucketOwnership>(SELECT_BUCKETS, [buckets])
+    const epochs = new Map(rows.map(({ bucket, epoch }) => [bucket, epoch]))
+    for (const route of known) {
+      const isLost = route.shard === source.name && (epochs.get(route.bucket) ?? -1) < route.epoch
+      if (isLost && this.get(route.bucket) === route) this.#routes.delete(route.bucket)
+    }
+    for (const { bucket, state, epoch } of rows) {
+      if (state !== 'owned' || !this.#learn({ bucket, epoch, shard: source.name })) continue
       for (const release of this.#waiters.get(bucket) ?? []) release()
     }
   }
