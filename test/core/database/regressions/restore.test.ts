@@ -82,6 +82,7 @@ test('after a dump is restored into another cluster, no event is repeated or dro
   await dumpAndRestore(original, restored)
   assert.deepEqual(await emitAndDeliver(original, ledger, 3), [1, 2, 3])
   const lostToken = await leaderToken(original)
+  await waitUntilClockPasses(lostToken)
   assert.deepEqual([await statusOf(original), await statusOf(restored)], ['original', 'restored'])
 
   // Event 4 gets the sequence number that event 3 had.
