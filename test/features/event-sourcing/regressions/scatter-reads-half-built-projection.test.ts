@@ -53,6 +53,17 @@ function declareBalances<E extends Parameters<typeof stream>[1]['events'][number
   return { account, balances }
 }
 
+async function post(url: string, input: object): Promise<string> {
+  const headers = {
+    'content-type': 'application/json',
+    'holdfast-deadline-ms': '60000',
+    'x-api-key': 'key',
+  }
+  const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(input) })
+  const text = await response.text()
+  return response.ok ? text : `${response.status} ${JSON.parse(text).code}`
+}
+
 async function start(declared: Parameters<typeof serve>[0], variables: Record<string, string>) {
   const environment = {
     PORT: '0',
@@ -61,16 +72,6 @@ async function start(declared: Parameters<typeof serve>[0], variables: Record<st
     ...variables,
   }
   const running = await serve(declared, { environment })
-  const post = async (url: string, input: object): Promise<string> => {
-    const headers = {
-      'content-type': 'application/json',
-      'holdfast-deadline-ms': '60000',
-      'x-api-key': 'key',
-    }
-    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(input) })
-    const text = await response.text()
-    return response.ok ? text : `${response.status} ${JSON.parse(text).code}`
-  }
   return {
     call: (name: string, input = {}) => post(`${running.services[0]?.origin}/bank/${name}`, input),
     callPublic: (path: string, input: object) => post(running.origin + path, input),

@@ -9,7 +9,6 @@
  *       address. A refused connection leaves no server span, so a service that is down would
  *       otherwise appear as an unknown peer.
  */
-import { isIPv6 } from 'node:net'
 import type { Span } from './otlp.ts'
 
 /** One observed call or event delivery. */
@@ -176,7 +175,7 @@ export function peerOf({ attributes }: Span): string {
   const port = attributes.get('server.port') ?? attributes.get('net.peer.port')
   const isAddress = key === 'server.address' || key === 'net.peer.name'
   if (!isAddress || port === undefined || DEFAULT_PORTS.has(String(port))) return name
-  return `${isIPv6(name) ? `[${name}]` : name}:${port}`
+  return `${name.includes(':') ? `[${name}]` : name}:${port}`
 }
 
 /**

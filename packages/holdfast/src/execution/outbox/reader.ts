@@ -148,8 +148,8 @@ export async function findDuePartitions(
     { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
   ])
   // The query determines the row type.
-  const { server, partitions } = due?.rows[0] as { server: string; partitions: Partition[] }
-  return isValid?.(server) === false ? candidates : partitions
+  const row = due?.rows[0] as { server: string; partitions: Partition[] }
+  return isValid?.(row.server) === false ? candidates : row.partitions
 }
 
 /** The options of `deleteAndFetch`. */
