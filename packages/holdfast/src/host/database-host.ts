@@ -2,7 +2,6 @@
  * Runs what a service has once per database: its context, relay and background workers. A sharded
  * service has one database per shard.
  */
-import { reportError } from '../telemetry/index.ts'
 import { verifyTenancy } from '../execution/auth/index.ts'
 import type { ServiceContext, ServiceHooks } from '../execution/context/index.ts'
 import type { BackgroundWorker } from '../execution/background/index.ts'
@@ -24,9 +23,9 @@ import { assert } from '../base/errors/index.ts'
 import { type DatabaseSnapshot, Inspector, measureDatabase } from './metrics/index.ts'
 import { activateSubscriptions } from '../execution/outbox/index.ts'
 import { type CallFactory, verifyKeyScopes } from '../rpc/index.ts'
-import { guardListener } from '../telemetry/index.ts'
+import { guardListener, reportError } from '../telemetry/index.ts'
 import type { HostOptions } from './host-options.ts'
-import { checkForRestore } from './restore-check.ts'
+import { RestoreCheck } from './restore-check.ts'
 import { type Feature, type FeatureInstance, featureTablesFor } from './feature.ts'
 import type { DatabaseHost } from './service-databases.ts'
 
@@ -41,6 +40,7 @@ export class RunningDatabase implements DatabaseHost {
   readonly #options: HostOptions
   readonly #tables: readonly FeatureTables[]
   readonly #instances: ReadonlyMap<string, FeatureInstance>
+  readonly #restoreCheck: RestoreCheck | undefined
   /** The features whose tables exist. They are known after the migrations. */
   #installed: readonly FeatureInstance[] = []
   #calls: CallFactory | undefined
@@ -87,6 +87,7 @@ export class RunningDatabase implements DatabaseHost {
       logs: options.logs,
       wake: (edges) => this.#relay?.wake(edges),
     }
+    if (database.isServer === true) this.#restoreCheck = new RestoreCheck(this.context)
     this.#tables = featureTablesFor(features, { service, hasReplicas: replicas !== undefined })
     this.#instances = new Map(
       features.map((each) => [each.name, each.attach?.(this.context) ?? {}]),
@@ -113,7 +114,7 @@ export class RunningDatabase implements DatabaseHost {
       this.#installed = [...this.#instances].flatMap(([name, each]) =>
         names.has(name) ? each : [],
       )
-      await checkForRestore(this.context)
+      await this.#restoreCheck?.run()
       for (const leak of await verifyTenancy(service, database))
         reportError(this.context, 'tenancy', leak)
       for (const each of this.#installed) await each.afterMigrations?.(migrated)
@@ -157,6 +158,7 @@ export class RunningDatabase implements DatabaseHost {
     assert(calls !== undefined, 'a database is attached before it is activated')
     const { shards, shard } = this.context
     const workers = this.#installed.flatMap((each) => each.createWorker?.(calls) ?? [])
+    if (this.#restoreCheck !== undefined) workers.push(this.#restoreCheck)
     if (shard !== shards?.all[0]?.name) return workers
     const context = shards?.unsharded ?? this.context
     const once = this.#installed.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])

@@ -120,7 +120,17 @@ export interface FailureUpdate extends Pick<OutboxRow, 'partition' | 'seq' | 'id
  * Returns the `seq` at which the scan of a partition starts. No row with a null `due_at` can be
  * below it (`low-watermark.ts`).
  */
-export type WatermarkLookup = (queue: Partition) => string
+export interface WatermarkLookup {
+  (queue: Partition): string
+  /**
+   * Call it when reading the watermarks. The result says whether they hold on the server that then ran
+   * the scan, and discards them if not.
+   */
+  readonly validator?: () => (server: string) => boolean
+}
+
+/** A SQL expression that differs between servers, and after a restart. */
+export const SERVER_SQL = 'extract(epoch from pg_postmaster_start_time())::text'
 
 /** Scans every partition from its start. */
 export const noWatermark: WatermarkLookup = () => '0'
@@ -141,6 +151,7 @@ export async function findDuePartitions(
   watermarkOf: WatermarkLookup = noWatermark,
 ): Promise<readonly DuePartition[]> {
   if (candidates.length === 0) return []
+  const isValid = watermarkOf.validator?.()
   const params = [
     candidates.map((each) => each.edge),
     candidates.map((each) => each.partition),
@@ -150,7 +161,9 @@ export async function findDuePartitions(
     { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
   ])
   // The query determines the row type.
-  return (due?.rows ?? []) as readonly DuePartition[]
+  const row = due?.rows[0] as { server: string; partitions: DuePartition[] }
+  if (isValid?.(row.server) !== false) return row.partitions
+  return candidates.map(({ edge, partition }) => ({ edge, partition, hasFirstAttempts: true }))
 }
 
 /** The options of `deleteAndFetch`. */
@@ -187,6 +200,7 @@ export async function deleteAndFetch(
   { limit, skips, delivered, watermarkOf = noWatermark }: FetchOptions,
 ): Promise<FetchResult> {
   const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
+  const isValid = watermarkOf.validator?.()
   const next = {
     text: FETCH_READY,
     params: [edge, partitions, watermarks, limit],
@@ -198,7 +212,14 @@ export async function deleteAndFetch(
   ])
   // The query determines the row type.
   const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
-  const { needsFullQuery = false, hasFailedRows = false, isReplicated = false } = rows[0] ?? {}
+  const { needsFullQuery = false, hasFailedRows = false, isReplicated = false, server = '' } = rows[0] ?? {}
+  // This scan may have skipped earlier messages with the same keys.
+  if (isValid?.(server) === false)
+    return deleteAndFetch(
+      database,
+      { edge, partitions },
+      { limit, skips, delivered: [] },
+    )
   let messages: readonly OutboxRow[] = rows.filter(({ seq }) => seq !== null)
   if (needsFullQuery) {
     // The types that block a key lie in the gaps between these. All names are in ASCII.
@@ -250,6 +271,7 @@ interface OutboxState {
   readonly hasFailedRows: boolean
   /** True if the server is configured for synchronous replication. */
   readonly isReplicated: boolean
+  readonly server: string
 }
 
 function totalBytes(messages: readonly OutboxRow[]): number {
@@ -308,7 +330,7 @@ const IS_OWNED = isOwnedSql()
 // The conditions are separate subqueries so that each uses its own index. Joined by `or`, they
 // would use none.
 const SELECT_DUE_PARTITIONS = `
-  select * from (
+  select ${SERVER_SQL} as server, coalesce(json_agg(found), '[]') as partitions from (
     select edge, partition, exists (select 1 from hf.outbox o
         where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark and ${IS_OWNED})
       or exists (select 1 from hf.outbox o
@@ -402,7 +424,8 @@ const FETCH_DUE = `
 // takes a tenth of the time of `FETCH_DUE`.
 const FETCH_READY = `
   select dated as "needsFullQuery", failed as "hasFailedRows",
-    current_setting('synchronous_standby_names') <> '' as "isReplicated", ${RETURNED_COLUMNS}
+    current_setting('synchronous_standby_names') <> '' as "isReplicated",
+    ${SERVER_SQL} as server, ${RETURNED_COLUMNS}
   from (select failed, failed or exists (select 1 from hf.outbox
         where edge = $1 and partition = any($2::smallint[]) and ${IS_SCHEDULED_AND_DUE}) as dated
       from (select exists (select 1 from hf.outbox
