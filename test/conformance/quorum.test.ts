@@ -187,7 +187,7 @@ const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
   'a duplicate': (database) =>
     database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
   'the relay': fetchEvents,
-  'a saga worker': (database) => poll(database, ['booking']),
+  'a saga worker': (database) => poll(database, ['booking'], 'me'),
   'a lease': (database) =>
     createLeaseStore({ database, clock: nodeClock, holder: 'a', ttlMs: 600_000 }).acquire(['lead']),
 }

@@ -46,7 +46,14 @@ export type Outcome = keyof typeof OUTCOMES
 export class PlannedSaga {
   saga: Saga
   progress: Progress = { state: { id: 't1' }, version: 1, steps: [] }
-  plan: Plan = { isFinished: false, actions: [], wakeAtMs: 0 }
+  plan: Plan = {
+    isFinished: false,
+    actions: [],
+    wakeAtMs: 0,
+    timerAtMs: 0,
+    isOverdue: false,
+    isAtRetiredStep: false,
+  }
   signals: readonly StoredSignal[] = []
   nowMs = 0
   cancelReason: string | undefined

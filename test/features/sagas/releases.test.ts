@@ -99,7 +99,7 @@ describe('releases', { concurrency: 4 }, () => {
     await rig.addInstance([])
   })
 
-  test('V3: releases run side by side, and each keeps the sagas that the other lacks steps for', async () => {
+  test('V3, V4: releases run side by side, and the older one hands a saga over at a removed step', async () => {
     await using rig = await openWaiting()
     const next = release('v2', ['a', 'wait', 'c'])
     const second = await rig.addInstance([next])
@@ -109,7 +109,7 @@ describe('releases', { concurrency: 4 }, () => {
     await Promise.all([rig.until(first, 't1'), rig.until(next, 't2')])
 
     const lines = (await rig.lines('trips')).toSorted()
-    assert.deepEqual(lines, ['t1 a v1', 't1 b v1', 't2 a v2', 't2 c v2'])
+    assert.deepEqual(lines, ['t1 a v1', 't1 c v2', 't2 a v2', 't2 c v2'])
   })
 
   const withNewStep = release('v2', ['a', 'new', 'wait', 'b'])
@@ -143,7 +143,7 @@ describe('releases', { concurrency: 4 }, () => {
     })
   }
 
-  test('V2: a rollback that would strand a saga is refused after the newer release has stopped', async () => {
+  test('V2: the previous release can start after the newer release has stopped', async () => {
     await using rig = await SagaRig.open(postgres, first)
     const second = await rig.addInstance([withNewStep])
     await rig.firstInstance.drain()
@@ -152,7 +152,8 @@ describe('releases', { concurrency: 4 }, () => {
     await second.drain()
     await expireHeartbeats(rig)
 
-    await assert.rejects(rig.addInstance([first]), refusal(/step 'new' was removed/))
+    await rig.addInstance([first])
+    await rig.until(first, 't2', ({ stuckReason }) => stuckReason !== undefined)
   })
 
   const line = { cents: v.number() }
@@ -225,7 +226,9 @@ describe('releases', { concurrency: 4 }, () => {
 
     assert.match(reason, /stored state of 'trip' does not match its schema: .*n/)
     assert.deepEqual([progress?.state, unconsumedEvents], [{ id: 't1', n: 'seven' }, 1])
-    await assert.rejects(getSaga(rig.trips, first, 't1'), { code: 'HF_SAGA_INVALID' })
+    const found = await getSaga(rig.trips, first, 't1')
+    assert.equal(found?.status, 'running')
+    assert.throws(() => found.state, { code: 'HF_SAGA_INVALID' })
     await store('7')
     await retrySaga(rig.trips, { name: 'trip', id: 't1' }, operator)
     assert.equal((await rig.until(first, 't1')).status, 'completed')

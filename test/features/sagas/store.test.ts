@@ -103,7 +103,7 @@ async function runStatements(database: Database): Promise<void> {
     assert.ok(reads <= max, `${name} read ${reads} rows`)
     return result
   }
-  await bounded('poll', 4 * BATCH_ROWS, () => poll(database, ['trip']))
+  await bounded('poll', 4 * BATCH_ROWS, () => poll(database, ['trip'], 'me'))
   await bounded('purge', 4 * BATCH_ROWS, () => purgeExpired(database))
   await bounded('keys', 50, () => findReadyKeys(database, 'trip', { after: undefined, limit: 32 }))
   await bounded('limited claim', 300, () => claimFour(database, limited))

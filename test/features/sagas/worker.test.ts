@@ -304,7 +304,6 @@ describe('the saga worker', { concurrency: 3 }, () => {
     for (let round = 0; round < 2; round += 1) {
       await rig.start(declared, { id: 't1' })
       await rig.deliver('approved', 't1')
-      await rig.until(declared, 't1')
       await eventually(async () => {
         await purgeExpired(rig.trips)
         return (await listSagas(rig.trips, { limit: 9 })).map(({ id }) => id).join() === 'waiting'

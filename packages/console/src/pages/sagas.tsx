@@ -21,6 +21,7 @@ const STATUSES = [
   'compensating',
   'completed',
   'compensated',
+  'abandoned',
   'unmatched',
 ] as const
 

@@ -527,7 +527,13 @@ export interface SagaRef {
 }
 
 /** `unmatched` means that events have arrived for a saga that has not started. */
-export type SagaStatus = 'running' | 'compensating' | 'completed' | 'compensated' | 'unmatched'
+export type SagaStatus =
+  | 'running'
+  | 'compensating'
+  | 'completed'
+  | 'compensated'
+  | 'abandoned'
+  | 'unmatched'
 
 /** Sagas are listed by start time, newest first. */
 export interface SagaQuery extends Paging {

@@ -17,6 +17,14 @@ import { addEntry } from './store/entries.ts'
 import { HOUR_MS } from './store/tallies.ts'
 import { copyAudit } from './timeline.ts'
 
+const CANCEL_MESSAGES = {
+  canceled: 'The saga was canceled. Its completed steps will be undone.',
+  pending: 'The pivot is in progress. The saga will be canceled only if the pivot fails.',
+  blocked: 'The cancellation is recorded, but has no effect while the saga cannot run.',
+  compensating: 'The saga is already being compensated.',
+  compensated: 'The saga has already been compensated.',
+}
+
 /** The handlers by route. */
 export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/saga/retry': {
@@ -29,10 +37,7 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/saga/cancel': {
     parameters: [...SAGA, 'reason'],
     run: async (context, given) => ({
-      message:
-        (await change(context, given, 'sagas.cancel')) === 'pending'
-          ? 'The pivot is in progress. The saga will be canceled only if the pivot fails.'
-          : 'The saga was canceled. Its completed steps will be undone.',
+      message: CANCEL_MESSAGES[await change(context, given, 'sagas.cancel')],
     }),
   },
   'POST /api/dead-letters/redrive': {

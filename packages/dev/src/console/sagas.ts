@@ -126,13 +126,15 @@ function explain(saga: StoredSaga, declared: readonly StepNode[]): string {
   const cause = progress?.failure?.message ?? 'no reason was recorded'
   if (status === 'completed') return 'All steps have completed.'
   if (status === 'compensated') return `Its steps were undone: ${cause}`
+  if (status === 'abandoned') return 'An operator has abandoned it. Its effects were not undone.'
   if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'
   if (saga.isPaused) return 'An operator has paused it.'
   if (stuckReason !== null) return `It is stuck: ${stuckReason}`
   const [failing] = failingSteps
   if (failing !== undefined) {
     const subject = failing.isCompensation ? 'The compensation of' : 'The step'
-    return `${subject} '${failing.path}' failed on attempt ${failing.attempts} and will be retried: ${failing.lastError}`
+    const problem = failing.attempts === 0 ? 'is delayed' : `failed on attempt ${failing.attempts}`
+    return `${subject} '${failing.path}' ${problem} and will be retried: ${failing.lastError}`
   }
   if (status === 'compensating') return `Its steps are being undone: ${cause}`
   if (saga.cancelReason !== null) return `A cancellation is pending: ${saga.cancelReason}`

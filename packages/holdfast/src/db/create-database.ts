@@ -15,7 +15,7 @@ import type { Rows } from '../model/index.ts'
 import { type World, sleep } from '../base/world/index.ts'
 import { exponentialBackoffMs } from '../base/async/index.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
-import type { ConnectionPool, Statement } from './connection.ts'
+import type { Connection, ConnectionPool, Statement } from './connection.ts'
 import { ConnectionShare } from './connection-share.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
 import { DEFAULT_SCHEMA } from './framework-schema.ts'
@@ -80,12 +80,14 @@ class PooledDatabase implements Database {
     options?: { readonly timeoutMs?: number },
   ): Promise<readonly Rows<unknown>[]> {
     const timeoutMs = options?.timeoutMs ?? QUERY_TIMEOUT_MS_DEFAULT
-    return this.#withRetries(timeoutMs, (pooled) => attemptStatements(pooled, statements))
+    return this.#withRetries({ timeoutMs }, (pooled) => attemptStatements(pooled, statements))
   }
 
   async runStandalone(text: string, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     assertOutsideTransaction('the database')
-    await runStandalone(await this.#acquire(Deadline.in(this.#world.clock, timeoutMs)), text)
+    const deadline = Deadline.in(this.#world.clock, timeoutMs)
+    const connection = await this.#acquire(deadline)
+    await runStandalone(new PooledConnection(connection, deadline, this.#world.timers), text)
   }
 
   async transaction<T>(
@@ -93,7 +95,7 @@ class PooledDatabase implements Database {
     work: (tx: Transaction) => Promise<T>,
   ): Promise<T> {
     const run = (timeoutMs: number): Promise<T> =>
-      this.#withRetries(timeoutMs, async (pooled, deadline) =>
+      this.#withRetries({ ...options, timeoutMs }, async (pooled, deadline) =>
         attemptTransaction(pooled, deadline, options, (tx) => insideTransaction(() => work(tx))),
       )
     const { share: claim, timeoutMs } = options
@@ -112,20 +114,23 @@ class PooledDatabase implements Database {
    * attempts or time.
    */
   async #withRetries<T>(
-    timeoutMs: number,
+    { timeoutMs, connectTimeoutMs }: TransactionOptions,
     runAttempt: (pooled: PooledConnection, deadline: Deadline) => Promise<AttemptResult<T>>,
   ): Promise<T> {
     assertOutsideTransaction('the database')
-    const deadline = Deadline.in(this.#world.clock, timeoutMs)
+    const { clock, timers } = this.#world
+    let deadline = Deadline.in(clock, connectTimeoutMs ?? timeoutMs)
     for (let attempts = 1; ; attempts += 1) {
-      const result = await runAttempt(await this.#acquire(deadline), deadline)
+      const connection = await this.#acquire(deadline)
+      if (attempts === 1 && connectTimeoutMs !== undefined) deadline = Deadline.in(clock, timeoutMs)
+      const result = await runAttempt(new PooledConnection(connection, deadline, timers), deadline)
       if (result.outcome === 'committed') return result.value
       const waitMs =
         this.#world.random.float() * exponentialBackoffMs(BACKOFF_MS_BASE, attempts - 1)
       const shouldRetry =
         result.isRetryable && attempts < ATTEMPTS_MAX && waitMs < deadline.remainingMs()
       if (!shouldRetry) throw result.error
-      await sleep(this.#world.timers, waitMs)
+      await sleep(timers, waitMs)
     }
   }
 
@@ -142,15 +147,14 @@ class PooledDatabase implements Database {
     await this.#connections.close()
   }
 
-  async #acquire(deadline: Deadline): Promise<PooledConnection> {
+  async #acquire(deadline: Deadline): Promise<Connection> {
     if (deadline.hasPassed()) {
       throw new HoldfastError('HF_DEADLINE_EXPIRED', {
         detail: 'the deadline expired before the transaction could begin',
       })
     }
     try {
-      const connection = await this.#connections.acquire(deadline.remainingMs())
-      return new PooledConnection(connection, deadline, this.#world.timers)
+      return await this.#connections.acquire(deadline.remainingMs())
     } catch (error) {
       throw databaseError(error)
     }

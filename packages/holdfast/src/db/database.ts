@@ -55,6 +55,11 @@ export interface TransactionOptions {
    * the commit.
    */
   readonly timeoutMs: number
+  /**
+   * A separate limit on the wait for the first connection, in ms. `timeoutMs` then starts when that
+   * wait ends. @defaultValue the wait is part of `timeoutMs`
+   */
+  readonly connectTimeoutMs?: number | undefined
   /** The maximum wait for one lock, in ms. @defaultValue the smaller of 5 s and `timeoutMs` */
   readonly lockTimeoutMs?: number
   /** If true, writes fail with SQLSTATE 25006. @defaultValue false */

@@ -140,9 +140,10 @@ export async function executeTransaction<T>(
   serviceContext: ServiceContext,
   timeoutMs: number,
   work: (tx: Transaction, context: HandlerScope['context']) => Promise<T>,
+  options: Pick<TransactionOptions, 'connectTimeoutMs'> = {},
 ): Promise<T> {
   return serviceContext.database.transaction(
-    buildTransactionOptions(serviceContext, timeoutMs),
+    { ...buildTransactionOptions(serviceContext, timeoutMs), ...options },
     async (tx) => {
       const scope = openHandlerScope(serviceContext, tx)
       const value = await work(tx, scope.context)

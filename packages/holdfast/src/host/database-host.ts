@@ -4,7 +4,7 @@
  */
 import { verifyTenancy } from '../execution/auth/index.ts'
 import type { ServiceContext, ServiceHooks } from '../execution/context/index.ts'
-import type { BackgroundWorker } from '../execution/background/index.ts'
+import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
 import { expireAllLeases } from '../db/leases/index.ts'
 import {
   claimSchema,
@@ -33,6 +33,9 @@ import type { DatabaseHost } from './service-databases.ts'
 export type SharedContext = Pick<ServiceContext, 'shards' | 'shard' | 'externalLeases'> &
   Required<Pick<ServiceContext, 'use'>>
 
+/** How often a service looks for the tables of a feature with `startsWhenInstalled`. */
+const WATCH_TABLES_MS = 10_000
+
 /** One database of a running service. */
 export class RunningDatabase implements DatabaseHost {
   readonly context: ServiceContext
@@ -42,6 +45,10 @@ export class RunningDatabase implements DatabaseHost {
   readonly #instances: ReadonlyMap<string, FeatureInstance>
   /** The features whose tables exist. They are known after the migrations. */
   #installed: readonly FeatureInstance[] = []
+  /** The names of the features with `startsWhenInstalled` whose tables do not exist yet. */
+  #awaited: readonly string[]
+  readonly #tableWatcher: BackgroundLoop
+  #migrated: MigrateResult = { applied: [], adopted: [], newer: [] }
   #calls: CallFactory | undefined
   #isStopping = false
   #relay: Relay | undefined
@@ -92,6 +99,11 @@ export class RunningDatabase implements DatabaseHost {
     )
     for (const each of this.#instances.values())
       if (each.hooks !== undefined) hooks.push(each.hooks)
+    this.#awaited = features.filter((each) => each.startsWhenInstalled).map(({ name }) => name)
+    this.#tableWatcher = new BackgroundLoop(this.context, {
+      name: 'table watcher',
+      step: () => this.#startNewlyInstalled(),
+    })
   }
 
   attach(calls: CallFactory, broker: Broker): void {
@@ -112,6 +124,8 @@ export class RunningDatabase implements DatabaseHost {
       this.#installed = [...this.#instances].flatMap(([name, each]) =>
         names.has(name) ? each : [],
       )
+      this.#awaited = this.#awaited.filter((name) => !names.has(name))
+      this.#migrated = migrated
       await checkForRestore(this.context)
       await verifyTenancy(service, database)
       for (const each of this.#installed) await each.afterMigrations?.(migrated)
@@ -124,7 +138,7 @@ export class RunningDatabase implements DatabaseHost {
   async activate(): Promise<void> {
     await this.#explained(async () => {
       this.#workers = this.#createWorkers()
-      for (const worker of this.#workers) await worker.verify?.()
+      for (const worker of this.#workers) await worker.verify?.(this.#migrated)
       await verifyKeyScopes(this.context.service, this.context.database)
       await this.context.replicas?.start()
       await activateSubscriptions(this.context)
@@ -133,12 +147,15 @@ export class RunningDatabase implements DatabaseHost {
 
   start(): void {
     this.#relay?.start()
-    if (!this.#isStopping) for (const worker of this.#workers) worker.start()
+    if (this.#isStopping) return
+    for (const worker of this.#workers) worker.start()
+    if (this.#awaited.length > 0 && this.context.database.isServer === true)
+      this.#tableWatcher.start(WATCH_TABLES_MS)
   }
 
   async stopWorkers(): Promise<void> {
     this.#isStopping = true
-    await Promise.all(this.#workers.map((worker) => worker.stop()))
+    await Promise.all([this.#tableWatcher, ...this.#workers].map((worker) => worker.stop()))
   }
 
   async stopRelay(): Promise<void> {
@@ -165,6 +182,18 @@ export class RunningDatabase implements DatabaseHost {
     const usage = this.#options.connections.usage?.()
     const { waiting = 0 } = this.context.database.share ?? {}
     return usage && { ...usage, waiting: usage.waiting + waiting }
+  }
+
+  async #startNewlyInstalled(): Promise<number | 'done'> {
+    const names = await listInstalledFeatures(this.context.database)
+    if (this.#isStopping || this.#calls === undefined) return 'done'
+    for (const name of this.#awaited.filter((each) => names.has(each))) {
+      const worker = this.#instances.get(name)?.createWorker?.(this.#calls)
+      if (worker !== undefined) this.#workers = [...this.#workers, worker]
+      worker?.start()
+    }
+    this.#awaited = this.#awaited.filter((name) => !names.has(name))
+    return this.#awaited.length === 0 ? 'done' : WATCH_TABLES_MS
   }
 
   async #measure(timeoutMs: number): Promise<DatabaseSnapshot> {

@@ -28,6 +28,11 @@ export interface Feature {
    * is writing. Every table needs a primary key, by which a partial restore is recognized.
    */
   readonly migrations: readonly Migration[]
+  /**
+   * True if a service that does not use the feature starts its worker, without `verify`, once another
+   * release has created its tables. @defaultValue the worker starts with the next instance
+   */
+  readonly startsWhenInstalled?: boolean
   /** Runs when an operator announces a restore, if the feature's tables exist. */
   readonly afterRestoreSql?: string
   /** Tells the simulator when the work in its tables is due. */

@@ -52,7 +52,7 @@ export type Attempts = 1 | 2 | 3 | 4 | 5
 
 interface CommonOperationOptions<Op> {
   /**
-   * A shorter deadline for this operation. It cannot extend the edge's deadline.
+   * A shorter deadline for this operation. One that exceeds the edge's deadline is rejected.
    *
    * @example
    * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
@@ -169,7 +169,8 @@ export interface BaseEdgeOptions<
   readonly only?: readonly Only[] | 'all'
   /**
    * The maximum duration of a call, including all attempts. If the request that makes the call has
-   * less time remaining, the shorter time applies.
+   * less time remaining, the shorter time applies. For a call to one of your own services, it can be
+   * at most 60 seconds.
    *
    * @example
    * edge(payments, { only: ['authorize'], deadline: '3s' })

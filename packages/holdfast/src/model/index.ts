@@ -236,6 +236,7 @@ export type { HttpRoute } from './contract.ts'
 export {
   type Saga,
   saga,
+  SAGA_RETENTION_MS_DEFAULT,
   type SagaConcurrency,
   sagaOperations,
   type SagaOptions,

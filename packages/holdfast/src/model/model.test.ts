@@ -82,10 +82,11 @@ test("an operation's deadline can shorten the edge's deadline but not extend it"
   const pay = edge(payments, {
     only: 'all',
     deadline: '2s',
-    ops: { charge: { deadline: '1s' }, balance: { deadline: '9s' } },
+    ops: { charge: { deadline: '1s' } },
   })
   assert.equal(pay.charge.policy.deadlineMs, 1_000)
   assert.equal(pay.balance.policy.deadlineMs, 2_000)
+  assert.throws(() => declareEdge({ ops: { balance: { deadline: '9s' } } }), /cannot exceed/)
 })
 
 // Bypasses the types, as plain JavaScript would.

@@ -355,21 +355,25 @@ export function resolveOperationPolicy(
       operation.name,
       `maxAttempts is ${maxAttempts}, but a retry could repeat the effect. Add an idempotencyKey to the command`,
     )
-  const operationDeadlineMs =
-    declared.deadline === undefined ? Infinity : durationMs(declared.deadline)
-  const deadlineMs = Math.min(shared.deadlineMs, operationDeadlineMs)
+  const deadlineMs =
+    declared.deadline === undefined ? shared.deadlineMs : durationMs(declared.deadline)
+  if (deadlineMs < 1 || deadlineMs > shared.deadlineMs)
+    throwInvalidEdge(
+      operation.name,
+      `the deadline is ${deadlineMs} ms, but must be at least 1 ms and cannot exceed the edge's deadline of ${shared.deadlineMs} ms`,
+    )
   return {
     deadlineMs,
     attemptsMax: declared.maxAttempts ?? (isIdempotent ? (shared.attempts ?? ATTEMPTS_DEFAULT) : 1),
     fallback: 'fallback' in declared ? { value: declared.fallback } : undefined,
     breaker: resolveBreaker(operation.name, declared.breaker ?? true, deadlineMs),
-    hedge: resolveHedge(declared.hedge),
+    hedge: resolveHedge(operation.name, declared.hedge, deadlineMs),
     cache: resolveCache(operation.name, declared.cache),
     edge: shared.edge,
     declared: {
       ...shared.declared,
       ...recordSource({ attemptsMax: isIdempotent ? shared.attempts : undefined }, 'preset'),
-      ...(operationDeadlineMs < shared.deadlineMs ? { deadlineMs: 'operation' as const } : {}),
+      ...(deadlineMs < shared.deadlineMs ? { deadlineMs: 'operation' as const } : {}),
       ...recordSource(indexByPolicyPath(declared), 'operation'),
     },
   }
@@ -412,9 +416,15 @@ function resolveBreaker(
   }
 }
 
-function resolveHedge(declared: true | Duration | undefined): HedgePolicy | undefined {
+function resolveHedge(
+  name: string,
+  declared: true | Duration | undefined,
+  deadlineMs: number,
+): HedgePolicy | undefined {
   if (declared === undefined) return undefined
   const delayMs = declared === true ? undefined : durationMs(declared)
+  if (delayMs !== undefined && delayMs >= deadlineMs)
+    throwInvalidEdge(name, `hedge is '${declared}', but must be shorter than the deadline`)
   const limits = { ratioMax: 0.05, burst: 30 }
   return delayMs === undefined
     ? { delayMs, quantile: 0.95, samplesMin: 100, ...limits }

@@ -9,10 +9,12 @@ import { HoldfastError } from '../base/errors/index.ts'
 import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
 import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'
+import { edgeOperations } from './edge.ts'
 import { findExternalRouteProblems } from './external-route.ts'
 import { deepFreeze } from './freeze.ts'
 import { type HttpApi, type HttpApiOptions, resolveHttpApi } from './http-api.ts'
 import { SERVER_ROUTE_OPTIONS } from './http-route.ts'
+import { DEADLINE_MS_MAX } from './limits.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { Service } from './service.ts'
 
@@ -91,8 +93,8 @@ function isSystem(value: unknown): value is System {
  * call them. Services deny internal requests from any other program.
  *
  * @throws HF_DECLARATION_INVALID if two services or clients have the same name, an edge or
- *   subscription refers to a service that is not in the system, or a service subscribes to an event
- *   twice. The message lists every problem.
+ *   subscription refers to a service that is not in the system, a service subscribes to an event
+ *   twice, or an edge to one of the system's services has a deadline above 60 seconds. The message lists every problem.
  */
 export function system(
   name: string,
@@ -111,6 +113,7 @@ export function system(
     ...findDuplicateNames([...services, ...externalServices]),
     ...services.flatMap((each) => findProblems(each, reachable)),
     ...findClientProblems(clients, reachable),
+    ...[...services, ...clients].flatMap((each) => findLongDeadlines(each, services)),
     ...findUnmeasurableObjectives(services, externalServices),
   ]
   if (problems.length > 0) {
@@ -169,6 +172,21 @@ function findMissingTargets(
   return uses
     .filter((used) => !reachable.has(used['~edge'].target))
     .map((used) => `'${name}' calls '${used['~edge'].target}', which is not in the system`)
+}
+
+/** The callee would silently shorten these deadlines. */
+function findLongDeadlines(
+  { name, uses }: Service | ClientDeclaration,
+  services: readonly Service[],
+): string[] {
+  return uses
+    .flatMap(edgeOperations)
+    .filter(({ target }) => services.some((each) => each.name === target))
+    .filter(({ policy }) => policy.deadlineMs > DEADLINE_MS_MAX)
+    .map(
+      ({ target, operation, policy }) =>
+        `'${name}' calls '${target}.${operation.name}' with a deadline of ${policy.deadlineMs} ms, but a service handles a request for at most ${DEADLINE_MS_MAX} ms. Shorten \`deadline\`, and let longer work report its result with an event`,
+    )
 }
 
 function findProblems(service: Service, reachable: ReadonlySet<string>): string[] {

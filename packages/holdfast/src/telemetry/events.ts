@@ -22,6 +22,7 @@ export type SagaChange =
   | 'step-started'
   | 'step-completed'
   | 'step-failed'
+  | 'step-delayed'
   | 'signaled'
   | 'signal-unmatched'
   | 'signal-dropped'

@@ -46,7 +46,7 @@ function toCompensationEntry(step: SagaStep, endAtMs: number): Entry {
 /** The axis runs from the saga's start to its end, or to now. */
 export function SagaTimeline({ saga }: { saga: SagaDetails }) {
   const { nowAtMs } = useStatus()
-  const isFinished = saga.status === 'completed' || saga.status === 'compensated'
+  const isFinished = ['completed', 'compensated', 'abandoned'].includes(saga.status)
   const endAtMs = Math.max(saga.updatedAtMs, isFinished ? 0 : nowAtMs)
   const axis = { startAtMs: saga.startedAtMs, lengthMs: Math.max(1, endAtMs - saga.startedAtMs) }
   const steps = saga.steps.map((step) => toStepEntry(step, saga, endAtMs))

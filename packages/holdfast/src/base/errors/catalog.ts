@@ -525,6 +525,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the saga has too many unconsumed events',
     fix: 'Make the events smaller, or start or unblock the saga so that it consumes them. The event is retried and then dead-lettered.',
   },
+  HF_SAGA_STEP_TIMEOUT: {
+    effect: 'none',
+    status: 500,
+    title: 'a local saga step exceeded its time limit',
+    fix: "Raise the step's `timeout`, which can be up to 60 seconds, or split its work into several steps.",
+  },
   HF_SAGA_RELEASE_REFUSED: {
     effect: 'none',
     status: 500,

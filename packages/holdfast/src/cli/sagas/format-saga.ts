@@ -123,7 +123,14 @@ function outcomeBeforeCompensation(record: StepRecord): 'done' | 'failed' | 'unk
   return firstSentAtMs === undefined ? 'done' : 'unknown'
 }
 
-function describeProgress({ failures, dueAtMs, isInFlight }: StepRecord): string | undefined {
+function describeProgress({
+  failures,
+  delays,
+  dueAtMs,
+  isInFlight,
+}: StepRecord): string | undefined {
+  if (delays !== undefined && !isInFlight)
+    return `delayed until ${formatTime(delays.retryAtMs)}: ${delays.error}`
   if (failures !== undefined) {
     const { count, retryAtMs, error } = failures
     const next = retryAtMs === undefined ? 'needs an operator' : `next at ${formatTime(retryAtMs)}`

@@ -15,6 +15,7 @@ const STATUSES = [
   'compensating',
   'completed',
   'compensated',
+  'abandoned',
   'all',
 ] as const
 
@@ -62,6 +63,11 @@ export function addSagaCommands(parent: Command): void {
     .description('compensate a saga that has not passed its pivot')
     .action(async (name, id, folder, options) =>
       (await sagas()).runCancel(name, id, folder, options),
+    )
+  addChange(parent, 'abandon', '<id>')
+    .description('end a saga for good, without running or undoing any more steps; needs --reason')
+    .action(async (name, id, folder, options) =>
+      (await sagas()).runAbandon(name, id, folder, options),
     )
   addPauseCommands(parent)
 }

@@ -103,6 +103,15 @@ export async function runRetry(
   print(`${formatTitle({ ...saga, id })}  ${subject} ${change}`)
 }
 
+const CANCEL_OUTCOMES: Readonly<Record<OperationResults['sagas.cancel'], string>> = {
+  canceled: 'canceled',
+  pending: 'its pivot is in progress. It is compensated only if the pivot fails.',
+  blocked:
+    'the cancellation is recorded, but has no effect while the saga cannot run. `holdfast sagas show` says why.',
+  compensating: 'is already being compensated',
+  compensated: 'has already been compensated. Nothing was changed.',
+}
+
 /** Cancels a saga. */
 export async function runCancel(
   given: string,
@@ -115,11 +124,26 @@ export async function runCancel(
     ...authorOf(options),
   })
   if (options.json) return printJson({ ...saga, id, result })
-  const outcome =
-    result === 'pending'
-      ? 'its pivot is in progress. It is compensated only if the pivot fails.'
-      : 'canceled'
-  print(`${formatTitle({ ...saga, id })}  ${outcome}`)
+  print(`${formatTitle({ ...saga, id })}  ${CANCEL_OUTCOMES[result]}`)
+}
+
+/** Abandons a saga, and prints the steps whose effects are left to the operator. */
+export async function runAbandon(
+  given: string,
+  id: string,
+  folder: string,
+  options: ChangeOptions,
+): Promise<void> {
+  const [saga, steps] = await runOnSaga(folder, given, 'sagas.abandon', {
+    id,
+    ...authorOf(options),
+  })
+  if (options.json) return printJson({ ...saga, id, steps })
+  print(`${formatTitle({ ...saga, id })}  abandoned`)
+  if (steps.length > 0)
+    print(
+      `These steps may have had an effect, and were not undone: ${escapeText(steps.join(', '))}`,
+    )
 }
 
 /** Pauses or resumes sagas. `operands` is the ID, unless `all` is set, and optionally the folder. */

@@ -15,12 +15,14 @@ import {
   read,
   withoutKey,
 } from '../../host/index.ts'
-import type { CancelSagaResult } from '../../model/index.ts'
+import { SAGA_RETENTION_MS_DEFAULT } from '../../model/index.ts'
 import {
+  abandonSaga,
   cancelSagaAsOperator,
   listRecentSagas,
   listSagaControls,
   listSagas,
+  type OperatorCancelResult,
   retrySaga,
   type SagaControl,
   type SagaDetails,
@@ -44,7 +46,9 @@ export interface SagaResults {
   'sagas.names': readonly string[]
   'sagas.show': SagaDetails
   'sagas.retry': readonly FailingStep[]
-  'sagas.cancel': CancelSagaResult
+  'sagas.cancel': OperatorCancelResult
+  /** The steps that may have had an effect and were not undone. */
+  'sagas.abandon': readonly string[]
   'sagas.pause': { readonly isPaused: boolean }
   /** One saga stays paused while all sagas with its name are. */
   'sagas.resume': { readonly isPaused: boolean }
@@ -56,6 +60,7 @@ export const SAGA_STATUSES = [
   'compensating',
   'completed',
   'compensated',
+  'abandoned',
   'unmatched',
   'unfinished',
   'stuck',
@@ -94,6 +99,7 @@ export const SAGA_OPERATIONS: AdminOperations<SagaResults> = {
     const { database, name, id } = await findSaga(call)
     return cancelSagaAsOperator(database, { name, id }, call.operator)
   }),
+  'sagas.abandon': change(['name', 'id'], abandon),
   'sagas.pause': change(['name', 'id', 'all'], async (call) => setPaused(call, true)),
   'sagas.resume': change(['name', 'id', 'all', 'concurrency'], async (call) =>
     setPaused(call, false),
@@ -159,6 +165,18 @@ function byRecency(one: SagaSummary, other: SagaSummary): number {
 async function listNames({ service, database }: OperationCall): Promise<readonly string[]> {
   const all = [...service.sagas, ...(await listSagaControls(database))]
   return [...new Set(all.map(({ name }) => name))]
+}
+
+async function abandon(call: OperationCall): Promise<readonly string[]> {
+  const { service, operator } = call
+  if ((operator.reason ?? '').trim() === '')
+    throw usage("abandoning a saga needs --reason, which says what happens to its steps' effects")
+  const { database, name, id } = await findSaga(call)
+  // Holdfast's own sagas, such as moves, have their own commands.
+  if (!(await listNames(call)).includes(name)) throw usage('the service has no saga with this name')
+  const declared = service.sagas.find((each) => each.name === name)
+  const retentionMs = declared?.retentionMs ?? SAGA_RETENTION_MS_DEFAULT
+  return abandonSaga(database, { name, id, retentionMs }, operator)
 }
 
 async function setPaused(call: OperationCall, isPaused: boolean): Promise<{ isPaused: boolean }> {

@@ -10,20 +10,21 @@ import {
   type Transaction,
 } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import type { CancelSagaResult, SagaStatus } from '../../model/index.ts'
+import type { SagaStatus } from '../../model/index.ts'
 import { cancelSaga } from './client.ts'
+import { CRASHES_PARKED } from './crashes.ts'
 import {
   type AssumedOutcome,
   type FailingStep,
   findFailingSteps,
-  isActive,
   isCompensating,
+  isFailing,
   type Progress,
   type StepRecord,
   type StoredSignal,
 } from './progress.ts'
-import { isPivotSignature } from './releases.ts'
-import { epochMs, WAKE_SQL } from './store.ts'
+import { CANNOT_CONTINUE, isPivotSignature } from './releases.ts'
+import { epochMs, inMs, WAKE_SQL } from './store.ts'
 import { toStoredText } from './values.ts'
 
 /** One line of a list of sagas. Times are milliseconds since the Unix epoch. */
@@ -35,7 +36,7 @@ export interface SagaSummary {
   readonly key: string
   /** The steps in progress. */
   readonly steps: readonly string[]
-  /** The steps in progress whose last attempt has failed, even if the saga is not yet stuck. */
+  /** The steps in progress that have failed or are delayed, even if the saga is not yet stuck. */
   readonly failingSteps: readonly FailingStep[]
   readonly stuckReason: string | null
   /** True if the saga, or all sagas with its name, are paused. */
@@ -188,29 +189,79 @@ async function readSagaAudit(database: Database, target: Target): Promise<SagaAu
   return rows.toReversed()
 }
 
+/**
+ * What an operator's cancellation does. `compensating` and `compensated` mean that it came after the
+ * saga had decided to compensate. `blocked` means that it is recorded, but that no instance will act on
+ * it as things are.
+ */
+export type OperatorCancelResult =
+  | 'canceled'
+  | 'pending'
+  | 'blocked'
+  | 'compensating'
+  | 'compensated'
+
 /** Cancels a saga, and resumes it if it was paused. @throws HF_USAGE if that is too late. */
 export async function cancelSagaAsOperator(
   database: Database,
   target: { readonly name: string; readonly id: string },
   operator: Operator,
-): Promise<CancelSagaResult> {
+): Promise<OperatorCancelResult> {
   const { name, id } = target
   return database.transaction(TIMEOUT, async (tx) => {
     const reason = `Canceled by ${operator.actor}${operator.reason ? `: ${operator.reason}` : ''}`
-    const { rowCount: uncanceled } = await tx.query(LOCK_UNCANCELED, [name, id])
+    const { rows } = await tx.query<BeforeCancel>(LOCK_FOR_CANCEL, [name, id, CANNOT_CONTINUE])
+    const [before] = rows
     const result = await cancelSaga(tx, target, reason)
-    if (result === 'not-found') throw notFound(name, id)
+    if (before === undefined || result === 'not-found') throw notFound(name, id)
+    const { status, isCanceled, isBlocked } = before
+    if (status === 'abandoned') throw refuse(name, id, 'was abandoned', 'Nothing was changed.')
     if (result === 'too-late')
       throw refuse(name, id, 'has passed its pivot or completed', 'It can only continue forward.')
     const { rowCount: resumed } = await tx.query(SET_PAUSED, [name, id, false])
-    if (uncanceled + resumed > 0) audit(tx, target, 'cancel', operator)
-    return result
+    if ((status === 'running' && !isCanceled) || resumed > 0) audit(tx, target, 'cancel', operator)
+    if (status === 'compensating' || status === 'compensated') return status
+    return isBlocked ? 'blocked' : result
   })
 }
 
-const LOCK_UNCANCELED = `
-  select from hf.saga where name = $1 and id = $2 and status = 'running' and cancel_reason is null
-  for no key update`
+interface BeforeCancel {
+  readonly status: SagaSummary['status']
+  readonly isCanceled: boolean
+  readonly isBlocked: boolean
+}
+
+const LOCK_FOR_CANCEL = `
+  select status, cancel_reason is not null as "isCanceled",
+    (control.is_paused or starts_with(stuck_reason, $3) or crashes > ${CRASHES_PARKED}) is true as "isBlocked"
+  from ${SOURCE} where name = $1 and id = $2 for no key update of saga`
+
+/**
+ * Ends a saga without running or compensating anything more. Returns the steps that may have had an
+ * effect and were not undone.
+ *
+ * @throws HF_USAGE if the saga does not exist or has finished.
+ */
+export async function abandonSaga(
+  database: Database,
+  { name, id, retentionMs }: { name: string; id: string; retentionMs: number },
+  operator: Operator,
+): Promise<readonly string[]> {
+  return database.transaction(TIMEOUT, async (tx) => {
+    const { progress } = await lockUnfinished(tx, name, id)
+    // The new token fences a worker that is running the saga.
+    await tx.query(
+      `update hf.saga set status = 'abandoned', token = token + 1, owner = null, stuck_reason = null,
+         is_ready = false, wake_at = null, expires_at = ${inMs('$3')}, updated_at = clock_timestamp()
+       where name = $1 and id = $2`,
+      [name, id, retentionMs],
+    )
+    audit(tx, { name, id }, 'abandon', operator)
+    return progress.steps
+      .filter((each) => (each.mayHaveEffect ?? each.isInFlight) && each.status !== 'compensated')
+      .map(({ path }) => path)
+  })
+}
 
 const SET_CONTROL = `
   insert into hf.saga_control as old values ($1, $2, $3) on conflict (name) do update
@@ -261,7 +312,7 @@ export async function retrySaga(
   return database.transaction(TIMEOUT, async (tx) => {
     const stored = await lockUnfinished(tx, name, id)
     const { progress, isStuck } = stored
-    const failing = progress.steps.filter((each) => isActive(each) && each.failures !== undefined)
+    const failing = progress.steps.filter(isFailing)
     const [only] = failing
     const steps = findFailingSteps(failing)
     if (only === undefined && (!isStuck || assume !== undefined))
@@ -277,7 +328,8 @@ export async function retrySaga(
     // The new token fences a worker that is running the saga on the old progress.
     await tx.query(
       `update hf.saga set progress = $3::jsonb, token = token + 1, owner = null, stuck_reason = null,
-         is_ready = true, wake_at = clock_timestamp(), updated_at = clock_timestamp()
+         is_ready = true, is_woken = true, wake_at = clock_timestamp(), updated_at = clock_timestamp(),
+         crashes = least(crashes, ${CRASHES_PARKED - 1})
        where name = $1 and id = $2`,
       [name, id, JSON.stringify(progress)],
     )
@@ -295,6 +347,7 @@ function resetFailures(record: StepRecord): void {
     delete record.wasRefused
   }
   delete record.failures
+  delete record.delays
 }
 
 function assumeOutcome(

@@ -10,7 +10,7 @@
 import { createHash } from 'node:crypto'
 import { parsePrincipal, qualifyId } from '../../execution/auth/index.ts'
 import { type Executor, IN_CURRENT_BUCKET, inFrameworkSchema } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import {
   type AnyPrincipal,
   assertKnownOptions,
@@ -25,7 +25,8 @@ import { canonicalJson, unstorable } from '../../model/serialization/index.ts'
 import { currentContext, currentPrincipal, formatTraceparent } from '../../telemetry/index.ts'
 import type { Progress } from './progress.ts'
 import { definitionOf } from './releases.ts'
-import { type StoredContext, WAKE_SQL } from './store.ts'
+import { purgeIfExpired } from './retention.ts'
+import { IS_EXPIRED_SQL, type StoredContext, WAKE_SQL } from './store.ts'
 import {
   checkIdentifier,
   decodeState,
@@ -84,7 +85,7 @@ export async function insertSaga<Input>(
   const progress: Progress = { state: json, version: saga.version, steps: [] }
   const { hash } = definitionOf(saga)
   const values = [
-    key ?? '',
+    key ?? principal?.tenant ?? '',
     hash,
     fingerprint,
     JSON.stringify(captureContext(principal)),
@@ -92,8 +93,11 @@ export async function insertSaga<Input>(
   ]
   const storedId = qualifyId(principal?.tenant, id)
   const framework = inFrameworkSchema(executor, saga.service)
-  const { rowCount } = await framework.query(START_SQL, [saga.name, storedId, ...values])
-  if (rowCount === 1) return { id, isNew: true }
+  const insert = async (): Promise<boolean> =>
+    (await framework.query(START_SQL, [saga.name, storedId, ...values])).rowCount === 1
+  if (await insert()) return { id, isNew: true }
+  if ((await purgeIfExpired(framework, saga.name, storedId)) && (await insert()))
+    return { id, isNew: true }
   const same = await framework.query(
     `select 1 from hf.saga where name = $1 and id = $2 and fingerprint = $3
        and context->'principal'->>'id' is not distinct from $4`,
@@ -130,14 +134,15 @@ const START_SQL = `
     context = excluded.context, progress = excluded.progress, status = 'running', is_ready = true,
     wake_at = excluded.wake_at, started_at = excluded.started_at, expires_at = null,
     bucket = excluded.bucket
-  where saga.status = 'unmatched'`
+  where saga.status = 'unmatched' and not ${IS_EXPIRED_SQL}`
+
+const IS_VISIBLE = `status <> 'unmatched' and not ${IS_EXPIRED_SQL} and ${IN_CURRENT_BUCKET}`
 
 /**
  * Reads a saga with `executor`, for code that does not run in a Holdfast handler. Returns
  * `undefined` if the saga has not started or is no longer retained.
  *
  * @param options - `tenant` is the tenant that owns the saga. By default there is none.
- * @throws HF_SAGA_INVALID if the stored state does not match the schema.
  */
 export async function getSaga<State>(
   executor: Executor,
@@ -155,20 +160,40 @@ export async function getSaga<State>(
     stuck: string | null
   }>(
     `select status, (progress - 'steps')::text as progress, stuck_reason as stuck from hf.saga
-     where name = $1 and id = $2 and status <> 'unmatched' and ${IN_CURRENT_BUCKET}`,
+     where name = $1 and id = $2 and ${IS_VISIBLE}`,
     [saga.name, storedId],
   )
   const [row] = rows
   if (row === undefined) return undefined
   const progress: Omit<Progress, 'steps'> = JSON.parse(row.progress)
-  // The value was parsed by this saga's schema.
-  const state = (await decodeState(saga, progress)).value as State
-  return {
+  const known = {
     id,
     status: row.status,
-    state,
     failure: progress.failure,
     stuckReason: row.stuck ?? undefined,
+  }
+  try {
+    // The value was parsed by this saga's schema.
+    return { ...known, state: (await decodeState(saga, progress)).value as State }
+  } catch (error) {
+    if (!isHoldfastError(error, 'HF_SAGA_INVALID')) throw error
+    return Object.assign(new UnreadableState(error), known)
+  }
+}
+
+/**
+ * The base of a snapshot whose state another release wrote. It is a class so that the snapshot can
+ * be logged, serialized and passed from a prepare phase without reading `state`.
+ */
+class UnreadableState {
+  readonly #error: HoldfastError
+
+  constructor(error: HoldfastError) {
+    this.#error = error
+  }
+
+  get state(): never {
+    throw this.#error
   }
 }
 
@@ -181,12 +206,13 @@ export async function cancelSaga(
   if (unstorable(id) !== undefined) return 'not-found'
   const { rows } = await executor.query<{ status: SagaStatus; pivot: Progress['pivot'] | null }>(
     `select status, progress->>'pivot' as pivot from hf.saga
-     where name = $1 and id = $2 and status <> 'unmatched' and ${IN_CURRENT_BUCKET} for no key update`,
+     where name = $1 and id = $2 and ${IS_VISIBLE} for no key update`,
     [name, id],
   )
   const [row] = rows
   if (row === undefined) return 'not-found'
-  if (row.status === 'completed' || row.pivot === 'passed') return 'too-late'
+  if (row.status === 'completed' || row.status === 'abandoned' || row.pivot === 'passed')
+    return 'too-late'
   if (row.status !== 'running') return 'canceled'
   await executor.query(
     `update hf.saga as saga set cancel_reason = coalesce(cancel_reason, $3), ${WAKE_SQL}

@@ -15,7 +15,12 @@ import type {
 } from '../../model/index.ts'
 import type { SagaChange } from '../../telemetry/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
-import type { Progress, StepRecord, StoredSignal } from './progress.ts'
+import {
+  type Progress,
+  type StepRecord,
+  type StoredSignal,
+  STUCK_AFTER_DELAYS,
+} from './progress.ts'
 import { describeError, invalidValue, type State, toStoredText, updateState } from './values.ts'
 
 /** What a draft starts from. */
@@ -50,8 +55,10 @@ export interface FailedAttempt {
 }
 
 const FIRST_RETRY_MS = 1_000
-const CONFLICT_RETRY_MS_FIRST = 100
-const CONFLICT_RETRY_MS_MAX = 5_000
+const DELAY_MS_FIRST = 100
+
+/** The longest delay until a saga is listed as stuck. It then grows to `retry.maxDelay`. */
+const DELAY_MS_MAX = 5_000
 
 const abort = (code: string): SagaAbort => ({ '~abort': code })
 
@@ -140,6 +147,7 @@ export class Draft {
   end(record: StepRecord, status: 'done' | 'skipped' | 'failed', note?: string): void {
     record.status = status
     record.endedAtMs = this.now.earliestMs
+    delete record.delays
     if (note !== undefined) record.note = note
     if (status === 'done') this.notices.push({ change: 'step-completed', step: record.path })
   }
@@ -149,6 +157,12 @@ export class Draft {
     if (this.progress.failure !== undefined) return
     this.progress.failure = failure
     this.notices.push({ change: 'compensating', detail: failure.message })
+  }
+
+  /** Decides to compensate because the saga's `timeout` has passed. */
+  timeOut(): void {
+    const message = `The saga timed out: its \`timeout\` is ${this.saga.timeoutMs} ms`
+    this.beginCompensation({ reason: 'timeout', message })
   }
 
   /** Handles a failure that no retry can fix: compensates, or after the pivot needs an operator. */
@@ -175,15 +189,27 @@ export class Draft {
     this.recordFailure(record, { error: describeError(error), retry, isPermanent })
   }
 
-  /** Schedules another attempt after a conflict, which says nothing about the step itself. */
-  recordConflict(record: StepRecord, retry: RetryPolicy): void {
-    const earlier = record.conflicts?.count ?? 0
-    const limitMs = Math.min(
-      retry.maxDelayMs,
-      exponentialBackoffMs(CONFLICT_RETRY_MS_FIRST, earlier, CONFLICT_RETRY_MS_MAX),
-    )
-    const delayMs = (limitMs * (1 + this.#source.random())) / 2
-    record.conflicts = { count: earlier + 1, retryAtMs: Math.ceil(this.now.latestMs + delayMs) }
+  /** Keeps an event that a wait has failed to consume, and reports the error the first time. */
+  skipSignal(record: StepRecord, signal: StoredSignal, error: unknown): void {
+    if (signal.isSkipped === true) return
+    this.bugs.push({ step: record.path, error })
+    this.signals = this.signals.with(this.signals.indexOf(signal), { ...signal, isSkipped: true })
+  }
+
+  /** Schedules a step again after an error that says nothing about the step itself. */
+  recordDelay(record: StepRecord, retry: RetryPolicy, cause: unknown): void {
+    const earlier = record.delays?.count ?? 0
+    const maxMs = exponentialBackoffMs(DELAY_MS_MAX, Math.max(0, earlier - STUCK_AFTER_DELAYS))
+    const limitMs = exponentialBackoffMs(DELAY_MS_FIRST, earlier, Math.min(maxMs, retry.maxDelayMs))
+    const retryAfterMs = isHoldfastError(cause) ? cause.retryAfterMs : undefined
+    const error = describeError(cause)
+    const retryAtMs = Math.ceil(this.now.latestMs + (retryAfterMs ?? 0) + this.#jitter(limitMs))
+    record.delays = { count: earlier + 1, error, retryAtMs }
+    this.notices.push({ change: 'step-delayed', step: record.path, detail: error })
+  }
+
+  #jitter(limitMs: number): number {
+    return (limitMs * (1 + this.#source.random())) / 2
   }
 
   /** Records a failed attempt, and schedules the next one or gives up. */
@@ -192,17 +218,21 @@ export class Draft {
     const { count: earlier = 0, sinceMs = this.now.earliestMs } = record.failures ?? {}
     const count = earlier + 1
     const limitMs = exponentialBackoffMs(FIRST_RETRY_MS, earlier, retry.maxDelayMs)
-    const delayMs = Math.max(retryAfterMs, (limitMs * (1 + this.#source.random())) / 2)
+    // The last attempt is made when `maxDuration` ends.
+    const remainingMs = sinceMs + retry.maxDurationMs - this.now.earliestMs
+    const delayMs = Math.max(retryAfterMs, Math.min(this.#jitter(limitMs), remainingMs))
     const retryAtMs = Math.ceil(this.now.latestMs + delayMs)
-    const isOutOfTime =
-      retryAtMs - sinceMs > retry.maxDurationMs || isPastRetention(record, operation, retryAtMs)
     const { pivot, failure } = this.progress
     const canCompensate = pivot === undefined && failure === undefined
-    if (canCompensate && (isOutOfTime || count >= retry.maxAttempts)) {
-      const message = `Step '${record.path}' gave up after attempt ${count}: ${error}`
+    let limit: string | undefined
+    if (canCompensate && count >= retry.maxAttempts) limit = '`retry.maxAttempts`'
+    else if (remainingMs <= retryAfterMs) limit = '`retry.maxDuration`'
+    else if (isPastRetention(record, operation, retryAtMs)) limit = "the callee's `retention`"
+    if (limit !== undefined && canCompensate) {
+      const message = `Step '${record.path}' gave up after attempt ${count}: ${error} (limited by ${limit})`
       this.fail(record, { reason: 'failed', message })
-    } else if (isOutOfTime) {
-      this.halt(record, error, false)
+    } else if (limit !== undefined) {
+      this.halt(record, `${error} (limited by ${limit})`, false)
     } else {
       const permanence = attempt.isPermanent === true ? { isPermanent: true as const } : {}
       record.failures = { count, sinceMs, error, retryAtMs, ...permanence }

@@ -15,6 +15,7 @@ export const sagasFeature: Feature = {
   name: 'sagas',
   isUsedBy: ({ service }) => service.sagas.length > 0,
   migrations: SAGA_MIGRATIONS,
+  startsWhenInstalled: true,
   dueWork: SAGA_DUE_WORK,
   heartbeat: SAGA_HEARTBEAT,
   operations: SAGA_OPERATIONS,

@@ -8,7 +8,7 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Database } from '../../db/index.ts'
 import type { Call, EdgeOperation, Saga } from '../../model/index.ts'
 import { CheckpointWriter } from './checkpoint-writer.ts'
-import type { CallOutcome } from './outcomes.ts'
+import { type CallOutcome, countInterruptions } from './outcomes.ts'
 import { definitionOf, Release } from './releases.ts'
 import { type RunResult, runSaga } from './run.ts'
 import { CLAIM_MS, CLAIMED_COLUMNS, type ClaimedSaga, inMs } from './store.ts'
@@ -33,7 +33,7 @@ export async function runInForeground(run: ForegroundRun): Promise<RunResult | u
   const { service, world, database, saga } = run
   const sentMs = world.clock.monotonicMs()
   const { rows } = await database.query<ClaimedSaga>(
-    `update hf.saga set is_ready = false, owner = $3, token = token + 1, definition = $4,
+    `update hf.saga set is_ready = false, owner = $3, token = token + 1, definition = $4, crashes = 0,
        wake_at = ${inMs(`${CLAIM_MS}`)}
      where name = $1 and id = $2 and expires_at is null returning ${CLAIMED_COLUMNS}`,
     [saga.name, run.id, run.owner, definitionOf(saga).hash],
@@ -53,6 +53,8 @@ export async function runInForeground(run: ForegroundRun): Promise<RunResult | u
     claimedBetweenMs: [sentMs, world.clock.monotonicMs()],
     shouldYield: run.shouldYield,
     isSlotWanted: () => false,
+    // No worker isolates or parks this saga, so its retry limits must end a crash loop.
+    onClaim: countInterruptions,
   })
 }
 

@@ -22,7 +22,7 @@ export async function measureSagas(
 const SAGAS = `
   with found as materialized (
     (select name, status from (select name, status, stuck_reason from hf.saga
-      where is_ready and ${isOwnedSql()} order by name, key, wake_at limit ${COUNT_MAX}) as ready where stuck_reason is null)
+      where is_ready and ${isOwnedSql()} order by name, key, is_woken desc, wake_at limit ${COUNT_MAX}) as ready where stuck_reason is null)
     union all
     (select name, status from (select name, status, stuck_reason from hf.saga
       where not is_ready and wake_at is not null and ${isOwnedSql()} order by wake_at limit ${COUNT_MAX}) as timed

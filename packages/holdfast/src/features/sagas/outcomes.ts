@@ -1,10 +1,15 @@
 /**
  * Records the outcome of a step's attempt in a saga's progress. It does no I/O.
+ *
+ * Invariants:
+ *   O1. Only a failure of the step itself is an attempt. If Holdfast rejects, sheds or interrupts a
+ *       step, the step is delayed, and its retry limits are not used up.
  */
 import { assert, type Code, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
 import { type CallStep, type LocalStep, type SagaFailure, unchecked } from '../../model/index.ts'
 import { isPlainObject } from '../../model/serialization/index.ts'
+import { hasNoEndpoint } from '../../rpc/index.ts'
 import { type Draft, isAbort } from './draft.ts'
 import { type Action, hasDeclaredCompensation, stepOf } from './planner.ts'
 import type { StepRecord } from './progress.ts'
@@ -17,7 +22,15 @@ export type CallOutcome =
       readonly kind: 'refused'
       readonly refusal: { readonly code: string; readonly data: unknown }
     }
-  | { readonly kind: 'failed' | 'unknown'; readonly error: HoldfastError }
+  | {
+      readonly kind: 'failed' | 'unknown'
+      readonly error: HoldfastError
+      /** True if this process aborted the call, because it is shutting down. */
+      readonly isAborted?: boolean
+    }
+
+/** Wraps the error of a local transaction whose handler did not get its time (O1). */
+export class NotAttempted extends Error {}
 
 /** Errors that usually mean that the saga and the callee disagree, and not that one is down. */
 const PERMANENT_CODES: ReadonlySet<Code> = new Set([
@@ -37,17 +50,31 @@ function isPermanent({ code, response }: HoldfastError): boolean {
   return PERMANENT_CODES.has(code) && response?.status !== 401
 }
 
-/** Errors of a local transaction that do not indicate a bug in its handler. */
-const TRANSIENT_CODES: ReadonlySet<Code> = new Set([
+/** Errors with which Holdfast, here or in the callee, turns away work that it may accept later. */
+const DELAYING_CODES: ReadonlySet<Code> = new Set([
+  'HF_BULKHEAD_FULL',
+  'HF_CIRCUIT_OPEN',
+  'HF_DB_CONFLICT',
   'HF_DB_FULL',
   'HF_DB_LOCK_TIMEOUT',
   'HF_DB_NO_QUORUM',
   'HF_DB_READ_ONLY',
-  'HF_DB_TIMEOUT',
   'HF_DB_UNREACHABLE',
+  'HF_DB_WRONG_SHARD',
   'HF_DEADLINE_EXPIRED',
+  'HF_DRAINING',
+  'HF_EDGE_THROTTLED',
+  'HF_IDEMPOTENCY_KEY_IN_PROGRESS',
   'HF_OUTBOX_FULL',
+  'HF_OVERLOADED',
+  'HF_PROJECTION_NOT_READY',
+  'HF_QUOTA_EXCEEDED',
 ])
+
+function isTurnedAway(error: unknown): boolean {
+  if (!isHoldfastError(error) || error.effect !== 'none') return false
+  return DELAYING_CODES.has(error.code) || hasNoEndpoint(error)
+}
 
 const ANY_JSON = unchecked()
 
@@ -61,7 +88,8 @@ export function settle(draft: Draft, { path }: Action): StepRecord {
 
 /**
  * Records the attempts that an earlier worker left in flight. That worker may still be alive and
- * send its call later, so the outcome of each call is unknown.
+ * send its call later, so the outcome of each call is unknown. They have not failed, and are repeated
+ * at once. `crashes.ts` deals with a saga that is the cause.
  */
 export function recordInterruptions(draft: Draft): void {
   for (const record of draft.progress.steps.filter(({ isInFlight }) => isInFlight)) {
@@ -69,12 +97,20 @@ export function recordInterruptions(draft: Draft): void {
     const step = stepOf(draft.saga, record)
     if (step?.kind === 'call') markPossibleEffect(step, record)
     if (record.compensationSentAtMs !== undefined) record.mayBeCompensated = true
-    // A single crash is retried at once. Repeated ones may be caused by the step, and back off.
-    const error = 'the worker stopped before it recorded the outcome'
-    const nowMs = draft.now.earliestMs
+  }
+}
+
+/** Counts the attempts that were left in flight as failed. The first one is repeated at once. */
+export function countInterruptions(draft: Draft): void {
+  const error = 'the worker stopped before it recorded the outcome'
+  const nowMs = draft.now.earliestMs
+  const interrupted = draft.progress.steps.filter(({ isInFlight }) => isInFlight)
+  recordInterruptions(draft)
+  for (const record of interrupted) {
+    const { retry } = stepOf(draft.saga, record) ?? draft.saga
     if (record.failures === undefined)
       record.failures = { count: 1, sinceMs: nowMs, error, retryAtMs: nowMs }
-    else draft.recordFailure(record, { error, retry: step?.retry ?? draft.saga.retry })
+    else draft.recordFailure(record, { error, retry })
   }
 }
 
@@ -95,6 +131,11 @@ export async function recordCall(
   if (outcome.kind === 'unknown' && isCompensation) record.mayBeCompensated = true
   if (outcome.kind === 'refused') delete record.mayBeCompensated
   if (step.phase === 'pivot' && record.mayHaveEffect !== true) delete draft.progress.pivot
+  if ('error' in outcome && (outcome.isAborted === true || isTurnedAway(outcome.error))) {
+    draft.recordDelay(record, step.retry, outcome.error)
+    return
+  }
+  delete record.delays
   const { state } = draft
   try {
     if (outcome.kind === 'ok') {
@@ -130,10 +171,15 @@ function recordCompensation(
   undone: boolean | undefined,
 ): void {
   if (record.status === 'running') draft.end(record, 'done')
-  const isMissed = undone === false && record.hasSucceeded === true && hasDeclaredCompensation(step)
+  const hasSucceeded = record.hasSucceeded === true || record.assumedOutcome === 'succeeded'
+  const isMissed = undone === false && hasSucceeded && hasDeclaredCompensation(step)
   if (!isMissed) return markCompensated(draft, record)
   const { target, operation } = step.operation
-  const error = `${target}.${operation.name} succeeded, but its compensation found nothing to undo. The callee has lost the idempotency key, or derives or scopes it differently now. Undo the call by hand`
+  const cause =
+    record.hasSucceeded === true
+      ? 'The callee has lost the idempotency key, or derives or scopes it differently now'
+      : 'Only an operator has recorded that success'
+  const error = `${target}.${operation.name} succeeded, but its compensation found nothing to undo. ${cause}. Undo the call by hand`
   return draft.halt(record, error, false)
 }
 
@@ -209,7 +255,7 @@ export async function recordLocal(
   result: unknown,
 ): Promise<void> {
   const record = settle(draft, action)
-  delete record.conflicts
+  delete record.delays
   if (action.isCompensation) return markCompensated(draft, record)
   // The result of `onCompensated` has no meaning.
   if (draft.progress.failure === undefined) await draft.applyUpdate(record, result)
@@ -223,12 +269,12 @@ export async function recordLocal(
 export function recordRollback(draft: Draft, action: Action<LocalStep>, error: unknown): void {
   const record = settle(draft, action)
   const { retry } = action.step
-  if (isHoldfastError(error, 'HF_DB_CONFLICT')) {
-    draft.recordConflict(record, retry)
+  if (error instanceof NotAttempted || isTurnedAway(error)) {
+    draft.recordDelay(record, retry, error instanceof NotAttempted ? error.cause : error)
     return
   }
-  delete record.conflicts
-  if (isHoldfastError(error) && TRANSIENT_CODES.has(error.code))
+  delete record.delays
+  if (isHoldfastError(error, 'HF_SAGA_STEP_TIMEOUT') || isHoldfastError(error, 'HF_DB_TIMEOUT'))
     draft.recordFailure(record, { error: describeError(error), retry })
   else draft.recordBug(record, retry, error)
 }

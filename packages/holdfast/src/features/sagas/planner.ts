@@ -10,6 +10,9 @@
  *       operator.
  *   P6. A declared compensation also follows a business error, because the callee's prepare phase
  *       may have had effects. If `onRefused` continues the saga, it precedes the next step.
+ *   P7. The saga's timeout never undoes a saga that has no step left. Timers and events from before
+ *       the timeout count even if the worker is late, and calls in flight get to finish.
+ *   P8. An event that a wait cannot save blocks neither later events nor the timeout of the wait.
  */
 import { types } from 'node:util'
 import { assert } from '../../base/errors/index.ts'
@@ -29,7 +32,7 @@ import {
 } from '../../model/index.ts'
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import { type Draft, isPastRetention } from './draft.ts'
-import { isActive, ON_COMPENSATED, type StepRecord } from './progress.ts'
+import { isActive, ON_COMPENSATED, type StepRecord, type StoredSignal } from './progress.ts'
 import { invalidValue, parseStored, toStoredJson } from './values.ts'
 
 /** One attempt of a step or of its compensation. */
@@ -43,10 +46,16 @@ export interface Action<Step = CallStep | LocalStep> {
 /** What a saga does after a checkpoint. */
 export interface Plan {
   readonly isFinished: boolean
-  /** One local transaction, or calls to send concurrently. */
+  /** Calls to send, and at most one local transaction. They run concurrently. */
   readonly actions: readonly Action[]
   /** When to plan again if there are no actions. `Infinity` if the saga waits for an operator. */
   readonly wakeAtMs: number
+  /** When to plan again while calls are in flight, or `Infinity`. */
+  readonly timerAtMs: number
+  /** True if the saga's timeout has passed while steps were left. */
+  readonly isOverdue: boolean
+  /** True if the saga has reached one of the `retiredSteps`. */
+  readonly isAtRetiredStep: boolean
 }
 
 /** What the planner needs to know besides the progress. */
@@ -57,6 +66,8 @@ export interface Circumstances {
   readonly canAct: boolean
   /** The steps that the release which last ran this saga did not have. */
   readonly addedSteps: ReadonlySet<string>
+  /** The steps that must not begin, because the next release does not have them. */
+  readonly retiredSteps?: ReadonlySet<string> | undefined
 }
 
 /** The position inside the enclosing loops. */
@@ -67,6 +78,8 @@ interface Scope {
 
 const ANY_JSON = unchecked()
 const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
+const OUTPUT_MISSING =
+  'an operator recorded that the call succeeded, so there is no output from which to build its compensation. Undo the call by hand'
 const SLEEP_MS_MAX = 366 * 86_400_000
 
 /** Advances the draft as far as possible without I/O, and returns what to do next. */
@@ -97,43 +110,58 @@ export function hasDeclaredCompensation({ compensation }: CallStep): boolean {
 class Planner {
   readonly #draft: Draft
   readonly #circumstances: Circumstances
+  /** When the saga times out, or `Infinity` if it no longer can. */
+  readonly #timeoutAtMs: number
   #ready: Action[] = []
   #wakeAtMs = Infinity
+  #isAtRetiredStep = false
 
   constructor(draft: Draft, circumstances: Circumstances) {
     this.#draft = draft
     this.#circumstances = circumstances
+    const canTimeOut = (draft.progress.pivot ?? draft.progress.failure) === undefined
+    this.#timeoutAtMs = canTimeOut ? circumstances.startedAtMs + draft.saga.timeoutMs : Infinity
   }
 
   async plan(): Promise<Plan> {
-    const { progress, saga } = this.#draft
-    this.#checkCancellation()
+    const draft = this.#draft
+    const { progress, saga, now } = draft
+    const { cancelReason, canAct } = this.#circumstances
+    if (cancelReason !== undefined && progress.pivot === undefined)
+      draft.beginCompensation({ reason: 'canceled', message: cancelReason })
     let isFinished = await this.#sequence(saga.steps, { suffix: '', item: undefined })
-    if (progress.failure !== undefined) {
+    const isCalling = progress.steps.some(({ isInFlight }) => isInFlight)
+    const isOverdue = !isFinished && this.#isDue(this.#timeoutAtMs)
+    if (isOverdue && !isCalling) draft.timeOut()
+    if (isOverdue || progress.failure !== undefined) {
       this.#ready = []
       this.#wakeAtMs = Infinity
-      isFinished = this.#compensate()
+      this.#isAtRetiredStep = false
+      isFinished = !isCalling && this.#compensate()
     }
-    if (this.#ready.length === 0) return { isFinished, actions: [], wakeAtMs: this.#wakeAtMs }
-    const actions = this.#circumstances.canAct ? this.#dispatch() : []
-    return { isFinished: false, actions, wakeAtMs: this.#draft.now.earliestMs }
+    const isAtRetiredStep = this.#isAtRetiredStep
+    return {
+      isFinished,
+      actions: canAct && !isAtRetiredStep ? this.#dispatch() : [],
+      wakeAtMs: this.#ready.length > 0 || isAtRetiredStep ? now.earliestMs : this.#wakeAtMs,
+      timerAtMs: this.#wakeAtMs,
+      isOverdue,
+      isAtRetiredStep,
+    }
   }
 
-  #checkCancellation(): void {
-    const { progress, saga, now } = this.#draft
-    const { cancelReason, startedAtMs } = this.#circumstances
-    if (progress.pivot !== undefined) return
-    if (cancelReason !== undefined)
-      this.#draft.beginCompensation({ reason: 'canceled', message: cancelReason })
-    else if (startedAtMs + saga.timeoutMs <= now.earliestMs)
-      this.#draft.beginCompensation({ reason: 'timeout', message: 'The saga timed out' })
-    else this.#wakeAtMs = startedAtMs + saga.timeoutMs
-  }
-
-  /** Local steps run alone, because each one saves the saga's progress in its own transaction. */
+  /**
+   * Local steps run one at a time, because each saves the saga's progress in its own transaction.
+   * The one that was reached first is next, so that the branches take turns.
+   */
   #dispatch(): readonly Action[] {
-    const local = this.#ready.find(({ step }) => step.kind === 'local')
-    const actions = local === undefined ? this.#ready : [local]
+    const locals = this.#ready.filter(({ step }) => step.kind === 'local')
+    const first = this.#draft.progress.steps.find((record) =>
+      locals.some(({ path }) => path === record.path),
+    )
+    const actions = this.#ready.filter(
+      ({ step, path }) => step.kind === 'call' || path === first?.path,
+    )
     for (const { step, path, isCompensation } of actions) {
       const record = this.#draft.reach(step.name, path)
       record.isInFlight = true
@@ -152,13 +180,15 @@ class Planner {
 
   /** Returns true if the time has come. Otherwise the saga wakes up then. */
   #isDue(atMs: number): boolean {
-    if (atMs <= this.#draft.now.earliestMs) return true
+    if (atMs <= Math.min(this.#draft.now.earliestMs, this.#timeoutAtMs)) return true
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs)
     return false
   }
 
-  #mayAttempt({ failures, conflicts }: StepRecord): boolean {
-    if (conflicts !== undefined && !this.#isDue(conflicts.retryAtMs)) return false
+  #mayAttempt({ failures, delays, dueAtMs }: StepRecord): boolean {
+    // The delay of a wait applies only to the events that it has skipped (P8).
+    if (delays !== undefined && dueAtMs === undefined && !this.#isDue(delays.retryAtMs))
+      return false
     return failures === undefined || this.#isDue(failures.retryAtMs ?? Infinity)
   }
 
@@ -175,6 +205,10 @@ class Planner {
       // A release can move a step ahead of a pivot whose outcome is unknown. P4 makes it wait.
       const isBehindPivot = draft.progress.pivot === 'started' && step.phase === 'before-pivot'
       if (isBehindPivot && !isAlreadyPassed) continue
+      if (this.#circumstances.retiredSteps?.has(step.name) === true && !draft.find(path)) {
+        this.#isAtRetiredStep = true
+        return false
+      }
       const record = draft.reach(step.name, path)
       if (isAlreadyPassed) draft.end(record, 'skipped', 'Added after the saga had passed it')
       if (record.status === 'running') await this.#step(step, record, scope)
@@ -185,7 +219,7 @@ class Planner {
 
   async #step(step: SagaStep, record: StepRecord, scope: Scope): Promise<void> {
     const draft = this.#draft
-    if (!this.#mayAttempt(record)) return
+    if (record.isInFlight === true || !this.#mayAttempt(record)) return
     try {
       if (record.isEntered !== true && step.if && !this.#test(step.if, scope)) {
         draft.end(record, 'skipped')
@@ -264,29 +298,57 @@ class Planner {
   async #wait(step: WaitStep, record: StepRecord, { item }: Scope): Promise<void> {
     const draft = this.#draft
     record.dueAtMs ??= draft.now.latestMs + step.timeoutMs
+    const retriesSkipped = record.delays === undefined || this.#isDue(record.delays.retryAtMs)
+    const errors: unknown[] = []
     for (const stored of draft.signals) {
-      const signal = step.signals.find(({ event: e }) => `${e.contract}.${e.name}` === stored.event)
-      if (signal === undefined) continue
-      const { event: declared, save } = signal
-      const what = `the event ${stored.event}`
-      const event = await parseStored(
-        declared.payload,
-        declared,
-        stored.payload,
-        stored.version,
-        what,
-      )
-      // Several waits can expect the same event, and each selects its own with `id`.
-      if (signal.id(event as never) !== draft.id) continue
-      await draft.applyUpdate(record, save && draft.evaluate(save, item, { event }))
-      draft.signals = draft.signals.filter((each) => each !== stored)
-      return draft.end(record, 'done', `Received ${stored.event} ${stored.eventId}`)
+      if ((stored.receivedAtMs ?? 0) > this.#timeoutAtMs) continue
+      if (stored.isSkipped === true && !retriesSkipped) continue
+      try {
+        if (await this.#consume(step, record, stored, item)) return undefined
+      } catch (error) {
+        errors.push(error)
+        draft.skipSignal(record, stored, error)
+      }
     }
-    if (!this.#isDue(record.dueAtMs)) return undefined
-    if (step.onTimeout === undefined)
-      return draft.fail(record, { reason: 'timeout', message: `Step '${record.path}' timed out` })
+    if (!this.#isDue(record.dueAtMs)) {
+      if (errors.length > 0) draft.recordDelay(record, step.retry, errors[0])
+      else if (retriesSkipped) delete record.delays
+      this.#isDue(record.delays?.retryAtMs ?? Infinity)
+      return undefined
+    }
+    if (step.onTimeout === undefined) {
+      const message = `Step '${record.path}' timed out: its \`timeout\` is ${step.timeoutMs} ms`
+      return draft.fail(record, { reason: 'timeout', message })
+    }
     await draft.applyUpdate(record, draft.evaluate(step.onTimeout, item))
     return draft.end(record, 'done', 'Timed out')
+  }
+
+  /** Ends a wait with an event, or returns false if the event is not for this wait. */
+  async #consume(
+    step: WaitStep,
+    record: StepRecord,
+    stored: StoredSignal,
+    item: unknown,
+  ): Promise<boolean> {
+    const draft = this.#draft
+    const signal = step.signals.find(({ event: e }) => `${e.contract}.${e.name}` === stored.event)
+    if (signal === undefined) return false
+    const { event: declared, save } = signal
+    const what = `the event ${stored.event}`
+    const event = await parseStored(
+      declared.payload,
+      declared,
+      stored.payload,
+      stored.version,
+      what,
+    )
+    // Several waits can expect the same event, and each selects its own with `id`.
+    if (signal.id(event as never) !== draft.id) return false
+    await draft.applyUpdate(record, save && draft.evaluate(save, item, { event }))
+    draft.signals = draft.signals.filter((each) => each !== stored)
+    draft.end(record, 'done', `Received ${stored.event} ${stored.eventId}`)
+    return true
   }
 
   async #branches(
@@ -341,6 +403,7 @@ class Planner {
     if (next !== undefined && next.status !== 'compensating') {
       next.status = 'compensating'
       delete next.failures
+      delete next.delays
     }
     if (!isActive(record)) return true
     if (this.#mayAttempt(record)) this.#planCompensation(record)
@@ -352,6 +415,13 @@ class Planner {
     const step = stepOf(this.#draft.saga, record)
     if (record.mayHaveEffect !== true)
       return record.wasRefused === true && step?.kind === 'call' && hasDeclaredCompensation(step)
+    // Repeating the call to learn its outcome would overrule the operator.
+    if (
+      record.assumedOutcome === 'failed' &&
+      step?.kind === 'call' &&
+      !hasDeclaredCompensation(step)
+    )
+      return record.compensationInput !== undefined
     return step !== undefined && 'compensation' in step && step.compensation !== undefined
   }
 
@@ -364,6 +434,8 @@ class Planner {
     } else if (step.compensation?.input === undefined) {
       // The callee finds the original call by its key, so it must still retain that key.
       this.#repeatCall({ ...action, step, isCompensation: true }, record)
+    } else if (record.compensationInput === undefined && record.assumedOutcome !== undefined) {
+      this.#draft.halt(record, OUTPUT_MISSING, false)
     } else if (record.compensationInput === undefined) {
       // This compensation cannot cancel a late call, so the call's outcome must be known first.
       this.#repeatCall({ ...action, step, isCompensation: false }, record)

@@ -19,8 +19,8 @@ export interface StepRecord {
   isEntered?: true
   /** The failed attempts since the step, or its compensation, began. */
   failures?: Failures
-  /** The consecutive attempts of a local step that lost a conflict. They are not failures. */
-  conflicts?: { readonly count: number; readonly retryAtMs: number }
+  /** Set while something other than the step's own failure holds it back. */
+  delays?: Delays
   /** True from before an attempt is sent until its outcome is recorded. */
   isInFlight?: true
   /** True if a call succeeded or had an unknown outcome, or if a local step committed. */
@@ -73,6 +73,13 @@ export interface Failures {
   readonly isRefused?: true
 }
 
+/** How often in a row a step was held back, for example by a bulkhead. These are not attempts. */
+export interface Delays {
+  readonly count: number
+  readonly error: string
+  readonly retryAtMs: number
+}
+
 /** The value of `hf.saga.progress`. */
 export interface Progress {
   /** The state as JSON. */
@@ -96,6 +103,9 @@ export interface StoredSignal {
   readonly payload: unknown
   /** The names of the waits that selected the event when it was delivered. */
   readonly waits?: readonly string[]
+  readonly receivedAtMs?: number
+  /** True if a wait has failed to read or save the event. Corrected code can still consume it. */
+  readonly isSkipped?: true
 }
 
 /** The path and name under which `onCompensated` is recorded. No step can have this name. */
@@ -111,7 +121,7 @@ export function isCompensating({ status, isRefusalHandled }: StepRecord): boolea
   return status === 'compensating' || (status === 'running' && isRefusalHandled === true)
 }
 
-/** A step, or its compensation, whose last attempt has failed. */
+/** A step, or its compensation, whose last attempt has failed or was held back. */
 export interface FailingStep {
   readonly path: string
   readonly isCompensation: boolean
@@ -120,41 +130,47 @@ export interface FailingStep {
   readonly lastError: string
 }
 
-/** Returns the steps in progress that have failed at least once. */
+/** Returns true if the step is in progress, and has failed or has been held back. */
+export function isFailing(record: StepRecord): boolean {
+  return isActive(record) && (record.failures ?? record.delays) !== undefined
+}
+
+/** Describes the steps that `isFailing` accepts. */
 export function findFailingSteps(records: readonly StepRecord[]): FailingStep[] {
-  return records.flatMap((record) => {
-    const { path, failures } = record
-    if (failures === undefined || !isActive(record)) return []
-    const { count: attempts, error: lastError } = failures
-    return { path, isCompensation: isCompensating(record), attempts, lastError }
-  })
+  return records.filter(isFailing).map((record) => ({
+    path: record.path,
+    isCompensation: isCompensating(record),
+    attempts: record.failures?.count ?? 0,
+    lastError: (record.delays ?? record.failures)?.error ?? '',
+  }))
 }
 
 /** Describes a failing step, such as `Step 'charge' has failed 3 times`. */
 export function describeFailingStep(step: Omit<FailingStep, 'lastError'>): string {
   const { path, isCompensation, attempts } = step
   const subject = `${isCompensation ? 'The compensation of step' : 'Step'} '${path}'`
+  if (attempts === 0) return `${subject} is delayed`
   return `${subject} has failed ${attempts === 1 ? 'once' : `${attempts} times`}`
 }
 
 /** The number of failed attempts, about 3 minutes' worth, after which a saga is listed as stuck. */
 const STUCK_AFTER_ATTEMPTS = 8
 
-/** The same for attempts that lost a conflict, which are repeated sooner. */
-const STUCK_AFTER_CONFLICTS = 50
+/** The same for delays, after which a step is repeated sooner. */
+export const STUCK_AFTER_DELAYS = 50
 
 /** Explains why a saga is stuck, or returns `undefined` if it is not. */
 export function findStuckReason({ steps }: Progress): string | undefined {
   for (const record of steps) {
-    const { failures, conflicts, path } = record
-    if (conflicts !== undefined && conflicts.count >= STUCK_AFTER_CONFLICTS && isActive(record))
-      return `Step '${path}' keeps conflicting with other transactions and is being retried`
-    if (failures === undefined || !isActive(record)) continue
-    const { count, error, retryAtMs, isPermanent } = failures
-    if (retryAtMs !== undefined && count < STUCK_AFTER_ATTEMPTS && isPermanent !== true) continue
-    const step = { path, isCompensation: isCompensating(record), attempts: count }
-    const next = retryAtMs === undefined ? 'needs an operator' : 'is being retried'
-    return `${describeFailingStep(step)} and ${next}: ${error}`
+    if (!isFailing(record)) continue
+    const { failures, delays, path } = record
+    const step = { path, isCompensation: isCompensating(record), attempts: failures?.count ?? 0 }
+    if (failures !== undefined && failures.retryAtMs === undefined)
+      return `${describeFailingStep(step)} and needs an operator: ${failures.error}`
+    if (step.attempts >= STUCK_AFTER_ATTEMPTS || failures?.isPermanent === true)
+      return `${describeFailingStep(step)} and is being retried: ${failures?.error}`
+    if (delays !== undefined && delays.count >= STUCK_AFTER_DELAYS)
+      return `${describeFailingStep(step)} and is being retried: ${delays.error}`
   }
   return undefined
 }

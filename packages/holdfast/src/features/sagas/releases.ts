@@ -7,13 +7,21 @@
  * Invariants:
  *   V1. A release never runs a saga that has started a step which the release lacks or has changed.
  *   V2. A release refuses to start if V1 would strand a saga that is not paused. The exceptions are
- *       a release that is live or ran more recently than the saga's own, and an older release that
- *       starts while the newer one is live.
+ *       a release that is live or ran more recently than the saga's own, and a rollback to the
+ *       previous release.
  *   V3. While a release is live, its sagas are taken over only by newer releases that have all of
- *       its steps.
+ *       its steps, or under V4.
+ *   V4. While a newer release is being deployed, the older one does not begin a step that the newer
+ *       one lacks or has changed. It hands the saga over, because V2 is checked only at startup.
  */
 import { createHash } from 'node:crypto'
-import { type Database, isOwnedSql } from '../../db/index.ts'
+import {
+  type Database,
+  findLatestMigrationMs,
+  isHeldSql,
+  isOwnedSql,
+  type MigrateResult,
+} from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { childrenOf, type EdgeOperation, type Saga, type SagaStep } from '../../model/index.ts'
 import { describeShape } from '../../model/serialization/index.ts'
@@ -37,6 +45,7 @@ export interface Definition {
 /** A definition that some release has registered. */
 export interface Registered extends Definition {
   readonly firstSeenMs: number
+  readonly liveSinceMs: number
   readonly lastRanMs: number
   readonly isLive: boolean
 }
@@ -53,6 +62,7 @@ export const DEFINITION_LIVE_SQL = `last_seen_at > now() - interval '30 seconds'
 const SELECT_REGISTERED = `
   select name, hash, outline, ${DEFINITION_LIVE_SQL} as "isLive",
     (extract(epoch from first_seen_at) * 1000)::float8 as "firstSeenMs",
+    (extract(epoch from live_since) * 1000)::float8 as "liveSinceMs",
     (extract(epoch from last_ran_at) * 1000)::float8 as "lastRanMs"
   from hf.saga_definition`
 
@@ -165,6 +175,13 @@ export interface Takeover {
   readonly addedSteps: ReadonlySet<string>
 }
 
+/** The release that is replacing this one (V4). */
+export interface Successor {
+  readonly hash: string
+  /** The steps of this release that it lacks or has changed. */
+  readonly retiredSteps: ReadonlySet<string>
+}
+
 const NO_CHANGE: Takeover = { problem: undefined, addedSteps: new Set() }
 
 /** The definitions of this release, and their relation to those of other releases. */
@@ -189,16 +206,31 @@ export class Release {
   }
 
   /** Checks V2 and registers this release. @throws HF_SAGA_RELEASE_REFUSED */
-  async register(): Promise<void> {
+  async register(migrated: Pick<MigrateResult, 'newer'>): Promise<void> {
     await this.load()
     const problems: string[] = []
     for (const other of this.others) {
-      if (this.#isExempt(other)) continue
+      if (await this.#isExempt(other, migrated)) continue
       problems.push(...(await this.#findStranded(other)))
     }
     if (problems.length > 0)
       throw new HoldfastError('HF_SAGA_RELEASE_REFUSED', { detail: problems.join('; ') })
     await this.heartbeat()
+    for (const other of this.others) {
+      const saga = this.#sagas.find(({ name }) => name === other.name)
+      if (other.isLive && findIncompatibilities(other, saga).length > 0)
+        await this.#announceTo(other)
+    }
+  }
+
+  /** Makes the workers that are running sagas of another definition notice this release (V4). */
+  async #announceTo({ name, hash }: Definition): Promise<void> {
+    await this.#database.query(
+      `update hf.saga set changes = changes + 1 where ctid = any(array(
+         select ctid from hf.saga where name = $1 and definition = $2 and owner is not null
+         for no key update skip locked)) and ${isHeldSql()}`,
+      [name, hash],
+    )
   }
 
   /** Marks this release as live. */
@@ -218,10 +250,11 @@ export class Release {
          where name <> '' and name not in (select name from hf.saga_control)
          order by name on conflict do nothing),
        renewed as (
-         insert into hf.saga_definition (name, hash, outline)
+         insert into hf.saga_definition as known (name, hash, outline)
          select name, hash, outline::jsonb
          from unnest($1::text[], $2::text[], $3::text[]) as own(name, hash, outline) order by name
-         on conflict (name, hash) do update set last_seen_at = clock_timestamp(), last_ran_at = clock_timestamp())
+         on conflict (name, hash) do update set last_seen_at = clock_timestamp(), last_ran_at = clock_timestamp(),
+           live_since = case when known.${DEFINITION_LIVE_SQL} then known.live_since else clock_timestamp() end)
        ${select}`,
       [
         this.#own.map(({ name }) => name),
@@ -261,15 +294,10 @@ export class Release {
   async takeOver(saga: Saga, hash: string, { steps }: Progress): Promise<Takeover> {
     const { outline, hash: ownHash } = definitionOf(saga)
     if (hash === ownHash || steps.length === 0) return NO_CHANGE
-    const find = (): Definition | undefined =>
-      this.#registered.find((other) => isSame(other, { name: saga.name, hash }))
-    if (find() === undefined) await this.load()
-    const stored = find()?.outline
+    const stored = (await this.#find(saga, hash))?.outline
     if (stored === undefined)
       return { ...NO_CHANGE, problem: `its definition ${hash} is not in hf.saga_definition` }
-    const started = findChangedSteps(stored, outline).find((name) =>
-      steps.some((record) => record.name === name && record.status !== 'skipped'),
-    )
+    const started = findChangedSteps(stored, outline).find((name) => hasStarted(steps, name))
     const added = Object.keys(outline.steps).filter((name) => !Object.hasOwn(stored.steps, name))
     return {
       problem: started === undefined ? undefined : describeChange(started, stored, outline),
@@ -277,12 +305,41 @@ export class Release {
     }
   }
 
+  /** Returns the definition `hash` if it is newer than this release and can continue the saga. */
+  async findSuccessor(
+    saga: Saga,
+    hash: string | null,
+    { steps }: Progress,
+  ): Promise<Successor | undefined> {
+    const own = definitionOf(saga)
+    if (hash === null || hash === own.hash) return undefined
+    const other = await this.#find(saga, hash)
+    if (other === undefined || other.firstSeenMs < this.#firstSeenMs(saga.name)) return undefined
+    const retired = findChangedSteps(own.outline, other.outline)
+    if (other.outline.version < saga.version || retired.some((name) => hasStarted(steps, name)))
+      return undefined
+    return { hash, retiredSteps: new Set(retired) }
+  }
+
+  async #find({ name }: Saga, hash: string): Promise<Registered | undefined> {
+    const find = (): Registered | undefined =>
+      this.#registered.find((other) => isSame(other, { name, hash }))
+    if (find() === undefined) await this.load()
+    return find()
+  }
+
   /** True if V2 does not apply to the sagas of another definition. Refusing a restart helps none of them. */
-  #isExempt(other: Registered): boolean {
+  async #isExempt(other: Registered, migrated: Pick<MigrateResult, 'newer'>): Promise<boolean> {
     const own = this.#findOwn(other.name)
     if (own === undefined) return false
-    const isRunning = own.isLive || own.lastRanMs > other.lastRanMs
-    return isRunning || (other.isLive && own.firstSeenMs < other.firstSeenMs)
+    if (own.isLive || own.lastRanMs > other.lastRanMs) return true
+    const later = this.others.filter(
+      ({ name, lastRanMs }) => name === other.name && lastRanMs > own.lastRanMs,
+    )
+    if (later.length > 1) return false
+    // A new release can have the same sagas as the previous one. Only a later migration shows that it is new.
+    const migratedMs = await findLatestMigrationMs(this.#database, migrated)
+    return migratedMs <= Math.max(own.lastRanMs, other.liveSinceMs)
   }
 
   /** The record of this release, as far as the named saga is concerned. */
@@ -342,6 +399,10 @@ export class Release {
     }
     return []
   }
+}
+
+function hasStarted(records: Progress['steps'], name: string): boolean {
+  return records.some((record) => record.name === name && record.status !== 'skipped')
 }
 
 function isSame(one: Omit<Definition, 'outline'>, other: Omit<Definition, 'outline'>): boolean {

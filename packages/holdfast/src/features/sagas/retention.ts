@@ -13,14 +13,22 @@
 import {
   AUDIT_RETENTION,
   type Database,
+  type Executor,
   isHeldSql,
   isOwnedSql,
   queryByIndex,
   sqlTag,
 } from '../../db/index.ts'
-import { BATCH_ROWS } from './store.ts'
+import { BATCH_ROWS, IS_EXPIRED_SQL } from './store.ts'
 
 const AUDIT_CUTOFF = `now() - ${AUDIT_RETENTION}`
+
+const RECORD_DELETED_SQL = `
+    insert into hf.audit (kind, name, item, action, actor, reason, is_kept, bucket)
+    select 'saga', name, id, 'deleted', 'holdfast', 'The retention of the saga ended', true, bucket from deleted
+    where (select action from hf.audit as entry
+           where entry.kind = 'saga' and entry.name = deleted.name and entry.item = deleted.id
+           order by at desc limit 1) <> 'deleted'`
 
 // No index orders these entries by `at`, so this scans those of all sagas. Only operators add entries.
 const PURGE_SQL = `
@@ -30,12 +38,7 @@ const PURGE_SQL = `
       order by expires_at limit ${BATCH_ROWS} for update skip locked) as expired
     where saga.name = expired.name and saga.id = expired.id and ${isHeldSql()}
     returning saga.name, saga.id, saga.bucket),
-  recorded as (
-    insert into hf.audit (kind, name, item, action, actor, reason, is_kept, bucket)
-    select 'saga', name, id, 'deleted', 'holdfast', 'The retention of the saga ended', true, bucket from deleted
-    where (select action from hf.audit as entry
-           where entry.kind = 'saga' and entry.name = deleted.name and entry.item = deleted.id
-           order by at desc limit 1) <> 'deleted'),
+  recorded as (${RECORD_DELETED_SQL}),
   old_deletions as (
     select name, item, at from hf.audit
     where kind = 'saga' and action = 'deleted' and at < ${AUDIT_CUTOFF} and ${isHeldSql()}
@@ -65,4 +68,21 @@ export async function purgeExpired(database: Database): Promise<number> {
     params: [],
   })
   return rows[0]?.count ?? 0
+}
+
+/** Deletes one saga if its retention has ended, so that its ID is free. Returns true if it did. */
+export async function purgeIfExpired(
+  executor: Executor,
+  name: string,
+  id: string,
+): Promise<boolean> {
+  const { rowCount } = await executor.query(
+    `with deleted as (
+       delete from hf.saga where name = $1 and id = $2 and ${IS_EXPIRED_SQL} and ${isHeldSql()}
+       returning name, id, bucket),
+     recorded as (${RECORD_DELETED_SQL})
+     select 1 from deleted`,
+    [name, id],
+  )
+  return rowCount === 1
 }

@@ -1,33 +1,30 @@
 /**
  * Runs one claimed saga until it finishes, has to wait, or loses its claim.
  *
- * Each round saves a checkpoint and then performs the actions that it recorded. The outcomes of
- * calls are saved with the next checkpoint. A local step saves that checkpoint in its own
- * transaction, so it commits exactly once.
+ * Each round saves a checkpoint and then begins the actions that it recorded. It ends when a call
+ * returns, a timer fires or an event arrives, so a call in one branch does not hold up the others.
+ * A local step saves the next checkpoint in its own transaction, so it commits exactly once.
  *
  * Invariants:
  *   U1. A call is sent only after the checkpoint that records it has been saved.
  *   U2. If it is unknown whether a checkpoint was saved, the run ends without writing again. The
  *       claim then expires, and the next run reads what is stored.
- *   U3. Every attempt of a call has the same idempotency key and JSON, in every process.
+ *   U3. Events cannot keep a local step from committing. A cancellation rolls it back. So does the
+ *       saga's timeout, unless the step is the pivot or the last one.
  */
-import { createHash } from 'node:crypto'
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
+import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { executeTransaction } from '../../execution/index.ts'
 import {
   type Call,
   type CallStep,
   deepFreeze,
-  type EdgeOperation,
   type LocalStep,
   type Saga,
+  sagaSignals,
   type SagaStatus,
 } from '../../model/index.ts'
-import { withInternalOptions } from '../../rpc/index.ts'
-import { toSchemaInput } from '../../model/serialization/index.ts'
 import {
   childTrace,
   endWith,
@@ -36,30 +33,28 @@ import {
   type TelemetryEvent,
   type Trace,
 } from '../../telemetry/index.ts'
+import { PendingCalls, sendCall } from './call-step.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
+import { CRASHES_PARKED, describeCrashes, isSuspect } from './crashes.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
-import {
-  type CallOutcome,
-  recordCall,
-  recordInterruptions,
-  recordLocal,
-  recordRollback,
-  settle,
-} from './outcomes.ts'
+import { executeLocalStep } from './local-step.ts'
+import { recordCall, recordLocal, recordRollback, settle } from './outcomes.ts'
 import { type Action, type Plan, plan } from './planner.ts'
 import { findStuckReason, type Progress } from './progress.ts'
-import { CANNOT_CONTINUE, definitionOf, type Release } from './releases.ts'
+import { CANNOT_CONTINUE, definitionOf, type Release, type Successor } from './releases.ts'
 import {
   type Checkpoint,
   CLAIM_MS,
   type ClaimedSaga,
   type Guard,
+  lockRequests,
   NOT_SAVED_SQLSTATE,
   readRequests,
+  renewClaim,
   type Requests,
   saveOrAbort,
 } from './store.ts'
-import { endStepWithOutcome, failStep, startStepSpan } from './step-span.ts'
+import { failStep, startStepSpan } from './step-span.ts'
 import { loadState, type State } from './values.ts'
 
 /** What a run needs from its worker. */
@@ -68,9 +63,13 @@ export interface RunOptions {
   readonly saga: Saga
   readonly release: Release
   readonly call: Call
+  /** Aborts `call` at shutdown. */
+  readonly signal?: AbortSignal
   readonly checkpoints: CheckpointWriter
   /** The monotonic times between which the database made the claim. */
   readonly claimedBetweenMs: readonly [number, number]
+  /** Records the actions that the previous claim left in flight. */
+  readonly onClaim: (draft: Draft) => void
   /** Returns true if the run must release the saga at its next checkpoint. */
   readonly shouldYield: () => boolean
   /** Returns true if sagas that may have another key are waiting for a slot. */
@@ -81,7 +80,13 @@ export interface RunOptions {
 interface Prepared {
   readonly draft: Draft
   readonly checkpoint: Checkpoint
-  readonly actions: readonly Action[]
+  readonly planned: Plan
+}
+
+/** Why a saga cannot run now. Without `wakeAtMs`, it waits for an operator. */
+interface Obstacle {
+  readonly stuckReason: string
+  readonly wakeAtMs: number | undefined
 }
 
 type Change = (draft: Draft) => Promise<void> | void
@@ -103,6 +108,12 @@ const RECHECK_MS = 60_000
 
 /** Releases whose schemas differ in a way that the hash misses claim each other's sagas. */
 const RECHECK_OWN_MS = 5_000
+
+/** How often a saga that waits in one branch looks for events while another branch has a call in flight. */
+const EVENT_POLL_MS = 1_000
+
+/** Rolls back a local step during which the saga's timeout has passed (U3). */
+class Overdue extends Error {}
 
 /** Rolls back a local step that returned `abort(code)`. */
 class Aborted extends Error {
@@ -138,6 +149,8 @@ class SagaRun {
   #state: State | undefined
   #stuckReason: string | undefined
   #addedSteps: ReadonlySet<string> = new Set()
+  readonly #calls: PendingCalls
+  #successor: Successor | undefined
   #rounds = 0
   /** The token that the row has after the checkpoints that this run knows to be saved (R5). */
   #token: number
@@ -152,19 +165,62 @@ class SagaRun {
     this.#stuckReason = claimed.stuckReason ?? undefined
     this.#parent = parseTraceparent(claimed.context.traceparent)
     this.#trace = childTrace(options.serviceContext.world.random, this.#parent)
+    this.#calls = new PendingCalls(options.serviceContext.world.timers)
   }
 
   async run(): Promise<RunResult> {
-    const problem = await this.#load()
-    if (problem !== undefined) await this.#park(problem)
-    let actions = problem === undefined ? await this.#save(recordInterruptions) : []
-    while (actions.length > 0) {
-      this.#rounds += 1
-      actions = await this.#perform(actions)
+    try {
+      let planned = await this.#begin()
+      while (planned !== undefined && planned.actions.length + this.#calls.size > 0) {
+        this.#rounds += 1
+        planned = await this.#perform(planned)
+      }
+    } finally {
+      // The slot and the shutdown must account for calls whose outcome can no longer be saved.
+      await this.#calls.settled()
     }
     const { status, next } = this.#saved ?? { status: this.#claimed.status, next: undefined }
     const wakeAtMs = (next?.kind === 'release' ? next.wakeAtMs : undefined) ?? Infinity
     return { status, wakeInMs: wakeAtMs - this.#now().earliestMs }
+  }
+
+  /** Returns the first plan, or releases a saga that cannot run. */
+  async #begin(): Promise<Plan | undefined> {
+    const { crashes } = this.#claimed
+    for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
+      const obstacle = await this.#findObstacle()
+      if (obstacle === undefined) {
+        return this.#save((draft) => {
+          this.#options.onClaim(draft)
+          // The planner would otherwise call the function that may cause the crashes.
+          if (crashes >= CRASHES_PARKED && this.#requests.cancelReason === null) draft.timeOut()
+        })
+      }
+      const wakeAtMs = this.#requests.isPaused ? undefined : obstacle.wakeAtMs
+      if (await this.#markStuck(obstacle.stuckReason, { kind: 'release', wakeAtMs })) break
+      if (!(await this.#refresh())) break
+    }
+    return undefined
+  }
+
+  async #findObstacle(): Promise<Obstacle | undefined> {
+    const { saga } = this.#options
+    const { crashes, definition, progress, startedAtMs } = this.#claimed
+    const stuckReason = describeCrashes(crashes)
+    if (stuckReason !== undefined) {
+      // A parked saga gets one more run if it is to be compensated.
+      const canCompensate = crashes === CRASHES_PARKED && !progress.pivot && !progress.failure
+      const timeoutAtMs = canCompensate ? startedAtMs + saga.timeoutMs : Infinity
+      const isCanceled = canCompensate && this.#requests.cancelReason !== null
+      if (crashes >= CRASHES_PARKED && !isCanceled && this.#now().earliestMs < timeoutAtMs)
+        return { stuckReason, wakeAtMs: canCompensate ? timeoutAtMs : undefined }
+      // Nothing could be reported after the next crash.
+      await this.#markStuck(stuckReason, { kind: 'keep', forMs: CLAIM_MS })
+    }
+    const problem = await this.#load()
+    if (problem === undefined) return undefined
+    const delayMs = definition === definitionOf(saga).hash ? RECHECK_OWN_MS : RECHECK_MS
+    return { stuckReason: CANNOT_CONTINUE + problem, wakeAtMs: this.#now().latestMs + delayMs }
   }
 
   /** Reads the state, or returns the reason why this release cannot run the saga. */
@@ -183,21 +239,19 @@ class SagaRun {
     }
   }
 
-  /** Releases the saga unchanged, and marks it as stuck. */
-  async #park(problem: string): Promise<void> {
-    const { status, definition, progress, isPaused } = this.#claimed
-    const stuckReason = CANNOT_CONTINUE + problem
-    const isOwn = definition === definitionOf(this.#options.saga).hash
-    const delayMs = isOwn ? RECHECK_OWN_MS : RECHECK_MS
-    const wakeAtMs = isPaused ? undefined : this.#now().latestMs + delayMs
-    const next = { kind: 'release', wakeAtMs } as const
-    const checkpoint = { status, definition, progress, signals: undefined, stuckReason, next }
-    await this.#options.checkpoints.save(
-      this.#guard(),
-      checkpoint,
-      this.#options.serviceContext.database,
-    )
-    if (stuckReason !== this.#stuckReason) this.#report({ change: 'stuck', detail: stuckReason })
+  /** Marks the saga as stuck and leaves its progress unchanged. Returns false if that was not saved. */
+  async #markStuck(stuckReason: string, next: Checkpoint['next']): Promise<boolean> {
+    const { status, definition, progress, crashes } = this.#claimed
+    const unchanged = { status, definition, progress, crashes, signals: undefined }
+    if (!(await this.#write({ ...unchanged, stuckReason, next }))) return false
+    this.#token += 1
+    this.#reportStuck(stuckReason)
+    return true
+  }
+
+  async #write(checkpoint: Checkpoint): Promise<boolean> {
+    const { checkpoints, serviceContext } = this.#options
+    return checkpoints.save(this.#guard(), checkpoint, serviceContext.database)
   }
 
   #now(): Draft['now'] {
@@ -231,26 +285,40 @@ class SagaRun {
     const draft = this.#draft()
     await change(draft)
     const isTurnOver = this.#isTurnOver()
+    // While a call of its turn holds the slot anyway, the saga's other branches may continue.
+    const hasTurn = this.#hasTurn() || this.#calls.isAnyFromTurn
+    const isCalling = draft.progress.steps.some(({ isInFlight }) => isInFlight)
     const planned = await plan(draft, {
       startedAtMs: this.#claimed.startedAtMs,
       cancelReason: cancelReason ?? undefined,
-      canAct: !isPaused && this.#rounds < ROUNDS_MAX && !isTurnOver && !shouldYield(),
+      canAct: !isPaused && hasTurn && !shouldYield(),
       addedSteps: this.#addedSteps,
+      retiredSteps: this.#successor?.retiredSteps,
     })
-    // It resumes ahead of its key's backlog, or no saga would finish until all of them had started.
-    const keepsPlace = isTurnOver && planned.wakeAtMs <= draft.now.earliestMs
+    const isDue = !planned.isFinished && planned.wakeAtMs <= draft.now.earliestMs
+    const crashes = isCalling || (this.#rounds === 0 && isDue) ? this.#claimed.crashes : 0
     const progress = { ...draft.progress, state: draft.state.json, version: saga.version }
     const checkpoint = {
       status: statusOf(progress, planned),
       definition: definitionOf(saga).hash,
       progress,
       signals: draft.signals === signals ? undefined : draft.signals,
-      stuckReason: findStuckReason(progress),
+      stuckReason: findStuckReason(progress) ?? describeCrashes(crashes),
+      crashes,
+      successor: planned.isAtRetiredStep ? this.#successor?.hash : undefined,
+      // It resumes ahead of its key's backlog, or no saga would finish until all of them had started.
       next: this.#nextOf(
-        keepsPlace ? { ...planned, wakeAtMs: this.#claimed.startedAtMs } : planned,
+        isTurnOver && isDue ? { ...planned, wakeAtMs: this.#claimed.startedAtMs } : planned,
+        isCalling,
       ),
     }
-    return { draft, checkpoint, actions: planned.actions }
+    return { draft, checkpoint, planned }
+  }
+
+  /** A suspect leaves its isolation after one round, which shows that it is harmless. */
+  #hasTurn(): boolean {
+    const roundsMax = isSuspect(this.#claimed.crashes) ? 1 : ROUNDS_MAX
+    return this.#rounds < roundsMax && !this.#isTurnOver()
   }
 
   #isTurnOver(): boolean {
@@ -258,41 +326,41 @@ class SagaRun {
     return this.#rounds > 0 && heldMs >= TURN_MS && this.#options.isSlotWanted()
   }
 
-  #nextOf({ isFinished, actions, wakeAtMs }: Plan): Checkpoint['next'] {
+  #nextOf({ isFinished, actions, wakeAtMs }: Plan, isCalling: boolean): Checkpoint['next'] {
     if (isFinished) return { kind: 'finish', retentionMs: this.#options.saga.retentionMs }
-    if (actions.length > 0)
-      return { kind: 'keep', forMs: Math.max(...actions.map(timeLimitMs)) + CLAIM_MARGIN_MS }
+    // The claim already covers the calls in flight.
+    if (actions.length > 0 || isCalling)
+      return { kind: 'keep', forMs: Math.max(0, ...actions.map(timeLimitMs)) + CLAIM_MARGIN_MS }
     const isWaitingForOperator = this.#requests.isPaused || wakeAtMs === Infinity
     return { kind: 'release', wakeAtMs: isWaitingForOperator ? undefined : wakeAtMs }
   }
 
-  /** Saves a change and returns the next actions. There are none if the claim has been lost. */
-  async #save(change: Change): Promise<readonly Action[]> {
-    const { checkpoints } = this.#options
+  /** Saves a change and returns the next plan. There is none if the claim has been lost. */
+  async #save(change: Change): Promise<Plan | undefined> {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
+      this.#successor = await this.#findSuccessor()
       const prepared = await this.#prepare(change)
       if (this.#canSkip(prepared)) return this.#accept(prepared)
-      if (
-        await checkpoints.save(
-          this.#guard(),
-          prepared.checkpoint,
-          this.#options.serviceContext.database,
-        )
-      )
-        return this.#acceptSaved(prepared)
+      if (await this.#write(prepared.checkpoint)) return this.#acceptSaved(prepared)
       if (!(await this.#refresh())) break
     }
-    return []
+    return undefined
+  }
+
+  async #findSuccessor(): Promise<Successor | undefined> {
+    const { saga, release } = this.#options
+    // The successor has already failed to read this saga's state.
+    if (this.#claimed.stuckReason?.startsWith(CANNOT_CONTINUE) === true) return undefined
+    return release.findSuccessor(saga, this.#requests.latestDefinition, this.#progress)
   }
 
   /**
    * True if a checkpoint only announces a saga's first local step, and the claim already covers that
-   * step. The step has no effect unless its own checkpoint commits. Later claims do save, so that
-   * repeated crashes are counted.
+   * step. The step has no effect unless its own checkpoint commits.
    */
-  #canSkip({ draft, checkpoint: { next, signals }, actions }: Prepared): boolean {
+  #canSkip({ draft, checkpoint: { next, signals }, planned }: Prepared): boolean {
     const { token, nowMs } = this.#claimed
-    if (token !== 1 || this.#rounds > 0 || !actions.some(isLocal)) return false
+    if (token !== 1 || this.#rounds > 0 || planned.actions.some(isCall)) return false
     if (draft.notices.length > 0 || signals !== undefined) return false
     return next.kind === 'keep' && this.#now().latestMs + next.forMs <= nowMs + CLAIM_MS
   }
@@ -310,13 +378,13 @@ class SagaRun {
     return requests !== undefined
   }
 
-  #acceptSaved(prepared: Prepared): readonly Action[] {
+  #acceptSaved(prepared: Prepared): Plan {
     this.#token += 1
     return this.#accept(prepared)
   }
 
   /** Adopts a checkpoint that has been saved or skipped, and reports what changed. */
-  #accept({ draft, checkpoint, actions }: Prepared): readonly Action[] {
+  #accept({ draft, checkpoint, planned }: Prepared): Plan {
     const { status, progress, stuckReason } = checkpoint
     this.#saved = checkpoint
     this.#progress = progress
@@ -324,25 +392,46 @@ class SagaRun {
     this.#requests = { ...this.#requests, signals: draft.signals }
     for (const notice of draft.notices) this.#report(notice)
     for (const { step, error } of draft.bugs) this.#reportBug(step, error)
+    this.#reportStuck(stuckReason)
+    if (status === 'completed' || status === 'compensated') this.#report({ change: status })
+    return planned
+  }
+
+  #reportStuck(stuckReason: string | undefined): void {
     if (stuckReason !== undefined && stuckReason !== this.#stuckReason)
       this.#report({ change: 'stuck', detail: stuckReason })
     this.#stuckReason = stuckReason
-    if (status === 'completed' || status === 'compensated') this.#report({ change: status })
-    return actions
   }
 
-  async #perform(actions: readonly Action[]): Promise<readonly Action[]> {
+  async #perform({ actions, timerAtMs }: Plan): Promise<Plan | undefined> {
+    const isFromTurn = this.#rounds === 1 || this.#hasTurn()
+    for (const action of actions.filter(isCall)) {
+      const send = () => sendCall(action, this.#progress, this.#claimed, this.#options)
+      this.#calls.add(action, this.#inStep(action, send), isFromTurn)
+    }
     const local = actions.find(isLocal)
     if (local !== undefined) return this.#inStep(local, () => this.#runLocal(local))
-    const results = await Promise.all(
-      actions.filter(isCall).map(async (action) => ({
-        action,
-        outcome: await this.#inStep(action, () => this.#send(action)),
-      })),
-    )
+    if (!(await this.#waitForChange(timerAtMs))) return undefined
+    const ended = this.#calls.takeEnded()
     return this.#save(async (draft) => {
-      for (const { action, outcome } of results) await recordCall(draft, action, outcome)
+      for (const { action, outcome } of ended) await recordCall(draft, action, outcome)
     })
+  }
+
+  /** Waits until a call ends, a timer is due or an event arrives. Returns false if the claim is lost. */
+  async #waitForChange(timerAtMs: number): Promise<boolean> {
+    const { changes } = this.#requests
+    const isWaiting = this.#progress.steps.some(
+      ({ status, dueAtMs }) => status === 'running' && dueAtMs !== undefined,
+    )
+    while (this.#requests.changes === changes) {
+      const dueInMs = timerAtMs - this.#now().earliestMs
+      if (dueInMs <= 0) break
+      if (await this.#calls.waitForEnd(Math.min(dueInMs, isWaiting ? EVENT_POLL_MS : CLAIM_MS)))
+        break
+      if (isWaiting && !(await this.#refresh())) return false
+    }
+    return true
   }
 
   #inStep<T>({ step, path, isCompensation }: Action, work: () => Promise<T>): Promise<T> {
@@ -364,47 +453,36 @@ class SagaRun {
     return endWith(span, runInContext(context, work))
   }
 
-  async #send({ step, path, isCompensation }: Action<CallStep>): Promise<CallOutcome> {
-    const record = this.#progress.steps.find((each) => each.path === path)
-    const { operation, compensation } = step
-    const reference = (isCompensation && compensation?.operation) || operation
-    // A declared compensation repeats the input and the key of the call that it undoes.
-    const isSeparate = isCompensation && compensation?.input !== undefined
-    const stored = isSeparate ? record?.compensationInput : record?.input
-    const input = toSchemaInput(reference.operation.input, structuredClone(stored?.json))
-    const { name, id, startedAtMs } = this.#claimed
-    const { service } = this.#options.serviceContext
-    // The start time distinguishes a saga from an earlier one whose ID is no longer retained.
-    const identity = [service.name, id, startedAtMs, path, isSeparate, record?.generation ?? 0]
-    const hash = createHash('sha256').update(JSON.stringify(identity)).digest('hex').slice(0, 32)
-    const key = takesKey(reference) ? { idempotencyKey: `${name}/${step.name}/${hash}` } : {}
-    // The callee compares the JSON with that of the first attempt, which may predate this schema.
-    const options = withInternalOptions(key, { isKeyGenerated: true, stored })
-    return endStepWithOutcome(this.#options.call.outcome(reference, input, options))
-  }
-
-  async #runLocal(action: Action<LocalStep>): Promise<readonly Action[]> {
-    const { step, item, isCompensation } = action
+  async #runLocal(action: Action<LocalStep>): Promise<Plan | undefined> {
+    const { step, item, path, isCompensation } = action
+    const { saga, serviceContext } = this.#options
+    const { database, service } = serviceContext
     const handler = (isCompensation && step.compensation) || step.run
+    const { failure, steps } = this.#progress
+    // Above read committed, an event during the step is a serialization failure. The repetition
+    // therefore locks the row first, and events wait for it.
+    const hasEvents = sagaSignals(saga).length > 0
+    const hasSnapshot = (service.db.isolation ?? 'read committed') !== 'read committed'
+    let isRepeated = steps.some((record) => record.path === path && record.delays !== undefined)
+    const renew = (forMs: number) => renewClaim(database, this.#guard(), forMs + CLAIM_MARGIN_MS)
     let prepared: Prepared
     try {
-      prepared = await executeTransaction(
-        this.#options.serviceContext,
-        step.timeoutMs,
-        async (tx, context) => {
-          const { failure } = this.#progress
-          // The handler was declared for this saga's state, contract and database.
-          const result = await handler({
-            ...context,
-            ...this.#draft().contextFor(item),
-            failure,
-          } as never)
-          if (isAbort(result) && failure === undefined) throw new Aborted(result)
-          const next = await this.#prepare((draft) => recordLocal(draft, action, result))
-          tx.beforeCommit(saveOrAbort({ guard: this.#guard(), checkpoint: next.checkpoint }))
-          return next
-        },
-      )
+      prepared = await executeLocalStep(serviceContext, action, renew, async (tx, context) => {
+        if (hasEvents && hasSnapshot && isRepeated) await this.#adoptEvents(tx)
+        isRepeated = true
+        // The handler was declared for this saga's state, contract and database.
+        const result = await handler({
+          ...context,
+          ...this.#draft().contextFor(item),
+          failure,
+        } as never)
+        if (isAbort(result) && failure === undefined) throw new Aborted(result)
+        if (hasEvents && !hasSnapshot) await this.#adoptEvents(tx)
+        const next = await this.#prepare((draft) => recordLocal(draft, action, result))
+        if (next.planned.isOverdue) throw new Overdue("the saga's timeout has passed")
+        tx.beforeCommit(saveOrAbort({ guard: this.#guard(), checkpoint: next.checkpoint }))
+        return next
+      })
     } catch (error) {
       if (!(error instanceof Aborted)) failStep(findDatabaseError(error) ?? error)
       return this.#handleRollback(action, findDatabaseError(error) ?? error)
@@ -412,8 +490,17 @@ class SagaRun {
     return this.#acceptSaved(prepared)
   }
 
-  async #handleRollback(action: Action<LocalStep>, error: unknown): Promise<readonly Action[]> {
+  /** Reads the events that have arrived. After a cancellation or a deploy, the guard fails instead. */
+  async #adoptEvents(tx: Transaction): Promise<void> {
+    const { cancelReason, latestDefinition } = this.#requests
+    const found = await lockRequests(tx, this.#guard())
+    if (found?.cancelReason === cancelReason && found.latestDefinition === latestDefinition)
+      this.#requests = found
+  }
+
+  async #handleRollback(action: Action<LocalStep>, error: unknown): Promise<Plan | undefined> {
     if (isHoldfastError(error, 'HF_DB_COMMIT_UNKNOWN')) throw error
+    if (error instanceof Overdue) return this.#save((draft) => void settle(draft, action))
     if (error instanceof Aborted) {
       return this.#save((draft) =>
         recordLocal(draft, action, error.result).catch((invalid: unknown) =>
@@ -423,8 +510,14 @@ class SagaRun {
     }
     if (!isNotSaved(error)) return this.#save((draft) => recordRollback(draft, action, error))
     const { changes } = this.#requests
-    if (!(await this.#refresh())) return []
-    if (this.#requests.changes !== changes) return this.#save((draft) => void settle(draft, action))
+    if (!(await this.#refresh())) return undefined
+    if (this.#requests.changes !== changes) {
+      if (this.#token !== this.#claimed.token)
+        return this.#save((draft) => void settle(draft, action))
+      // Its checkpoint was skipped, so the step has not begun as far as other releases know (V4).
+      this.#progress = this.#claimed.progress
+      return this.#save(() => {})
+    }
     const bug = new HoldfastError('HF_SAGA_INVALID', {
       detail: 'a step cannot cancel its own saga. Return `abort(code)` instead',
     })
@@ -470,10 +563,6 @@ function isLocal(action: Action): action is Action<LocalStep> {
 
 function isCall(action: Action): action is Action<CallStep> {
   return action.step.kind === 'call'
-}
-
-function takesKey({ operation }: EdgeOperation): boolean {
-  return operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
 }
 
 function timeLimitMs({ step, isCompensation }: Action): number {

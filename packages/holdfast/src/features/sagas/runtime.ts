@@ -31,8 +31,8 @@ const WAIT_DEADLINE_RATIO = 0.8
 
 /** The sagas of one database of a running service. */
 export class SagaRuntime {
-  /** Called after a commit that made a saga with this name ready. The worker sets it. */
-  onReady: (name: string) => void = () => {}
+  /** Called after a commit that made a saga ready, with its stored ID. The worker sets it. */
+  onReady: (name: string, id: string) => void = () => {}
   readonly #context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>
   /** The waits in progress, by saga name and ID. Each belongs to a request in flight. */
   readonly #waits = new Map<string, Set<Wakeup>>()
@@ -56,8 +56,9 @@ export class SagaRuntime {
       cancel: async (reference, id) => {
         const { name } = this.#declared(reference)
         const reason = `Canceled by ${currentContext()?.operation ?? 'a handler'}`
-        tx.afterCommit(() => this.onReady(name))
-        return cancelSaga(executor, { name, id: toStoredId(id) }, reason)
+        const storedId = toStoredId(id)
+        tx.afterCommit(() => this.onReady(name, storedId))
+        return cancelSaga(executor, { name, id: storedId }, reason)
       },
     }
   }
@@ -153,7 +154,7 @@ export class SagaRuntime {
     return () => {
       const saga = { service: service.name, saga: name, id }
       onTelemetry({ type: 'saga', ...saga, change, step: undefined, detail, traceId })
-      this.onReady(name)
+      this.onReady(name, id)
     }
   }
 }
@@ -175,6 +176,7 @@ const UNMATCHED: Readonly<Partial<Record<SagaStatus | 'unmatched', string>>> = {
   compensating: 'is being compensated',
   completed: 'has completed',
   compensated: 'has been compensated',
+  abandoned: 'has been abandoned',
 }
 
 function describeSignal(
@@ -210,7 +212,7 @@ function findAddressee(
 }
 
 function isFinished(status: SagaStatus): boolean {
-  return status === 'completed' || status === 'compensated'
+  return status !== 'running' && status !== 'compensating'
 }
 
 function frameworkExecutor(tx: Transaction): Executor {

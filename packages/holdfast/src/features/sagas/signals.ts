@@ -14,7 +14,8 @@ import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { childrenOf, type Saga, type SagaStatus, type SagaStep } from '../../model/index.ts'
 import type { StepRecord, StoredSignal } from './progress.ts'
 import { definitionOf } from './releases.ts'
-import { inMs, WAKE_SQL } from './store.ts'
+import { purgeIfExpired } from './retention.ts'
+import { epochMs, inMs, IS_EXPIRED_SQL, WAKE_SQL } from './store.ts'
 import { invalidValue, toStoredText } from './values.ts'
 
 /** Below these limits every event is kept, for operators and for waits that a release may add. */
@@ -32,7 +33,7 @@ interface Backlog {
   readonly status: SignalResult['status']
   readonly definition: string
   readonly steps: readonly StepRecord[]
-  /** The number of stored events of the same type that the same waits select. */
+  /** The number of stored events of the same type that the same waits select and have not skipped. */
   readonly ahead: number
 }
 
@@ -45,13 +46,14 @@ export async function signalSaga(
   executor: Executor,
   saga: Saga,
   id: string,
-  signal: Required<StoredSignal>,
+  signal: StoredSignal & { readonly waits: readonly string[] },
 ): Promise<SignalResult> {
   // This locks the row even if the condition does not hold.
   const keepIf = async (condition: string): Promise<SignalResult | undefined> => {
     const { rows } = await executor.query<SignalResult & { isHere: boolean }>(
       `insert into hf.saga as saga (name, id, status, signals, expires_at)
-       values ($1, $2, 'unmatched', $3::jsonb, ${inMs('$4')})
+       values ($1, $2, 'unmatched',
+         jsonb_set($3::jsonb, '{0,receivedAtMs}', to_jsonb(${epochMs('clock_timestamp()')})), ${inMs('$4')})
        on conflict (name, id) do update set signals = saga.signals || excluded.signals, ${WAKE_SQL},
          expires_at = case when saga.status = 'unmatched' then excluded.expires_at else saga.expires_at end
        where ${condition} returning status, true as "isKept", ${IN_CURRENT_BUCKET} as "isHere"`,
@@ -63,7 +65,9 @@ export async function signalSaga(
       `the shard key of ${signal.event} differs from that of the saga '${saga.name}' that it is for`,
     )
   }
-  const kept = await keepIf(HAS_SPARE_ROOM)
+  let kept = await keepIf(`${HAS_SPARE_ROOM} and not ${IS_EXPIRED_SQL}`)
+  if (kept === undefined && (await purgeIfExpired(executor, saga.name, id)))
+    kept = await keepIf(HAS_SPARE_ROOM)
   if (kept !== undefined) return kept
   const backlog = await readBacklog(executor, saga, id, signal)
   if (!mayBeConsumed(saga, backlog, signal.waits)) {
@@ -91,7 +95,7 @@ async function readBacklog(
   const { rows } = await executor.query<Backlog>(
     `select status, definition, coalesce(progress->'steps', '[]') as steps,
        (select count(*)::int from jsonb_array_elements(signals) as signal
-        where signal->>'event' = $3 and signal->'waits' = $4::jsonb) as ahead
+        where signal->>'event' = $3 and signal->'waits' = $4::jsonb and signal->'isSkipped' is null) as ahead
      from hf.saga where name = $1 and id = $2`,
     [name, id, event, JSON.stringify(waits)],
   )

@@ -23,8 +23,10 @@ import {
   queryByIndex,
   type Statement,
   sqlTag,
+  type Transaction,
 } from '../../db/index.ts'
 import type { Principal, Saga, SagaStatus } from '../../model/index.ts'
+import { IS_SUSPECT_SQL } from './crashes.ts'
 import type { Progress, StoredSignal } from './progress.ts'
 import { DEFINITION_LIVE_SQL } from './releases.ts'
 
@@ -34,6 +36,8 @@ export interface Requests {
   readonly cancelReason: string | null
   readonly isPaused: boolean
   readonly changes: number
+  /** The live definition that was deployed last. */
+  readonly latestDefinition: string | null
 }
 
 /** The context of the transaction that started a saga. */
@@ -57,6 +61,7 @@ export interface ClaimedSaga extends Requests {
   readonly context: StoredContext
   readonly progress: Progress
   readonly stuckReason: string | null
+  readonly crashes: number
   readonly startedAtMs: number
   /** The database's time at the claim. */
   readonly nowMs: number
@@ -70,6 +75,10 @@ export interface Checkpoint {
   /** `undefined` if no event was consumed. */
   readonly signals: readonly StoredSignal[] | undefined
   readonly stuckReason: string | undefined
+  /** @defaultValue 0 */
+  readonly crashes?: number | undefined
+  /** The definition that must claim the saga next, as long as it is live. */
+  readonly successor?: string | undefined
   readonly next:
     | { readonly kind: 'keep'; readonly forMs: number }
     | { readonly kind: 'release'; readonly wakeAtMs: number | undefined }
@@ -97,16 +106,22 @@ export const inMs = (parameter: string): string =>
 export const WAKE_SQL = `
   changes = saga.changes + 1,
   is_ready = saga.owner is null and saga.expires_at is null,
+  is_woken = saga.owner is null and saga.expires_at is null,
   wake_at = case when saga.owner is null and saga.expires_at is null
                  then least(saga.wake_at, clock_timestamp()) else saga.wake_at end`
 
+/** True for a row whose retention has ended. It no longer counts, even before it is deleted. */
+export const IS_EXPIRED_SQL = 'coalesce(saga.expires_at <= clock_timestamp(), false)'
+
 const IS_OWNED = isOwnedSql()
 
-const REQUESTS = `signals, cancel_reason as "cancelReason", is_paused as "isPaused", changes`
+const REQUESTS = `signals, cancel_reason as "cancelReason", is_paused as "isPaused", changes,
+  (select hash from hf.saga_definition as known where known.name = saga.name and ${DEFINITION_LIVE_SQL}
+   order by live_since desc limit 1) as "latestDefinition"`
 
 /** The select list of a `ClaimedSaga`. */
 export const CLAIMED_COLUMNS: string = `name, id, key, bucket, token, owner, status, definition, context, progress,
-  ${REQUESTS}, stuck_reason as "stuckReason", ${epochMs('started_at')} as "startedAtMs",
+  ${REQUESTS}, stuck_reason as "stuckReason", crashes, ${epochMs('started_at')} as "startedAtMs",
   ${epochMs('clock_timestamp()')} as "nowMs"`
 
 /** The result of a poll for one saga name. */
@@ -115,6 +130,8 @@ export interface QueueState {
   readonly hasReady: boolean
   /** True if a ready saga has a concurrency key. */
   readonly hasKeys: boolean
+  /** True if a ready saga must run in isolation. */
+  readonly hasSuspects: boolean
   readonly isPaused: boolean
   /** The limit that an operator has set. */
   readonly maxConcurrency: number | null
@@ -122,25 +139,37 @@ export interface QueueState {
   readonly woken: number
 }
 
-/** Makes expired timers and claims ready, and returns the state of each name's queue. */
-export async function poll(database: Database, names: readonly string[]): Promise<QueueState[]> {
+/**
+ * Makes expired timers and claims ready, and returns the state of each name's queue. An expired claim
+ * counts as a crash, unless it belongs to `worker`, which is evidently alive.
+ */
+export async function poll(
+  database: Database,
+  names: readonly string[],
+  worker: string,
+): Promise<QueueState[]> {
   const { rows } = await queryByIndex<QueueState>(database, {
     text: `with due as (
        select name, id from hf.saga where not is_ready and wake_at <= now() and ${IS_OWNED}
        order by wake_at limit ${BATCH_ROWS} for no key update skip locked),
      woken as (
-       update hf.saga set is_ready = true, owner = null from due
-       where saga.name = due.name and saga.id = due.id and ${isHeldSql()} returning saga.name)
+       update hf.saga set is_ready = true, is_woken = true, owner = null,
+         crashes = crashes + (owner is not null and not starts_with(owner, $2))::int from due
+       where saga.name = due.name and saga.id = due.id and ${isHeldSql()} returning saga.name, key, crashes)
      select name, coalesce(is_paused, false) as "isPaused", max_concurrency as "maxConcurrency",
        (select count(*)::int from woken) as woken,
        name in (select name from woken) or (
          select true from hf.saga where saga.name = wanted.name and is_ready
          order by key limit 1) is not null as "hasReady",
-       (select true from hf.saga where saga.name = wanted.name and is_ready and key > ''
-        order by key limit 1) is not null as "hasKeys"
+       name in (select name from woken where key > '') or (
+         select true from hf.saga where saga.name = wanted.name and is_ready and key > ''
+         order by key limit 1) is not null as "hasKeys",
+       name in (select name from woken where ${IS_SUSPECT_SQL}) or (
+         select true from hf.saga where saga.name = wanted.name and is_ready and ${IS_SUSPECT_SQL}
+         order by key limit 1) is not null as "hasSuspects"
      from unnest($1::text[]) as wanted(name) left join hf.saga_control using (name)
      ${sqlTag('saga-poll')}`,
-    params: [names],
+    params: [names, worker],
   })
   return rows
 }
@@ -159,8 +188,12 @@ export function selectNextWake(names: readonly string[], bind: (value: unknown) 
 export async function findReadyKeys(
   database: Database,
   name: string,
-  { after, limit }: { readonly after: string | undefined; readonly limit: number },
+  range: { readonly after: string | undefined; readonly limit: number; readonly ofSuspects?: true },
 ): Promise<readonly string[]> {
+  const { after, limit, ofSuspects } = range
+  const firstReadyKey = (condition: string): string =>
+    `(select saga.key from hf.saga where name = $1 and is_ready and ${condition}
+      ${ofSuspects ? `and ${IS_SUSPECT_SQL}` : ''} order by 1 limit 1)`
   const { rows } = await queryByIndex<{ key: string }>(database, {
     text: `with recursive keys(key, position) as (
        select ${firstReadyKey(after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
@@ -174,6 +207,16 @@ export async function findReadyKeys(
   return rows.map(({ key }) => key)
 }
 
+/** Which of a key's ready sagas a claim takes, and in which order. */
+const LANES: Readonly<Record<Lane, string>> = {
+  any: `not ${IS_SUSPECT_SQL} order by is_woken desc, wake_at`,
+  woken: `is_woken = true and not ${IS_SUSPECT_SQL} order by wake_at`,
+  suspect: `${IS_SUSPECT_SQL} order by wake_at`,
+}
+
+/** The name of a group of ready sagas. */
+export type Lane = 'any' | 'woken' | 'suspect'
+
 /** Selects the sagas to claim. */
 export interface ClaimRequest {
   readonly saga: Saga
@@ -181,6 +224,8 @@ export interface ClaimRequest {
   /** The keys to serve, in order. They share `limit` equally. */
   readonly keys: readonly string[]
   readonly limit: number
+  /** @defaultValue 'any' */
+  readonly lane?: Lane
   /** The limit across all instances, if there is one. */
   readonly max: number | undefined
   /** The definitions that this release runs even while another release that has them is live. */
@@ -198,14 +243,15 @@ const CLAIM_TIMEOUT_MS = 3_000
 
 /** Claims ready sagas within the concurrency limits. */
 export async function claim(database: Database, request: ClaimRequest): Promise<Claims> {
-  const { saga, owner, keys, max, definitions } = request
+  const { saga, owner, keys, max, definitions, lane = 'any' } = request
   const { maxPerKey } = saga.concurrency
   const paramsFor = (limit: number): readonly unknown[] => {
     const share = Math.ceil(limit / keys.length)
     return [saga.name, owner, keys, share, limit, definitions]
   }
   if (max === undefined && maxPerKey === undefined) {
-    const statement = { text: CLAIM_SQL, params: paramsFor(request.limit), isPlannedOnce: true }
+    const text = lane === 'any' ? CLAIM_SQL : claimSql(lane, '$4')
+    const statement = { text, params: paramsFor(request.limit), isPlannedOnce: true }
     const { rows } = await queryByIndex<ClaimedSaga>(database, statement)
     return { claimed: rows, isFull: false }
   }
@@ -219,30 +265,31 @@ export async function claim(database: Database, request: ClaimRequest): Promise<
     const free = (max ?? Infinity) - (rows[0]?.count ?? 0)
     if (free <= 0) return { claimed: [], isFull: true }
     const params = [...paramsFor(Math.min(free, request.limit)), maxPerKey ?? null]
-    const claimed = await tx.query<ClaimedSaga>(LIMITED_CLAIM_SQL, params)
+    const claimed = await tx.query<ClaimedSaga>(claimSql(lane, LIMIT_PER_KEY), params)
     return { claimed: claimed.rows, isFull: claimed.rowCount >= free }
   })
 }
 
 // The update finds the locked rows by ctid. By ID, PostgreSQL 15 scans all sagas with the name.
-const claimSql = (limitPerKey: string): string => `
+const claimSql = (lane: Lane, limitPerKey: string): string => `
   with chosen as (
     select oldest.ctid as location from unnest($3::text[]) with ordinality as wanted(key, position), lateral (
       select ctid from hf.saga
-      where name = $1 and is_ready and key = wanted.key and ${IS_OWNED} and definition not in (
+      where name = $1 and is_ready and key = wanted.key and ${IS_OWNED} and coalesce(successor, definition) not in (
         select hash from hf.saga_definition
         where name = $1 and hash <> all($6::text[]) and ${DEFINITION_LIVE_SQL})
-      order by wake_at limit ${limitPerKey} for no key update skip locked) as oldest
+        and ${LANES[lane]} limit ${limitPerKey} for no key update skip locked) as oldest
     order by position limit $5)
-  update hf.saga set is_ready = false, owner = $2, token = token + 1, wake_at = ${inMs(`${CLAIM_MS}`)}
+  update hf.saga set is_ready = false, is_woken = false, owner = $2, token = token + 1,
+    wake_at = ${inMs(`${CLAIM_MS}`)}
   where ctid = any(array(select location from chosen)) and ${isHeldSql()}
   returning ${CLAIMED_COLUMNS}`
 
-const CLAIM_SQL = claimSql('$4')
+const CLAIM_SQL = claimSql('any', '$4')
 
-const LIMITED_CLAIM_SQL = claimSql(`
+const LIMIT_PER_KEY = `
   case when $7::int is null then $4::int else greatest(0, least($4::int, $7::int - (
-    select count(*) from hf.saga where name = $1 and key = wanted.key and owner is not null and ${IS_OWNED}))) end`)
+    select count(*) from hf.saga where name = $1 and key = wanted.key and owner is not null and ${IS_OWNED}))) end`
 
 /** The fields that identify a claim. */
 export type Fence = Pick<ClaimedSaga, 'name' | 'id' | 'token' | 'owner'>
@@ -268,11 +315,30 @@ export async function readRequests(
   database: Database,
   fence: Fence,
 ): Promise<Requests | undefined> {
-  const { rows } = await database.query<Requests>(
-    `select ${REQUESTS} from hf.saga where name = $1 and id = $2 and ${holdsClaim('$3', '$4')}`,
-    [fence.name, fence.id, fence.token, fence.owner],
-  )
+  const { rows } = await database.query<Requests>(READ_REQUESTS_SQL, fenceParams(fence))
   return rows[0]
+}
+
+/** Like `readRequests`, but nothing can change until the transaction ends. */
+export async function lockRequests(tx: Transaction, fence: Fence): Promise<Requests | undefined> {
+  const text = `${READ_REQUESTS_SQL} for no key update`
+  return (await tx.frameworkQuery<Requests>(text, fenceParams(fence))).rows[0]
+}
+
+/** Makes a claim last for at least `forMs` from now, unless it is lost. */
+export async function renewClaim(database: Database, fence: Fence, forMs: number): Promise<void> {
+  await database.query(
+    `update hf.saga set wake_at = greatest(wake_at, ${inMs('$5')}) where ${IS_CLAIMED_ROW}`,
+    [...fenceParams(fence), forMs],
+  )
+}
+
+const IS_CLAIMED_ROW = `name = $1 and id = $2 and ${holdsClaim('$3', '$4')}`
+
+const READ_REQUESTS_SQL = `select ${REQUESTS} from hf.saga where ${IS_CLAIMED_ROW}`
+
+function fenceParams({ name, id, token, owner }: Fence): readonly unknown[] {
+  return [name, id, token, owner]
 }
 
 /** Saves a checkpoint, or returns false if R2 or R3 forbids it. It waits if the row is locked. */
@@ -316,6 +382,8 @@ function toRecord({
   progress,
   signals,
   stuckReason,
+  crashes,
+  successor,
   next,
 }: Checkpoint): object {
   return {
@@ -324,6 +392,8 @@ function toRecord({
     progress,
     signals,
     stuck_reason: stuckReason,
+    crashes,
+    successor,
     keep_ms: next.kind === 'keep' ? next.forMs : undefined,
     wake_ms: next.kind === 'release' ? next.wakeAtMs : undefined,
     retain_ms: next.kind === 'finish' ? next.retentionMs : undefined,
@@ -331,14 +401,14 @@ function toRecord({
 }
 
 const RECORD_COLUMNS = `status text, definition text, progress jsonb, signals jsonb,
-  stuck_reason text, keep_ms float8, wake_ms float8, retain_ms float8`
+  stuck_reason text, crashes int, successor text, keep_ms float8, wake_ms float8, retain_ms float8`
 
-const SAVED_COLUMNS = `(status, definition, progress, signals, stuck_reason, owner, is_ready,
-  wake_at, expires_at, updated_at, token)`
+const SAVED_COLUMNS = `(status, definition, progress, signals, stuck_reason, crashes, successor,
+  owner, is_ready, wake_at, expires_at, updated_at, token)`
 
 // `greatest` usually leaves wake_at unchanged, so that the update does not touch any index.
 const SAVED_VALUES = `next.status, next.definition, next.progress,
-  coalesce(next.signals, saga.signals), next.stuck_reason,
+  coalesce(next.signals, saga.signals), next.stuck_reason, coalesce(next.crashes, 0), next.successor,
   case when keep_ms is not null then saga.owner end,
   coalesce(to_timestamp(wake_ms / 1000) <= clock_timestamp(), false),
   case when keep_ms is null then to_timestamp(wake_ms / 1000)
@@ -370,7 +440,3 @@ const SAVE_UNLOCKED_SQL = `
         and ${passesGuard('next.token', 'next.owner', 'next.changes')}
       for no key update skip locked) as locked
   where saga.ctid = locked.ctid and ${isHeldSql()} returning next.index`
-
-function firstReadyKey(condition: string): string {
-  return `(select saga.key from hf.saga where name = $1 and is_ready and ${condition} order by 1 limit 1)`
-}

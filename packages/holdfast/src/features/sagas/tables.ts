@@ -2,6 +2,7 @@
  * The tables in which sagas are stored.
  */
 import { BUCKET_COLUMN, IS_ADDED_LATER_SQL, type Migration } from '../../db/index.ts'
+import { IS_SUSPECT_SQL } from './crashes.ts'
 import { definitionOfSet } from './releases.ts'
 
 const NO_SAGAS = definitionOfSet([])
@@ -10,9 +11,10 @@ const INITIAL = `
 create table hf.saga (
   name          text not null,
   id            text not null,
-  status        text not null check (status in ('unmatched', 'running', 'compensating', 'completed', 'compensated')),
+  status        text not null check (status in ('unmatched', 'running', 'compensating', 'completed', 'compensated', 'abandoned')),
   key           text not null default '',
   definition    text not null default '',
+  successor     text,
   fingerprint   bytea,
   context       jsonb not null default '{}',
   progress      jsonb not null default '{}',
@@ -24,7 +26,9 @@ create table hf.saga (
   token         int not null default 0,
   owner         text,
   is_ready      boolean not null default false,
+  is_woken      boolean not null default false,
   wake_at       timestamptz,
+  crashes       int not null default 0,
   stuck_reason  text,
   started_at    timestamptz not null default clock_timestamp(),
   updated_at    timestamptz not null default clock_timestamp(),
@@ -34,15 +38,17 @@ create table hf.saga (
   constraint saga_wakes check (expires_at is not null or wake_at is not null or stuck_reason is not null or is_paused)
 ) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 -- Each row is in few of these indexes, so that sleeping and finished sagas do not slow down the others.
-create index saga_ready   on hf.saga (name, key, wake_at) where is_ready;
+create index saga_ready   on hf.saga (name, key, is_woken desc, wake_at) where is_ready;
+create index saga_suspect on hf.saga (name, key, wake_at) where is_ready and ${IS_SUSPECT_SQL};
 create index saga_timer   on hf.saga (wake_at) where not is_ready and wake_at is not null;
 create index saga_claimed on hf.saga (name, key) where owner is not null;
 create index saga_stuck   on hf.saga (name) where stuck_reason is not null;
 create index saga_expiry  on hf.saga (expires_at) where expires_at is not null;
 comment on table  hf.saga               is 'One row per saga, with its state and the progress of its steps';
 comment on column hf.saga.status        is 'unmatched: events have arrived, but the saga has not started';
-comment on column hf.saga.key           is 'Concurrency key, or empty if the saga declares none';
+comment on column hf.saga.key           is 'Concurrency key. If the saga declares none, its tenant, or else empty';
 comment on column hf.saga.definition    is 'Hash of the definition that last ran the saga (hf.saga_definition)';
+comment on column hf.saga.successor     is 'Hash of the definition to which the saga has been handed over';
 comment on column hf.saga.fingerprint   is 'SHA-256 of the initial state. A start with a different state is rejected';
 comment on column hf.saga.context       is 'Trace context and principal of the transaction that started the saga';
 comment on column hf.saga.progress      is 'The state, and a record of each step that was reached';
@@ -52,6 +58,8 @@ comment on column hf.saga.changes       is 'Counts events, cancellations and pau
 comment on column hf.saga.token         is 'Fencing token. Increases with every claim and every checkpoint';
 comment on column hf.saga.owner         is 'ID of the process that has claimed the saga';
 comment on column hf.saga.is_ready      is 'True if the saga is due and waits for a worker';
+comment on column hf.saga.is_woken      is 'True if a timer, an event or a request made the saga ready. It then precedes the backlog of its key';
+comment on column hf.saga.crashes       is 'Counts the claims that have expired since the saga last made progress';
 comment on column hf.saga.wake_at       is 'When the saga is due, or when its claim expires';
 comment on column hf.saga.stuck_reason  is 'Why the saga keeps failing or needs an operator';
 comment on column hf.saga.expires_at    is 'When the row is deleted. Null until the saga has finished';
@@ -62,12 +70,14 @@ create table hf.saga_definition (
   hash          text not null,
   outline       jsonb not null,
   first_seen_at timestamptz not null default clock_timestamp(),
+  live_since    timestamptz not null default clock_timestamp(),
   last_seen_at  timestamptz not null default clock_timestamp(),
   last_ran_at   timestamptz not null default clock_timestamp(),
   primary key (name, hash)
 );
 comment on table  hf.saga_definition              is 'The definitions of each saga that releases have declared';
 comment on column hf.saga_definition.name         is 'Name of the saga. The empty name records the set of sagas that a release declares';
+comment on column hf.saga_definition.live_since   is 'When an instance last started this definition while no other ran it';
 comment on column hf.saga_definition.last_seen_at is 'Last heartbeat of an instance that runs this definition';
 comment on column hf.saga_definition.last_ran_at  is 'Last heartbeat or shutdown. Unlike last_seen_at, a shutdown does not move it back';
 

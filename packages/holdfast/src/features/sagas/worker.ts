@@ -5,10 +5,13 @@
  * no state in the process.
  *
  * Invariants:
- *   W1. An instance runs at most SLOTS sagas of each name, so a slow saga cannot delay other names.
+ *   W1. Each name has its own slots (`slots.ts`), so a slow saga cannot delay other names.
  *   W2. Keys take turns: each claim continues after the key that was served last.
  *   W3. While sagas with a key wait for a slot, a running one gives up its slot after its current step.
+ *   W4. Within a key, sagas that a timer, an event or a cancellation has woken precede the backlog.
  */
+import type { MigrateResult } from '../../db/index.ts'
+import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
 import type { Call, Saga } from '../../model/index.ts'
@@ -16,10 +19,13 @@ import type { CallFactory } from '../../rpc/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { uuid } from '../../base/world/index.ts'
 import { CheckpointWriter } from './checkpoint-writer.ts'
+import { Isolation } from './crashes.ts'
+import { recordInterruptions } from './outcomes.ts'
 import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
 import type { SagaRuntime } from './runtime.ts'
+import { type Allotment, SHARED_SLOTS, Slots } from './slots.ts'
 import {
   BATCH_ROWS,
   claim,
@@ -30,7 +36,6 @@ import {
 } from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
 
-const SLOTS = 32
 const POLL_MS = 1_000
 const PURGE_MS = 60_000
 const IDLE_PURGE_MS = 600_000
@@ -45,18 +50,27 @@ const STOP_GRACE_MS = 5_000
 interface Queue {
   readonly saga: Saga
   readonly checkpoints: CheckpointWriter
-  running: number
+  readonly slots: Slots
   /** False if the last claim found nothing more to claim. */
   mayHaveReady: boolean
   /** True if the last poll found a ready saga. */
   hadReady: boolean
   /** True if the last claim reached the limit across all instances. */
   isFull: boolean
-  /** False if every ready saga has the empty key. An earlier release may have declared keys. */
-  mayHaveKeys: boolean
+  /** False until a saga has had a key. Tenants are keys, and an earlier release may have declared some. */
+  hasKeys: boolean
+  /** False if the reserved slots were last offered in vain. */
+  mayNeedReserve: boolean
+  mayHaveSuspects: boolean
   isPaused: boolean
   operatorLimit: number | undefined
   lastKey: string | undefined
+}
+
+/** A saga that this instance is running. */
+interface Run {
+  readonly claimed: ClaimedSaga
+  readonly done: Promise<void>
 }
 
 /** A saga from before sharding has no bucket. Nothing moves until it has one, so it needs no fence. */
@@ -68,9 +82,8 @@ function isLimited({ saga, operatorLimit }: Queue): boolean {
   return (operatorLimit ?? saga.concurrency.max ?? saga.concurrency.maxPerKey) !== undefined
 }
 
-function isSlotWanted({ saga, running, isFull, mayHaveReady, hadReady }: Queue): boolean {
-  if (saga.concurrency.key === undefined) return false
-  return (running >= SLOTS || isFull) && (mayHaveReady || hadReady)
+function isSlotWanted({ hasKeys, slots, isFull, mayHaveReady, hadReady }: Queue): boolean {
+  return hasKeys && (slots.freeShared === 0 || isFull) && (mayHaveReady || hadReady)
 }
 
 /** Without sagas, the worker only checks that the database holds no unfinished ones. */
@@ -118,7 +131,8 @@ export class SagaWorker implements BackgroundWorker {
       mayHaveReady: false,
       hadReady: false,
       isFull: false,
-      mayHaveKeys: true,
+      mayNeedReserve: false,
+      mayHaveSuspects: false,
       isPaused: true,
       operatorLimit: undefined,
     }
@@ -128,7 +142,8 @@ export class SagaWorker implements BackgroundWorker {
         {
           saga,
           checkpoints: new CheckpointWriter(database),
-          running: 0,
+          slots: new Slots(),
+          hasKeys: saga.concurrency.key !== undefined,
           lastKey: undefined,
           ...idle,
         },
@@ -139,18 +154,17 @@ export class SagaWorker implements BackgroundWorker {
     this.#nextIdlePurge = Deadline.in(world.clock, IDLE_PURGE_MS)
   }
 
-  async verify(): Promise<void> {
-    await this.#release.register()
+  async verify(migrated: MigrateResult): Promise<void> {
+    await this.#release.register(migrated)
   }
 
   start(): void {
-    if (this.#queues.size === 0 && this.#release.others.length === 0) return
     this.#hasStarted = true
     this.#monitor.start()
     if (this.#queues.size === 0) return
     const { random, clock } = this.#serviceContext.world
     this.#owner = uuid(random, clock.wallMs())
-    this.#runtime.onReady = (name) => this.#wake(this.#queues.get(name))
+    this.#runtime.onReady = (name, id) => this.#onReady(this.#queues.get(name), id)
     this.#loop.start()
   }
 
@@ -160,15 +174,26 @@ export class SagaWorker implements BackgroundWorker {
       await this.#release.retire().catch((error: unknown) => this.#loop.report(error))
   }
 
-  #wake(queue: Queue | undefined): void {
-    if (queue !== undefined) queue.mayHaveReady = true
+  #onReady(queue: Queue | undefined, id: string): void {
+    if (queue === undefined) return
+    queue.hasKeys ||= unqualifyId(id) !== id
+    queue.mayNeedReserve ||= queue.hasKeys
+    this.#wake(queue)
+  }
+
+  #wake(queue: Queue): void {
+    queue.mayHaveReady = true
     this.#loop.wake()
   }
 
   async #step({ hasSlept }: { readonly hasSlept: boolean }): Promise<number> {
     // The operator's settings may have changed during a sleep, so a poll precedes the next claim.
     if (hasSlept || this.#nextPoll.hasPassed()) await this.#poll()
-    for (const queue of this.#queues.values()) await this.#fill(queue)
+    for (const queue of this.#queues.values()) {
+      if (queue.mayHaveSuspects) await this.#claimSuspect(queue)
+      await this.#fill(queue)
+      if (queue.mayNeedReserve && queue.slots.freeShared === 0) await this.#fillReserve(queue)
+    }
     if (this.#nextPurge.hasPassed()) this.#loop.markBusy()
     this.#nextIdlePurge = Deadline.in(this.#serviceContext.world.clock, IDLE_PURGE_MS)
     return this.#nextPoll.remainingMs()
@@ -183,12 +208,14 @@ export class SagaWorker implements BackgroundWorker {
   async #poll(): Promise<void> {
     const { database, world } = this.#serviceContext
     this.#nextPoll = Deadline.in(world.clock, POLL_MS)
-    for (const state of await poll(database, [...this.#queues.keys()])) {
+    for (const state of await poll(database, [...this.#queues.keys()], this.#owner)) {
       const queue = this.#queues.get(state.name)
       if (queue === undefined) continue
       queue.mayHaveReady ||= state.hasReady
       queue.hadReady = state.hasReady
-      queue.mayHaveKeys = state.hasKeys || queue.saga.concurrency.key !== undefined
+      queue.hasKeys ||= state.hasKeys
+      queue.mayNeedReserve = state.hasReady
+      queue.mayHaveSuspects = state.hasSuspects
       queue.isPaused = state.isPaused
       queue.operatorLimit = state.maxConcurrency ?? undefined
       if (state.woken === BATCH_ROWS) this.#nextPoll = Deadline.in(world.clock, 0)
@@ -201,24 +228,27 @@ export class SagaWorker implements BackgroundWorker {
     this.#nextPoll = Deadline.in(world.clock, POLL_MS / 10)
   }
 
-  /** Claims sagas for the free slots of a queue. */
+  #canClaim({ isPaused }: Queue): boolean {
+    return !isPaused && !this.#loop.isStopping
+  }
+
+  /** Claims sagas for the free shared slots of a queue. */
   async #fill(queue: Queue): Promise<void> {
-    const canClaim = (): boolean =>
-      queue.running < SLOTS && !queue.isPaused && !this.#loop.isStopping
+    const canClaim = (): boolean => queue.slots.freeShared > 0 && this.#canClaim(queue)
     if (!queue.mayHaveReady || !canClaim()) return
     queue.mayHaveReady = false
-    if (!queue.mayHaveKeys) {
-      await this.#claim(queue, [''])
+    if (!queue.hasKeys) {
+      await this.#claimShared(queue, [''])
       return
     }
     let hasSeenAllKeys = false
     let isFromStart = queue.lastKey === undefined
     for (let page = 0; page < KEY_PAGES_MAX && canClaim() && !hasSeenAllKeys; page += 1) {
       const { database } = this.#serviceContext
-      const range = { after: queue.lastKey, limit: SLOTS }
+      const range = { after: queue.lastKey, limit: SHARED_SLOTS }
       const keys = await findReadyKeys(database, queue.saga.name, range)
-      if (keys.length > 0 && (await this.#claim(queue, keys))) return
-      const isLastPage = keys.length < SLOTS
+      if (keys.length > 0 && (await this.#claimShared(queue, keys))) return
+      const isLastPage = keys.length < SHARED_SLOTS
       queue.lastKey = isLastPage ? undefined : keys.at(-1)
       hasSeenAllKeys = isLastPage && isFromStart
       isFromStart ||= isLastPage
@@ -226,11 +256,53 @@ export class SagaWorker implements BackgroundWorker {
   }
 
   /** Returns true if sagas were claimed, or if none can be until another one yields its slot. */
-  async #claim(queue: Queue, keys: readonly string[]): Promise<boolean> {
+  async #claimShared(queue: Queue, keys: readonly string[]): Promise<boolean> {
+    const limit = queue.slots.freeShared
+    const runs = await this.#claim(queue, { keys, limit, lane: 'any', isReserved: false })
+    if (runs.length === 0) return queue.isFull
+    if (queue.hasKeys)
+      queue.lastKey = keys.findLast((key) => runs.some(({ claimed }) => claimed.key === key))
+    if (!queue.isFull && (queue.hasKeys || runs.length === limit)) this.#wake(queue)
+    return true
+  }
+
+  async #fillReserve(queue: Queue): Promise<void> {
+    queue.mayNeedReserve = false
+    if (queue.isFull || !this.#canClaim(queue)) return
+    const { database } = this.#serviceContext
+    const range = { after: undefined, limit: SHARED_SLOTS }
+    const keys = queue.hasKeys ? await findReadyKeys(database, queue.saga.name, range) : ['']
+    for (const lane of ['any', 'woken'] as const) {
+      const allotment = queue.slots.allotReserve(keys, lane)
+      if (allotment.limit > 0) await this.#claim(queue, allotment)
+    }
+  }
+
+  /** Claims one saga that may have crashed its process, unless another such saga is running. */
+  async #claimSuspect(queue: Queue): Promise<void> {
+    const { database, world } = this.#serviceContext
+    if (!this.#canClaim(queue) || queue.slots.freeShared + queue.slots.freeReserved === 0) return
+    const isolation = Isolation.tryEnter(world)
+    if (isolation === undefined) return
+    let run: Run | undefined
+    try {
+      const range = { after: undefined, limit: SHARED_SLOTS, ofSuspects: true } as const
+      const keys = await findReadyKeys(database, queue.saga.name, range)
+      const isReserved = queue.slots.freeShared === 0
+      if (keys.length > 0)
+        [run] = await this.#claim(queue, { keys, limit: 1, lane: 'suspect', isReserved })
+      queue.mayHaveSuspects = run !== undefined
+    } finally {
+      if (run === undefined) isolation.leave()
+      else isolation.holdFor(run.claimed.crashes, run.done)
+    }
+  }
+
+  /** Claims sagas and starts to run them. */
+  async #claim(queue: Queue, { keys, limit, lane, isReserved }: Allotment): Promise<Run[]> {
     const { database, world } = this.#serviceContext
     const { saga, operatorLimit = Infinity } = queue
     const max = Math.min(operatorLimit, saga.concurrency.max ?? Infinity)
-    const limit = SLOTS - queue.running
     this.#claims += 1
     const sentMs = world.clock.monotonicMs()
     const { claimed, isFull } = await claim(database, {
@@ -239,6 +311,7 @@ export class SagaWorker implements BackgroundWorker {
       owner: `${this.#owner}/${this.#claims}`,
       keys,
       limit,
+      lane,
       max: max === Infinity ? undefined : max,
       definitions: this.#release.supersedes(saga),
     })
@@ -246,38 +319,41 @@ export class SagaWorker implements BackgroundWorker {
     queue.isFull = isFull
     // The rows arrive in physical order, on which a simulation must not depend.
     const ordered = claimed.toSorted((a, b) => (a.id < b.id ? -1 : 1))
-    for (const each of ordered) this.#launch(queue, each, between)
-    if (claimed.length === 0) return isFull
-    // The empty key is the only one of a saga that declares no key, so nothing comes after it.
-    const last = keys.findLast((key) => claimed.some((each) => each.key === key))
-    queue.lastKey = saga.concurrency.key === undefined && last === '' ? undefined : last
-    if (!isFull && (queue.mayHaveKeys || claimed.length === limit)) this.#wake(queue)
-    return true
+    return ordered.map((each) => this.#launch(queue, each, between, isReserved))
   }
 
-  #launch(queue: Queue, claimed: ClaimedSaga, claimedBetweenMs: readonly [number, number]): void {
+  #launch(
+    queue: Queue,
+    claimed: ClaimedSaga,
+    claimedBetweenMs: readonly [number, number],
+    isReserved: boolean,
+  ): Run {
     const controller = new AbortController()
     const call: Call = this.#calls.bind(controller.signal)
-    queue.running += 1
-    const run = runSaga(claimed, {
+    const freeSlot = queue.slots.take(claimed.key, isReserved)
+    const done = runSaga(claimed, {
       serviceContext: contextOf(this.#serviceContext, claimed),
       saga: queue.saga,
       release: this.#release,
       call,
+      signal: controller.signal,
       checkpoints: queue.checkpoints,
       claimedBetweenMs,
+      onClaim: recordInterruptions,
       shouldYield: () => this.#loop.isStopping || queue.isPaused,
-      isSlotWanted: () => isSlotWanted(queue),
+      isSlotWanted: () => !isReserved && isSlotWanted(queue),
     })
       .then((result) => this.#afterRun(queue, claimed, result))
       .finally(() => {
         this.#calling.delete(controller)
-        queue.running -= 1
+        freeSlot()
+        queue.mayNeedReserve ||= isReserved
         // Under a limit, the last claim may have left sagas that waited for this one.
         queue.mayHaveReady ||= isLimited(queue)
       })
     this.#calling.add(controller)
-    this.#loop.spawn(run)
+    this.#loop.spawn(done)
+    return { claimed, done }
   }
 
   #afterRun(queue: Queue, claimed: ClaimedSaga, { status, wakeInMs }: RunResult): void {

@@ -311,6 +311,11 @@ export class StepBuilder {
   #base(name: string, options: Options, valid: readonly string[]): BaseStep {
     assertKnownOptions(this.#where(name), options, valid)
     const retry = resolveRetry(this.#where(name), this.#retry, options.retry)
+    if (this.#phase === 'after-pivot' && options.retry?.maxAttempts !== undefined)
+      throw invalidDeclaration(
+        this.#where(name),
+        'retry.maxAttempts does not apply after the pivot, where a step is retried until it succeeds. Use retry.maxDuration',
+      )
     if (options.if !== undefined) requireFunction(this.#where(name), 'if', options.if)
     return { name, phase: this.#phase, if: options.if, retry }
   }

@@ -10,8 +10,8 @@ export interface SagaReference<Input = never, State = unknown> {
   readonly '~types'?: (input: Input) => State
 }
 
-/** `completed` and `compensated` are final. */
-export type SagaStatus = 'running' | 'compensating' | 'completed' | 'compensated'
+/** `completed`, `compensated` and `abandoned` are final. Only an operator abandons a saga. */
+export type SagaStatus = 'running' | 'compensating' | 'completed' | 'compensated' | 'abandoned'
 
 /** Why a saga is compensated. */
 export interface SagaFailure {
@@ -37,7 +37,10 @@ export interface SagaFailure {
 export interface SagaSnapshot<State> {
   readonly id: string
   readonly status: SagaStatus
-  /** The current state. For a completed saga, this is its result. */
+  /**
+   * The current state. For a completed saga, this is its result. If another release stored a state
+   * that does not match this release's schema, reading this property throws HF_SAGA_INVALID.
+   */
   readonly state: State
   /** Set if the status is `compensating` or `compensated`. */
   readonly failure: SagaFailure | undefined
@@ -57,18 +60,14 @@ export interface StartedSaga {
  *
  * - `canceled`: the saga is or will be compensated.
  * - `pending`: the pivot is in progress. The saga is compensated only if the pivot fails.
- * - `too-late`: the saga has passed its pivot or has completed.
+ * - `too-late`: the saga has passed its pivot, has completed or was abandoned.
  * - `not-found`: no saga has this ID.
  */
 export type CancelSagaResult = 'canceled' | 'pending' | 'too-late' | 'not-found'
 
 /** Reads the sagas of this service. Each tenant has its own IDs, and sees only its own sagas. */
 export interface SagaReader {
-  /**
-   * Returns a saga, or `undefined` if it has not started or is no longer retained.
-   *
-   * @throws HF_SAGA_INVALID if the stored state does not match the schema.
-   */
+  /** Returns a saga, or `undefined` if it has not started or is no longer retained. */
   get<State>(
     saga: SagaReference<never, State>,
     id: string,

@@ -87,7 +87,8 @@ export type StateUpdate<T extends StepTypes> =
 export interface SagaRetry {
   /**
    * The number of attempts after which a step before the pivot fails, so that the saga is
-   * compensated. It does not apply to compensations or after the pivot.
+   * compensated. It does not apply to compensations or after the pivot. A call that Holdfast
+   * itself rejects or interrupts, for example at a full bulkhead, is not an attempt.
    *
    * @defaultValue no limit other than the saga's `timeout`
    */
@@ -177,7 +178,12 @@ export type LocalStepHandler<T extends StepTypes> = (
 
 /** The options of a local pivot. */
 export interface LocalPivotOptions {
-  /** The time limit of the transaction, at most 60 seconds. @defaultValue '5s' */
+  /**
+   * The time limit of the transaction and of its compensation, at most 60 seconds. It starts when
+   * the transaction has a connection.
+   *
+   * @defaultValue '5s'
+   */
   readonly timeout?: Duration
   /** @defaultValue the saga's `retry` */
   readonly retry?: SagaRetry

@@ -78,7 +78,7 @@ export interface SagaOptions<
   readonly timeout?: Duration
   /** How failed steps are retried. A step can override each field. */
   readonly retry?: SagaRetry
-  /** Limits across all instances. @defaultValue 32 at a time in each instance */
+  /** Limits across all instances. @defaultValue only the slots of each instance */
   readonly concurrency?: SagaConcurrency<OutputOf<S>>
   /** How long a finished saga, or an event that matched no saga, is kept. @defaultValue '30d' */
   readonly retention?: Duration
@@ -110,7 +110,7 @@ export interface SagaConcurrency<State> {
    * Groups sagas, typically by tenant. The groups take turns, so that the backlog of one does not
    * delay the others. It is evaluated when the saga starts.
    *
-   * @defaultValue one group
+   * @defaultValue the tenant of the saga's principal, or one group without tenants
    */
   readonly key?: (state: State) => string
   /** The limit for each key. @defaultValue no limit */
@@ -160,6 +160,9 @@ const OPTIONS: readonly string[] = [
 /** A saga's progress is one row, which is rewritten after each step. */
 const STEPS_MAX = 1_000
 
+/** How long a finished saga is kept by default. */
+export const SAGA_RETENTION_MS_DEFAULT: number = 30 * 86_400_000
+
 const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
 
 /**
@@ -193,7 +196,7 @@ export function saga<
   options: SagaOptions<C, Tx, S, NoInfer<IsSharded>> &
     SagaShardKey<NoInfer<C>, OutputOf<NoInfer<S>>, NoInfer<IsSharded>>,
 ): Saga<InputOf<S>, OutputOf<S>> {
-  const { name, timeout = '24h', retention = '30d', version = 1, upcast = {} } = options
+  const { name, timeout = '24h', retention, version = 1, upcast = {} } = options
   const where = `saga '${name}'`
   assertKnownOptions(where, options, OPTIONS)
   const retry = resolveRetry(where, RETRY_DEFAULT, options.retry)
@@ -213,7 +216,7 @@ export function saga<
     timeoutMs: durationMs(timeout),
     retry,
     concurrency: resolveConcurrency(where, options.concurrency),
-    retentionMs: durationMs(retention),
+    retentionMs: retention === undefined ? SAGA_RETENTION_MS_DEFAULT : durationMs(retention),
     version,
     upcast,
     ...(shardBy === undefined ? {} : { shardBy }),
@@ -284,6 +287,11 @@ function findLimitProblems({ steps, timeoutMs }: Saga): readonly string[] {
   const count = countSteps(steps)
   if (count === 0 || count > STEPS_MAX)
     problems.push(`it must run 1 to ${STEPS_MAX} steps, but can run ${count}`)
+  const sleeps = steps.filter(
+    (step) => step.kind === 'sleep' && step.phase === 'before-pivot' && step.if === undefined,
+  )
+  if (sleeps.length > 1 && sleeps.reduce((sum, step) => sum + fixedWaitMs(step), 0) >= timeoutMs)
+    problems.push("its sleeps together outlast the saga's timeout. Increase `timeout`")
   for (const step of flattenSteps(steps)) {
     if (step.phase === 'after-pivot') continue
     if (fixedWaitMs(step) >= timeoutMs)

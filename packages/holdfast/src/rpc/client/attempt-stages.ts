@@ -8,7 +8,7 @@
  *   L2. An attempt that is rejected here has the class `local`. It was not sent and does not count
  *       against the upstream.
  */
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
+import { assert, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
 import {
   type EdgeRuntime,
@@ -122,6 +122,13 @@ async function waitForSlot({ caller, upstream }: EdgeRuntime, call: CallContext)
   }
 }
 
+const NO_ENDPOINT = Object.freeze({ hasEndpoint: false })
+
+/** Returns true if a call failed because this process knew no address to send it to. */
+export function hasNoEndpoint({ data }: HoldfastError): boolean {
+  return data === NO_ENDPOINT
+}
+
 /** Selects the endpoint for an attempt and records the result against that endpoint. */
 export function endpointStage(runtime: EdgeRuntime): Interceptor {
   const { upstream, caller, random } = runtime
@@ -132,7 +139,8 @@ export function endpointStage(runtime: EdgeRuntime): Interceptor {
       try {
         origins = caller.resolve(target)
       } catch (error) {
-        if (isHoldfastError(error)) return failureFromError(runtime, call, error)
+        if (isHoldfastError(error))
+          return failureFromError(runtime, call, error, { data: NO_ENDPOINT })
         throw error
       }
       if (typeof origins === 'string' && !upstream.hasChoice) {
@@ -156,7 +164,7 @@ function selectEndpoint(runtime: EdgeRuntime, call: CallContext): CallResult | u
   const endpoint = upstream.pick(call.triedOrigins, random, call.nowMs)
   if (endpoint === undefined) {
     const detail = `${reference.target} has no endpoints`
-    return createFailure(runtime, call, 'HF_CALL_NOT_SENT', { detail })
+    return createFailure(runtime, call, 'HF_CALL_NOT_SENT', { detail, data: NO_ENDPOINT })
   }
   call.endpoint = endpoint
   call.selectedAtMs = call.nowMs
