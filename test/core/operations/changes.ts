@@ -82,7 +82,14 @@ export const CHANGES: readonly Change[] = [
   { operation: 'sagas.pause', entry: { action: 'pause' }, request: onSaga('pause') },
   { operation: 'sagas.resume', entry: { action: 'resume' }, request: onSaga('resume') },
   { operation: 'sagas.cancel', entry: { action: 'cancel' }, request: onSaga('cancel') },
-  { operation: 'sagas.abandon', entry: { action: 'abandon' }, request: () => ({ command: ['sagas', 'abandon', 'file', 'second'], parameters: { name: 'file', id: 'second' } }) },
+  {
+    operation: 'sagas.abandon',
+    entry: { action: 'abandon' },
+    request: () => ({
+      command: ['sagas', 'abandon', 'file', 'second'],
+      parameters: { name: 'file', id: 'second' },
+    }),
+  },
   ...(['pause', 'resume'] as const).map((action): Change => ({
     operation: `sagas.${action}`,
     entry: { kind: 'saga', subject: 'file', action },

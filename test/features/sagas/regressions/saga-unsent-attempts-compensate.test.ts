@@ -1,0 +1,25 @@
+/**
+ * Calls that Holdfast rejected counted as attempts.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { saga } from '../../../../packages/holdfast/src/model/index.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
+import { postgres } from '../../../support/databases.ts'
+import { database, defaults, rooms, SagaRig, trips } from '../rig.ts'
+
+const declared = saga(trips, database, {
+  ...defaults,
+  retry: { maxAttempts: 1, maxDelay: '10ms' },
+  steps: (steps) => steps.pivot('p', rooms.confirm, { input: () => ({ item: 'a' }) }),
+})
+
+test('a rejected call is not an attempt', async () => {
+  await using rig = await SagaRig.open(postgres, declared)
+  const full = new HoldfastError('HF_BULKHEAD_FULL', { detail: 'full' })
+  let calls = 0
+  rig.intercept = (_, send) => ((calls += 1) < 4 ? Promise.reject(full) : send())
+  await rig.start(declared, { id: 't1' })
+
+  assert.equal((await rig.until(declared, 't1')).status, 'completed')
+})
