@@ -57,7 +57,11 @@ class PooledDatabase implements Database {
   readonly #connections: ConnectionPool
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
 
-  constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>, share: ConnectionShare) {
+  constructor(
+    connections: ConnectionPool,
+    world: Pick<World, 'clock' | 'timers' | 'random'>,
+    share: ConnectionShare,
+  ) {
     this.share = share
     this.exclusive = connections.exclusive
     this.isServer = connections.isServer === true

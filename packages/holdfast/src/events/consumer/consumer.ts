@@ -161,7 +161,15 @@ async function parseReceivedEvent(
     subscription,
     event,
     parent,
-    context: { trace, deadline, client, principal, operation, background, caller: subscription.event.contract },
+    context: {
+      trace,
+      deadline,
+      client,
+      principal,
+      operation,
+      background,
+      caller: subscription.event.contract,
+    },
   }
 }
 

@@ -6,7 +6,12 @@
  * deploy, then asks the primary, and an edge cache is not used.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { currentShareClaim, readLinearizably, type Transaction, type TransactionOptions } from '../../db/index.ts'
+import {
+  currentShareClaim,
+  readLinearizably,
+  type Transaction,
+  type TransactionOptions,
+} from '../../db/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { hasReadYourWrites } from '../../model/index.ts'
 import {
@@ -105,7 +110,12 @@ export function routeQuery<T>(
   const runOnPrimary = (): Promise<T> => {
     const { isolation = 'read committed' } = service.db
     const { onBegin, timeoutMs } = awaitConnection()
-    const options: TransactionOptions = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
+    const options: TransactionOptions = {
+      timeoutMs,
+      readOnly: true,
+      isolation,
+      share: currentShareClaim(),
+    }
     const work = (tx: Transaction): Promise<T> => {
       onBegin()
       return run(tx)
