@@ -33,7 +33,7 @@ export const frameworkBugs: readonly Bug[] = [
     'delete-before-send',
     'M5: the relay deletes messages from the outbox before it sends them.',
     {
-      file: 'packages/holdfast/src/events/relay/dispatcher.ts',
+      file: 'packages/holdfast/src/events/relay/edge-sender.ts',
       original: 'const readAtMs = clock.monotonicMs()',
       replacement: `const readAtMs = clock.monotonicMs()
     await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
@@ -48,9 +48,9 @@ export const frameworkBugs: readonly Bug[] = [
     'failed-key-not-blocked',
     'M6: a failed message does not block later messages with the same ordering key.',
     {
-      file: 'packages/holdfast/src/execution/outbox/reader.ts',
-      original: `and last_error is not null and key <> ''`,
-      replacement: 'and false',
+      file: 'packages/holdfast/src/db/tables/outbox.ts',
+      original: `case when last_error is not null and key <> ''`,
+      replacement: `case when key = ''`,
     },
   ),
   frameworkBug('relay-never-polls', 'M7: the relay reads the outbox only when it is notified.', {

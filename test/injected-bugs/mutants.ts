@@ -138,7 +138,7 @@ function totalBytes(`,
     description: 'a message is deleted before it is sent',
     patches: [
       {
-        file: 'packages/holdfast/src/events/relay/dispatcher.ts',
+        file: 'packages/holdfast/src/events/relay/edge-sender.ts',
         original: 'const readAtMs = clock.monotonicMs()',
         replacement: `const readAtMs = clock.monotonicMs()
     await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
@@ -169,9 +169,9 @@ function totalBytes(`,
     description: 'a message that is waiting for a retry does not block its key',
     patches: [
       {
-        file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: `and last_error is not null and key <> ''`,
-        replacement: 'and false',
+        file: 'packages/holdfast/src/db/tables/outbox.ts',
+        original: `case when last_error is not null and key <> ''`,
+        replacement: `case when key = ''`,
       },
     ],
     killedBy: {

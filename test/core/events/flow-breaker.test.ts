@@ -1,5 +1,5 @@
 /**
- * Tests the circuit breaker per event type: a type that always fails must not delay the other types
+ * Tests the breaker of an edge's flows: a type that always fails must not delay the other types
  * on its edge.
  *
  * The failing events come first in the outbox, and there are more of them than one fetch returns.
@@ -32,12 +32,17 @@ for (const engine of engines) {
     )
   }
 
-  describe(`event type breaker on ${engine.name}`, () => {
+  const readVersions = async (): Promise<string[]> => {
+    const text = `select concat(id, '/', xmin) as version from hf.outbox`
+    return (await database.query<{ version: string }>(text)).rows.map(({ version }) => version)
+  }
+
+  describe(`flow breaker on ${engine.name}`, () => {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
     for (const how of ['one by one', 'together'] as const) {
-      test(`G4: an event type that always fails does not delay other types when sent ${how}`, async () => {
+      test(`V4: an event type that always fails does not delay other types when sent ${how}`, async () => {
         const world = manualWorld({ float: 0.5 })
         let isFixed = false
         const singleBroker = recordingBroker(({ event }) => {
@@ -91,7 +96,7 @@ for (const engine of engines) {
       })
     })
 
-    test('G4: a consumer that fails every event causes few deliveries and few outbox writes', async () => {
+    test('G4: a consumer that fails every event causes few deliveries, and each event is deferred once', async () => {
       const world = manualWorld({ float: 0.5 })
       const broker = recordingBroker(() => {
         throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'TypeError' })
@@ -101,12 +106,12 @@ for (const engine of engines) {
 
       relays.start(broker, world)
       await until(world, () => world.clock.monotonicMs() >= 10_000)
-      const { rows } = await database.query<{ n: number }>(
-        'select count(*)::int as n from hf.outbox where last_error is not null',
-      )
+      const before = await readVersions()
+      await until(world, () => world.clock.monotonicMs() >= 20_000)
+      const written = (await readVersions()).filter((each) => !before.includes(each))
 
-      assert.ok(broker.sent.length < 100, `${broker.sent.length} were tried`)
-      assert.ok((rows[0]?.n ?? 0) < FAILING + 100, `${rows[0]?.n} were written`)
+      assert.ok(broker.sent.length < 200, `${broker.sent.length} were tried in 20 seconds`)
+      assert.ok(written.length < 100, `${written.length} were written again`)
     })
   })
 }

@@ -14,6 +14,7 @@ import {
   recordFailures,
   type OutboxRow,
 } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
+import { fetchRetries, flowOf } from '../../../packages/holdfast/src/execution/outbox/retries.ts'
 import { engines } from '../../support/databases.ts'
 import { EDGE, recordingBroker, Relays } from '../../support/event-relays.ts'
 import {
@@ -77,6 +78,9 @@ for (const engine of engines) {
   ): Promise<readonly OutboxRow[]> =>
     (await deleteAndFetch(database, ALL, { limit, skips: [], delivered })).messages
 
+  const readRetries = (): Promise<readonly OutboxRow[]> =>
+    fetchRetries(database, ALL, flowOf({ event: 'orders.placed' }), 1)
+
   describe(`delete and fetch on ${engine.name}`, () => {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
@@ -125,8 +129,8 @@ for (const engine of engines) {
       const [failed] = await read([])
       assert.ok(failed)
       await recordFailures(database, EDGE, [{ ...failed, error: 'no', attempts: 1, delayMs: 0 }])
-      const again = await read([])
-      assert.deepEqual(idsOf(again), ['m0'])
+      const again = await readRetries()
+      assert.deepEqual([idsOf(again), idsOf(await read([]))], [['m0'], []])
 
       const next = await read(again)
 
@@ -147,7 +151,7 @@ for (const engine of engines) {
           `update hf.outbox set due_at = ${dueAt}, last_error = ${error} where id = 'm1'`,
         )
 
-        const first = await read([], 1)
+        const first = [...(await read([], 1)), ...(await readRetries())]
         const next = await read(first, 1)
 
         assert.deepEqual([idsOf(first), idsOf(next)], [['m1'], ['m0']])

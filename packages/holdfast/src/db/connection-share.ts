@@ -26,12 +26,6 @@ export interface ShareClaim {
   readonly kind?: BackgroundKind | undefined
   /** The tenant, or the user if there is no tenant. */
   readonly account?: string | undefined
-  /**
-   * The longest wait for a place, in ms. The transaction's timeout then starts after the wait.
-   *
-   * @defaultValue the wait is part of the timeout
-   */
-  readonly waitMsMax?: number
 }
 
 /** Returns the claim of the current operation, or `undefined` if it belongs to no group. */

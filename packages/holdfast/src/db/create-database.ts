@@ -103,11 +103,11 @@ class PooledDatabase implements Database {
       this.#withRetries({ ...options, timeoutMs }, async (pooled, deadline) =>
         attemptTransaction(pooled, deadline, options, (tx) => insideTransaction(() => work(tx))),
       )
-    const { share: claim, timeoutMs } = options
+    const { share: claim, timeoutMs, connectTimeoutMs } = options
     if (claim === undefined) return run(timeoutMs)
     assertOutsideTransaction('the database')
-    if (claim.waitMsMax !== undefined)
-      return this.share.run(claim, claim.waitMsMax, () => run(timeoutMs))
+    if (connectTimeoutMs !== undefined)
+      return this.share.run(claim, connectTimeoutMs, () => run(timeoutMs))
     const deadline = Deadline.in(this.#world.clock, timeoutMs)
     // Background work that started with little time left would fail, and be blamed for it.
     const waitMsMax = claim.kind === undefined ? timeoutMs : timeoutMs / 2

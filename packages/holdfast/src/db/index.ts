@@ -3,7 +3,7 @@
  * SQLSTATE mapping.
  */
 export type { Connection, ConnectionPool, Executor, Statement } from './connection.ts'
-export { currentShareClaim, type ShareClaim } from './connection-share.ts'
+export { currentShareClaim } from './connection-share.ts'
 export { openDatabase } from './create-database.ts'
 export type { Database, StatementOptions, Transaction, TransactionOptions } from './database.ts'
 export { DatabaseView } from './database-view.ts'

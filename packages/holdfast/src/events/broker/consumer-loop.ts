@@ -18,7 +18,7 @@
  *       this event alone.
  *   I4. A message that was redelivered more often than that is assumed to crash its consumer. It is
  *       parked without another attempt, and the relay then records each attempt before making it
- *       (V5 in `events/relay/dispatcher.ts`).
+ *       (V5 in `events/relay/edge-sender.ts`).
  *   I5. No error ends the loop, and one queue cannot block another.
  *   I6. The queue determines the producer. A message with an event of another edge or producer is
  *       forged, and is neither delivered nor parked.

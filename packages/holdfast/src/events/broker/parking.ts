@@ -14,6 +14,7 @@
  *       backlog apply backpressure.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
+import { decodePrincipal } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import { inEventContext } from '../envelope/event-context.ts'
@@ -22,6 +23,7 @@ import {
   buildSizeHeader,
   type Partition,
 } from '../../execution/outbox/index.ts'
+import { accountNameOf } from '../../telemetry/index.ts'
 import { decideRetry } from '../relay/retry-policy.ts'
 
 /** The maximum number of parked rows per queue. */
@@ -72,6 +74,7 @@ export class Parking {
     const { edge, partition } = this.#queue
     const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope
     const payloadJson = JSON.stringify(payload)
+    const account = accountNameOf(decodePrincipal(envelope.principal ?? ''))
     const headers: OutboxHeaders = {
       event,
       time,
@@ -79,6 +82,7 @@ export class Parking {
       ...(ageFrom === undefined ? {} : { since: ageFrom }),
       ...(hlc === undefined ? {} : { hlc }),
       ...(envelope.principal === undefined ? {} : { principal: envelope.principal }),
+      ...(typeof account === 'string' ? { account } : {}),
       ...(version === undefined ? {} : { version }),
       ...(envelope.streamPosition === undefined ? {} : { streamPosition: envelope.streamPosition }),
       ...buildSizeHeader(payloadJson),

@@ -116,7 +116,13 @@ test('G4: failed retries pause their flow, or their whole type while it is suspe
   const whileSuspect = pauses()
   breaker.recordSuccess(message(0, 'acme'))
 
-  assert.deepEqual([whileSuspect, pauses()], [[999, 999], [30, 0]])
+  assert.deepEqual(
+    [whileSuspect, pauses()],
+    [
+      [999, 999],
+      [30, 0],
+    ],
+  )
 })
 
 test('G5: the tenant with most of a slow request is deferred for ten times as long', () => {

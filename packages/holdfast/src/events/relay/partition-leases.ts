@@ -96,7 +96,7 @@ export class PartitionLeases {
   }
 
   /**
-   * True while a message that crashed the previous holder may be retried (V5 in `dispatcher.ts`).
+   * True while a message that crashed the previous holder may be retried (V5 in `edge-sender.ts`).
    */
   get isRecoveringFromCrash(): boolean {
     return !this.#crashRecoveryUntil.hasPassed()

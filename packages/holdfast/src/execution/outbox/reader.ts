@@ -212,14 +212,15 @@ export async function deleteAndFetch(
   ])
   // The query determines the row type.
   const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
-  const { needsFullQuery = false, hasFailedRows = false, isReplicated = false, server = '' } = rows[0] ?? {}
+  const {
+    needsFullQuery = false,
+    hasFailedRows = false,
+    isReplicated = false,
+    server = '',
+  } = rows[0] ?? {}
   // This scan may have skipped earlier messages with the same keys.
   if (isValid?.(server) === false)
-    return deleteAndFetch(
-      database,
-      { edge, partitions },
-      { limit, skips, delivered: [] },
-    )
+    return deleteAndFetch(database, { edge, partitions }, { limit, skips, delivered: [] })
   let messages: readonly OutboxRow[] = rows.filter(({ seq }) => seq !== null)
   if (needsFullQuery) {
     // The types that block a key lie in the gaps between these. All names are in ASCII.

@@ -450,7 +450,7 @@ class SagaRun {
       ...sagaAttempt,
     })
     const context = { trace: span ?? ids, deadline: undefined, principal, operation, sagaAttempt }
-    return endWith(span, runInContext(context, work))
+    return endWith(span, runInContext({ ...context, background: { kind: 'sagas' } }, work))
   }
 
   async #runLocal(action: Action<LocalStep>): Promise<Plan | undefined> {

@@ -2,12 +2,14 @@
  * The background worker that polls `hf.schedule`, claims the slots that are due and runs them.
  *
  * Every instance runs one, and there is no leader. It sends one read per second until it is idle,
- * however many schedules the service has. It ignores rows that its release does not declare.
+ * however many schedules the service has. It ignores rows that its release does not declare. Schedules
+ * run concurrently, limited only by their share of the connections (`db/connection-share.ts`).
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
-import { unreachable } from '../../base/errors/index.ts'
-import { slotsOf } from '../../model/index.ts'
+import { HoldfastError, unreachable } from '../../base/errors/index.ts'
+import { scheduleOperation, slotsOf } from '../../model/index.ts'
+import { reportError } from '../../telemetry/index.ts'
 import type { CallFactory } from '../../rpc/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { runAttempt } from './attempt.ts'
@@ -21,18 +23,23 @@ import {
 } from './store.ts'
 import {
   chooseStep,
+  countCrashes,
   type DeclaredSchedule,
   initialState,
   replaceExpression,
   type ScheduleState,
   startAttempt,
   type Step,
+  wasParked,
 } from './transitions.ts'
 
 const POLL_INTERVAL_MS = 1_000
 
-/** Each run holds a connection, and schedules that share a slot must not use up the pool. */
-const CONCURRENT_RUNS_MAX = 4
+/**
+ * Schedules with this many crashes in a row run one at a time, so that the next crash counts only
+ * against its cause. A single crash usually has another cause.
+ */
+const CRASHES_SUSPECT = 2
 
 /** At shutdown, runs have this long to finish, and then this long again to roll back. */
 const SHUTDOWN_GRACE_MS = 3_000
@@ -50,7 +57,8 @@ class Scheduler implements BackgroundWorker {
   readonly #serviceContext: ServiceContext
   readonly #calls: CallFactory
   readonly #declared: ReadonlyMap<string, DeclaredSchedule>
-  readonly #running = new Set<string>()
+  /** The running schedules by name, with their crashes. */
+  readonly #running = new Map<string, number>()
   readonly #loop: BackgroundLoop
 
   constructor(serviceContext: ServiceContext, calls: CallFactory) {
@@ -102,7 +110,10 @@ class Scheduler implements BackgroundWorker {
     if (this.#loop.isStopping) return 'none'
     const isExclusive = this.#serviceContext.database.exclusive
     const step = chooseStep(declared, state, { nowMs, isExclusive })
-    const isBusy = this.#running.has(declared.name) || this.#running.size >= CONCURRENT_RUNS_MAX
+    const isSuspectRunning = Math.max(...this.#running.values()) >= CRASHES_SUSPECT
+    const isBusy =
+      this.#running.has(declared.name) ||
+      (isSuspectRunning && countCrashes(state) >= CRASHES_SUSPECT)
     if (step !== 'attempt' || !isBusy) return step
     return state.challengedMs === null ? 'none' : 'confirm'
   }
@@ -117,6 +128,7 @@ class Scheduler implements BackgroundWorker {
     const { previous, state } = changed
     const isReplaced = previous.cron !== state.cron || previous.timeZone !== state.timeZone
     if (!isReplaced && state.slotMs !== previous.slotMs) this.#reportSkipped(previous, state)
+    if (wasParked(previous, state)) this.#reportParked(state)
     if (state.claim === claim) this.#startRun(declared, state)
   }
 
@@ -148,8 +160,17 @@ class Scheduler implements BackgroundWorker {
       state,
       shutdown: this.#loop.signal,
     })
-    this.#running.add(declared.name)
+    this.#running.set(declared.name, state.crashes)
     this.#loop.spawn(run.finally(() => this.#running.delete(declared.name)))
+  }
+
+  #reportParked({ name, lastError }: ScheduleState): void {
+    const error = new HoldfastError('HF_HANDLER_FAILED', {
+      detail: `schedule '${name}' is ${lastError}`,
+      fix: `Correct the handler, and then run \`holdfast schedules run ${name}\`.`,
+    })
+    const { service } = this.#serviceContext
+    reportError(this.#serviceContext, scheduleOperation(service.name, name), error)
   }
 
   #reportSkipped(previous: ScheduleState, state: ScheduleState): void {

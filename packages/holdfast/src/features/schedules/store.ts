@@ -81,7 +81,7 @@ export async function saveIfClaimed(
   state: ScheduleState,
   claim: string | null,
 ): Promise<boolean> {
-  const { rowCount } = await executor.query(`${UPDATE} and claim = $12`, [
+  const { rowCount } = await executor.query(`${UPDATE} and claim = $13`, [
     ...toParams(state),
     claim,
   ])
@@ -92,7 +92,7 @@ function toParams(state: ScheduleState): readonly unknown[] {
   const { name, cron, timeZone, isManual, attempts, claim, lastError } = state
   const times = [state.slotMs, state.nextMs, state.lastSlotMs, state.challengedMs]
   const timestamps = times.map((each) => (each === null ? null : formatTimestamp(each)))
-  return [name, cron, timeZone, isManual, attempts, claim, lastError, ...timestamps]
+  return [name, cron, timeZone, isManual, attempts, claim, lastError, ...timestamps, state.crashes]
 }
 
 const toMs = (time: string): string => `floor(extract(epoch from ${time}) * 1000)::float8`
@@ -100,16 +100,16 @@ const toMs = (time: string): string => `floor(extract(epoch from ${time}) * 1000
 const NOW = `${toMs('clock_timestamp()')} as "nowMs"`
 
 const SELECT = `
-  select name, cron, time_zone as "timeZone", is_manual as "isManual", attempts, claim,
+  select name, cron, time_zone as "timeZone", is_manual as "isManual", attempts, crashes, claim,
     last_error as "lastError", ${toMs('slot_at')} as "slotMs", ${toMs('next_at')} as "nextMs",
     ${toMs('last_slot_at')} as "lastSlotMs", ${toMs('challenged_at')} as "challengedMs", ${NOW}
   from hf.schedule`
 
 const COLUMNS = `cron, time_zone, is_manual, attempts, claim, last_error,
-  slot_at, next_at, last_slot_at, challenged_at`
+  slot_at, next_at, last_slot_at, challenged_at, crashes`
 
 const VALUES = `$2, $3, $4, $5, $6, $7,
-  $8::text::timestamptz, $9::text::timestamptz, $10::text::timestamptz, $11::text::timestamptz`
+  $8::text::timestamptz, $9::text::timestamptz, $10::text::timestamptz, $11::text::timestamptz, $12`
 
 // `on conflict` alone would wait for a run that has updated the row.
 const INSERT = `

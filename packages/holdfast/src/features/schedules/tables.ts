@@ -12,6 +12,7 @@ create table hf.schedule (
   is_manual     boolean not null,
   next_at       timestamptz not null,
   attempts      int not null,
+  crashes       int not null,
   claim         text,
   last_slot_at  timestamptz,
   last_error    text,
@@ -23,6 +24,7 @@ comment on column hf.schedule.slot_at       is 'Oldest slot that has neither com
 comment on column hf.schedule.is_manual     is 'True if an operator requested the run of slot_at';
 comment on column hf.schedule.next_at       is 'Time of the next attempt: the slot, the end of a backoff, or the expiry of the claim';
 comment on column hf.schedule.attempts      is 'Number of attempts that were started for slot_at';
+comment on column hf.schedule.crashes       is 'Number of attempts in a row whose claim expired';
 comment on column hf.schedule.claim         is 'Random token of the attempt in progress. No other attempt can commit';
 comment on column hf.schedule.last_slot_at  is 'Most recent slot that committed';
 comment on column hf.schedule.last_error    is 'Error of the most recent failed attempt. Cleared when a run commits';

@@ -8,6 +8,8 @@
  *   R3. At most `maxCatchUp` slots wait behind the one that is running or failing.
  *   R4. One expression and zone are in effect at a time. They are replaced only when no instance
  *       that declares them has responded to a challenge (ADR 0039).
+ *   R5. After CRASHES_MAX attempts in a row have not finished, the schedule is parked: it makes one
+ *       attempt per hour, or when an operator requests one.
  */
 import type { Schedule } from '../../model/index.ts'
 import type { CronSlots } from '../../base/time/index.ts'
@@ -22,6 +24,7 @@ export interface ScheduleState {
   readonly isManual: boolean
   readonly nextMs: number
   readonly attempts: number
+  readonly crashes: number
   readonly claim: string | null
   readonly lastSlotMs: number | null
   readonly lastError: string | null
@@ -48,6 +51,11 @@ const REPLACE_AFTER_MS = 15_000
 /** A claim outlasts the timeout by this much, so that the attempt can record its own failure. */
 const CLAIM_MARGIN_MS = 2_000
 
+const CRASHES_MAX = 4
+
+/** A parked schedule still resumes on its own after a fix, or if it was not the cause. */
+const PARKED_MS = 3_600_000
+
 const BACKOFF_BASE_MS = 1_000
 const BACKOFF_CAP_MS = 300_000
 
@@ -56,7 +64,7 @@ export function initialState(
   { name, cron, timeZone, slots }: DeclaredSchedule,
   nowMs: number,
 ): ScheduleState {
-  const history = { lastSlotMs: null, lastError: null, challengedMs: null }
+  const history = { lastSlotMs: null, lastError: null, challengedMs: null, crashes: 0 }
   return { name, cron, timeZone, ...history, ...pending(slots.nextAfter(nowMs)) }
 }
 
@@ -107,16 +115,32 @@ export function startAttempt(
   state: ScheduleState,
   { nowMs, claim }: { readonly nowMs: number; readonly claim: string },
 ): ScheduleState {
+  const crashes = countCrashes(state)
+  if (state.claim !== null && crashes >= CRASHES_MAX) {
+    const lastError = `parked for an hour, because ${crashes} attempts in a row did not finish. Its handler may crash the process`
+    return { ...state, crashes, lastError, claim: null, nextMs: nowMs + PARKED_MS }
+  }
   const slotMs = selectSlot(declared, state, nowMs)
   const selected = {
     ...state,
     ...(slotMs === state.slotMs ? {} : pending(slotMs)),
+    crashes,
     lastError: state.claim === null ? state.lastError : UNFINISHED,
     challengedMs: null,
   }
   if (selected.nextMs > nowMs) return selected
   const nextMs = nowMs + declared.timeoutMs + CLAIM_MARGIN_MS
   return { ...selected, claim, nextMs, attempts: selected.attempts + 1 }
+}
+
+/** Returns the attempts in a row that did not finish, for a schedule whose next attempt is due. */
+export function countCrashes({ crashes, claim }: ScheduleState): number {
+  return claim === null ? crashes : crashes + 1
+}
+
+/** Returns true if `startAttempt` has parked the schedule (R5). */
+export function wasParked(previous: ScheduleState, state: ScheduleState): boolean {
+  return state.crashes > previous.crashes && state.crashes >= CRASHES_MAX
 }
 
 const UNFINISHED = 'an attempt did not finish: its instance crashed, paused or lost the database'
@@ -137,7 +161,7 @@ function selectSlot(
 
 /** Returns the state that commits together with the handler's writes. */
 export function completeAttempt({ slots }: DeclaredSchedule, state: ScheduleState): ScheduleState {
-  const history = { lastSlotMs: state.slotMs, lastError: null, challengedMs: null }
+  const history = { lastSlotMs: state.slotMs, lastError: null, challengedMs: null, crashes: 0 }
   return { ...state, ...history, ...pending(slots.nextAfter(state.slotMs)) }
 }
 
@@ -151,7 +175,7 @@ export function failAttempt(
   const retryMs = nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
   // A backoff must not delay a slot that replaces the failing one.
   const nextMs = missed === 'all' ? retryMs : Math.min(retryMs, slots.nextAfter(state.slotMs))
-  return { ...state, claim: null, nextMs, lastError: error, challengedMs: null }
+  return { ...state, claim: null, nextMs, lastError: error, challengedMs: null, crashes: 0 }
 }
 
 /** Makes a run due now: the pending slot if it is due or failing, and otherwise an extra slot. */

@@ -23,7 +23,7 @@ import {
   type SqlExecutor,
   Unverified,
 } from '../../model/index.ts'
-import { captureContext } from '../../telemetry/index.ts'
+import { accountNameOf, captureContext } from '../../telemetry/index.ts'
 import { header } from '../protocol/headers.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import { problemReply, type Reply } from '../protocol/problem-details.ts'
@@ -207,10 +207,12 @@ function createReader(
   tenancy: Service['tenancy'],
 ): SqlExecutor {
   const scope = { ...serviceContext, service: { tenancy } }
+  const account = accountNameOf(principal)
+  const share = account === undefined ? undefined : { operation: 'authorize', account }
   const query = captureContext()(
     async <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) =>
       serviceContext.database.transaction(
-        { timeoutMs: deadline.remainingMs(), readOnly: true },
+        { timeoutMs: deadline.remainingMs(), readOnly: true, share },
         async (tx) =>
           openExecutor(scope, tx, principal, 'read-only').query<Row>(text, params, rowMode),
       ),

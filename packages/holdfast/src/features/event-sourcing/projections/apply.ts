@@ -62,16 +62,31 @@ export function isTimeout(error: unknown): boolean {
  */
 export function projectionFailedError(
   projection: Projection,
-  [first, ...others]: readonly EventRow[],
+  rows: readonly EventRow[],
   cause: unknown,
 ): HoldfastError {
-  assert(first !== undefined, 'a projection fails on at least one event')
-  const event = `the event ${first.id} ('${first.type}', version ${first.version} of a stream '${first.stream}')`
-  const rest = others.length === 0 ? '' : ` or one of the next ${others.length}`
   return new HoldfastError('HF_PROJECTION_FAILED', {
-    detail: `${projectionLabel(projection)} could not apply ${event}${rest}: ${describeCause(cause)}`,
+    detail: `${projectionLabel(projection)} could not apply ${describeEvents(rows)}: ${describeCause(cause)}`,
     cause,
   })
+}
+
+/** Creates the error for a projection that is parked (C3 in `crash-watch.ts`). */
+export function projectionCrashedError(
+  projection: Projection,
+  rows: readonly EventRow[],
+  crashes: number,
+): HoldfastError {
+  return new HoldfastError('HF_PROJECTION_FAILED', {
+    detail: `${projectionLabel(projection)} is parked for an hour, because its process stopped ${crashes} times in a row while it applied ${describeEvents(rows)}`,
+    fix: "Correct the projection's `apply` function, deploy it, and run `holdfast projections retry`.",
+  })
+}
+
+function describeEvents([first, ...others]: readonly EventRow[]): string {
+  assert(first !== undefined, 'a projection fails on at least one event')
+  const event = `the event ${first.id} ('${first.type}', version ${first.version} of a stream '${first.stream}')`
+  return others.length === 0 ? event : `${event} or one of the next ${others.length}`
 }
 
 function describeCause(cause: unknown): string {

@@ -30,6 +30,7 @@ export interface Checkpoint {
   readonly generation: string
   readonly revision: string
   readonly attempts: number
+  readonly crashes: number
   readonly isInPass: boolean
 }
 
@@ -55,21 +56,25 @@ const BOUNDS_EVENTS_MAX = 'case when p.applied_epoch < 0 then 10000 else 1000000
 const HAS_BOUNDS = `count(*) < ${BOUNDS_EVENTS_MAX}
   and (p.applied_epoch >= 0 or not hf.is_shard())`
 
-/** Returns `undefined` if another projector holds the lock, or the projection must not run now. */
+/**
+ * Returns `undefined` if another projector holds the lock, or the projection must not run now.
+ * `announced` is the revision of this projector's `announceBatch`.
+ */
 export async function lockCheckpoint(
   tx: Transaction,
   { name, version }: ProjectionId,
+  announced?: string,
 ): Promise<Checkpoint | undefined> {
-  return (await tx.query<Checkpoint>(LOCK, [name, version])).rows[0]
+  return (await tx.query<Checkpoint>(LOCK, [name, version, announced ?? null])).rows[0]
 }
 
 /** P12 in `buckets.ts`. */
 const IS_SUSPENDED = `(p.state = 'clearing' or p.state = 'building' and ${IS_MOVING_SQL})`
 
 const LOCK = `
-  select generation::text, revision::text, attempts, target_snapshot is not null as "isInPass"
+  select generation::text, revision::text, attempts, crashes, target_snapshot is not null as "isInPass"
   from hf.projection p
-  where name = $1 and version = $2 and not ${IS_SUSPENDED} and coalesce(retry_at <= now(), true)
+  where name = $1 and version = $2 and not ${IS_SUSPENDED} and (coalesce(retry_at <= now(), true) or revision = $3)
   for no key update skip locked`
 
 /** Reads about `limit` events, and starts a pass if none is in progress. */
@@ -138,7 +143,8 @@ export function advanceCheckpoint(checkpoint: Checkpoint, { continuesAfter }: Pa
     : { text: CONTINUE_PASS, params: [checkpoint.generation, continuesAfter] }
 }
 
-const SUCCEEDED = 'revision = revision + 1, attempts = 0, retry_at = null, last_error = null'
+const SUCCEEDED =
+  'revision = revision + 1, attempts = 0, crashes = 0, retry_at = null, last_error = null'
 
 const CONTINUE_PASS = `
   update hf.projection set next_seq = $2::bigint + 1, ${SUCCEEDED} where generation = $1`
@@ -149,17 +155,27 @@ const END_PASS = `
     state = case when not $2 or target_at > clock_timestamp() - interval '1 second' then 'live' else state end
   where generation = $1`
 
+/**
+ * Returns the statement that counts the next batch as a crash until it ends, and reserves it for this
+ * projector for a moment.
+ */
+export function announceBatch({ generation }: Checkpoint): Statement {
+  const text = `update hf.projection set revision = revision + 1, crashes = crashes + 1,
+    retry_at = clock_timestamp() + interval '2 seconds' where generation = $1`
+  return { text, params: [generation] }
+}
+
 /** Records that the next event failed, unless another projector has applied it since. */
 export async function recordFailure(
   database: Database,
   { generation, revision }: Checkpoint,
-  failure: { readonly error: string; readonly delayMs: number },
+  failure: { readonly error: string; readonly delayMs: number; readonly crashes?: number },
 ): Promise<void> {
   await database.query(
-    `update hf.projection set attempts = attempts + 1, last_error = $3,
+    `update hf.projection set attempts = attempts + 1, last_error = $3, crashes = $5,
        retry_at = clock_timestamp() + $4::float8 * interval '1 millisecond'
      where generation = $1 and revision = $2`,
-    [generation, revision, failure.error, failure.delayMs],
+    [generation, revision, failure.error, failure.delayMs, failure.crashes ?? 0],
   )
 }
 

@@ -102,7 +102,7 @@ const SELECT_ROW = 'select tables from hf.projection where name = $1 and version
 
 const STOP = `
   update hf.projection set state = 'clearing', generation = default,
-    attempts = 0, retry_at = null, last_error = null
+    attempts = 0, crashes = 0, retry_at = null, last_error = null
   where name = $1 and version = $2`
 
 const DELETE_POSITIONS = 'delete from hf.projection_position where projection = $1'

@@ -18,27 +18,37 @@ import {
 } from '../../../telemetry/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import { exponentialBackoffMs } from '../../../base/async/index.ts'
-import { applyEvents, isTimeout, isTransient, projectionFailedError } from './apply.ts'
+import {
+  applyEvents,
+  isTimeout,
+  isTransient,
+  projectionCrashedError,
+  projectionFailedError,
+} from './apply.ts'
 import { forEachBucket } from './buckets.ts'
 import {
   advanceCheckpoint,
+  announceBatch,
   type Checkpoint,
   lockCheckpoint,
   readPage,
   recordFailure,
 } from './checkpoint.ts'
+import { CrashWatch, PARKED, type Turn } from './crash-watch.ts'
 import { claimEvents } from './positions.ts'
 
 /** This also bounds how long a frozen process can keep the checkpoint locked. */
 const BATCH_TIMEOUT_MS = 10_000
+
+const CONNECT_TIMEOUT_MS = 30_000
 
 /** Below PostgreSQL's `deadlock_timeout`, so that the projector yields to an inline append. */
 const LOCK_TIMEOUT_MS = 500
 
 const RETRY_MS = { min: 1_000, max: 60_000 }
 
-/** `'more'` means that the next batch should follow at once. */
-export type BatchResult = 'more' | 'done'
+/** `'more'` means that the next batch should follow at once, and `'busy'` that none could run. */
+export type BatchResult = 'more' | 'done' | 'busy'
 
 /** The events that a transaction has started to apply. */
 interface Batch {
@@ -51,11 +61,13 @@ interface Batch {
 export class Projector {
   readonly projection: Projection
   readonly #serviceContext: ServiceContext
+  readonly #watch: CrashWatch
   #limit: number
   /** The end of a backoff that applies only to this instance. */
   #ownBackoff: Deadline | undefined
 
-  constructor(serviceContext: ServiceContext, projection: Projection) {
+  constructor(serviceContext: ServiceContext, projection: Projection, turn: Turn = {}) {
+    this.#watch = new CrashWatch(projection.batchSize, turn)
     this.#serviceContext = serviceContext
     this.projection = projection
     this.#limit = projection.batchSize
@@ -63,7 +75,17 @@ export class Projector {
 
   /** Runs one batch, unless another projector is running one. @throws HF_DB_* */
   async runBatch(): Promise<BatchResult> {
-    if (this.#ownBackoff?.hasPassed() === false) return 'done'
+    if (this.#ownBackoff?.hasPassed() === false) return 'busy'
+    try {
+      const result = await this.#attempt()
+      const next = result === 'announced' ? await this.#attempt() : result
+      return next === 'announced' ? 'more' : next
+    } finally {
+      this.#watch.endTurn()
+    }
+  }
+
+  async #attempt(): Promise<BatchResult | 'announced'> {
     const { database, service } = this.#serviceContext
     const { mode, batchSize } = this.projection
     // Only an inline projection has concurrent writers, whose updates a batch must not lose. A
@@ -71,23 +93,32 @@ export class Projector {
     const isStrict = mode === 'inline' && service.db.isolation === 'serializable'
     const options: TransactionOptions = {
       timeoutMs: BATCH_TIMEOUT_MS,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      share: { kind: 'projections', operation: projectionOperation(service.name, this.projection) },
       lockTimeoutMs: LOCK_TIMEOUT_MS,
       isolation: isStrict ? 'repeatable read' : 'read committed',
     }
-    const started: { batch?: Batch } = {}
+    const started: { batch?: Batch; parked?: Omit<Batch, 'context'> } = {}
     try {
-      const result = await database.transaction(options, async (tx): Promise<BatchResult> => {
+      const result = await database.transaction(options, async (tx) => {
         delete started.batch
-        const checkpoint = await lockCheckpoint(tx, this.projection)
-        if (checkpoint === undefined) return 'done'
-        const page = await readPage(tx, checkpoint, checkpoint.attempts > 0 ? 1 : this.#limit)
+        const checkpoint = await lockCheckpoint(tx, this.projection, this.#watch.announced)
+        if (checkpoint === undefined) return 'busy'
+        const isSingle = this.#watch.isSuspect(checkpoint) || checkpoint.attempts > 0
+        const page = await readPage(tx, checkpoint, isSingle ? 1 : this.#limit)
         const { rows } = page
+        const verdict = rows.length === 0 ? 'apply' : this.#watch.decide(checkpoint)
+        if (verdict === 'park') started.parked = { checkpoint, rows }
+        if (verdict === 'announce') tx.beforeCommit(announceBatch(checkpoint))
+        if (verdict !== 'apply') return verdict === 'announce' ? 'announced' : 'busy'
         if (rows.length > 0)
           await this.#apply(tx, rows, (context) => (started.batch = { checkpoint, rows, context }))
         tx.beforeCommit(advanceCheckpoint(checkpoint, page))
         return checkpoint.isInPass || page.continuesAfter !== undefined ? 'more' : 'done'
       })
-      this.#limit = Math.min(batchSize, this.#limit + Math.ceil(this.#limit / 2))
+      if (started.parked !== undefined) await this.#park(started.parked)
+      if (result !== 'announced')
+        this.#limit = Math.min(batchSize, this.#limit + Math.ceil(this.#limit / 2))
       return result
     } catch (error) {
       if (started.batch === undefined || isTransient(error)) throw error
@@ -125,8 +156,16 @@ export class Projector {
       span?.end(findDatabaseError(error)?.code ?? 'HF_PROJECTION_FAILED')
       throw error
     } finally {
+      this.#watch.recordSurvival()
       span?.end()
     }
+  }
+
+  async #park({ checkpoint, rows }: Omit<Batch, 'context'>): Promise<void> {
+    const { database, service } = this.#serviceContext
+    const error = projectionCrashedError(this.projection, rows, checkpoint.crashes)
+    await recordFailure(database, checkpoint, { error: error.detail, ...PARKED })
+    reportError(this.#serviceContext, projectionOperation(service.name, this.projection), error)
   }
 
   async #handleFailure({ checkpoint, rows, context }: Batch, cause: unknown): Promise<BatchResult> {
@@ -141,6 +180,8 @@ export class Projector {
       }
       return 'more'
     }
+    // The next attempt waits for the backoff like any other projector's.
+    this.#watch.announced = undefined
     const error = isTimeout(cause) ? (findDatabaseError(cause) ?? failure) : failure
     const { operation, trace } = context
     const { traceId } = trace

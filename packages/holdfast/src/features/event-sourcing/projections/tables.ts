@@ -37,6 +37,7 @@ create table hf.projection (
   next_seq         bigint,
   last_seq         bigint,
   attempts         int not null default 0,
+  crashes          int not null default 0,
   retry_at         timestamptz,
   last_error       text,
   primary key (name, version),
@@ -49,6 +50,7 @@ comment on column hf.projection.revision         is 'Increases with every batch'
 comment on column hf.projection.applied_snapshot is 'Every event that is visible in it, or from before applied_epoch, has been applied';
 comment on column hf.projection.target_snapshot  is 'Becomes applied_snapshot when the events from next_seq to last_seq are applied. Null between passes';
 comment on column hf.projection.attempts         is 'Number of failed attempts to apply the next event';
+comment on column hf.projection.crashes          is 'Number of announced batches in a row that have not ended';
 
 create table hf.projection_position (
   projection text collate "C" not null,

@@ -2,25 +2,24 @@
  * The background worker that runs a service's projections.
  *
  * Every instance runs one, and there is no leader: the instance that locks a checkpoint runs its
- * next batch. The worker uses one connection and gives each version one batch in turn, so a rebuild
- * does not stall the others. It ignores versions that its release does not declare.
+ * next batch. Each version runs its batches on its own, so a rebuild or a slow projection does not
+ * stall the others. It ignores versions that its release does not declare.
  */
 import type { ServiceContext } from '../../../execution/context/index.ts'
-import {
-  BackgroundLoop,
-  type BackgroundWorker,
-  type StepResult,
-} from '../../../execution/background/index.ts'
+import { BackgroundLoop, type BackgroundWorker } from '../../../execution/background/index.ts'
 import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
 import { DUE_AT, isOneOf } from './checkpoint.ts'
 import { onAppended } from './inline.ts'
-import { Projector } from './projector.ts'
+import { type BatchResult, Projector } from './projector.ts'
 import { registerProjection } from './registration.ts'
 
 const POLL_INTERVAL_MS = 250
 
 /** The pause after catching up, which lets the events of a busy service form batches. */
 const BATCHING_DELAY_MS = 10
+
+/** The pause after a batch that failed for a reason other than its events. */
+const FAILURE_DELAY_MS = 1_000
 
 const SHUTDOWN_GRACE_MS = 5_000
 
@@ -32,6 +31,7 @@ export function createProjectionWorker(context: ServiceContext): BackgroundWorke
 class ProjectionWorker implements BackgroundWorker {
   readonly #context: ServiceContext
   readonly #projectors: readonly Projector[]
+  readonly #running = new Set<Projector>()
   readonly #loop: BackgroundLoop
 
   constructor(context: ServiceContext) {
@@ -46,10 +46,11 @@ class ProjectionWorker implements BackgroundWorker {
       },
       abandonMs: SHUTDOWN_GRACE_MS,
     })
+    const turn = {}
     // Handlers prefer the highest version, so it gets new events first.
     this.#projectors = projections
       .toSorted((one, other) => other.version - one.version)
-      .map((each) => new Projector(context, each))
+      .map((each) => new Projector(context, each, turn))
     onAppended(context.database, () => this.#loop.wake())
   }
 
@@ -66,28 +67,32 @@ class ProjectionWorker implements BackgroundWorker {
     return this.#loop.stop()
   }
 
-  /** Runs one batch of each version that is due. It fails only if no version has made progress. */
-  async #runRound(): Promise<StepResult> {
+  /** Starts each version that is due and not running. */
+  async #runRound(): Promise<number> {
+    if (this.#running.size === this.#projectors.length) return POLL_INTERVAL_MS
     const stored = await this.#poll()
-    const results = new Set<string>()
     for (const projector of this.#projectors) {
       const isDue = stored.get(projectionLabel(projector.projection))
-      if (isDue === false || this.#loop.isStopping) continue
-      this.#loop.markBusy()
-      try {
-        // An operator can remove the checkpoint of a version that is still running.
-        if (isDue === undefined)
-          await registerProjection(this.#context.database, projector.projection)
-        results.add(await projector.runBatch())
-      } catch (error) {
-        this.#loop.report(error)
-        results.add('failed')
-      }
+      if (isDue === false || this.#running.has(projector)) continue
+      this.#running.add(projector)
+      const batches = this.#catchUp(projector, isDue !== undefined)
+      this.#loop.spawn(batches.finally(() => this.#running.delete(projector)))
     }
-    if (results.has('more')) return 0
-    if (results.has('failed') && results.size === 1) return 'failed'
     await this.#loop.pause(BATCHING_DELAY_MS)
     return POLL_INTERVAL_MS
+  }
+
+  async #catchUp(projector: Projector, isRegistered: boolean): Promise<void> {
+    try {
+      // An operator can remove the checkpoint of a version that is still running.
+      if (!isRegistered) await registerProjection(this.#context.database, projector.projection)
+      let result: BatchResult = 'more'
+      while (result === 'more' && !this.#loop.isStopping) result = await projector.runBatch()
+      await this.#loop.pause(result === 'busy' ? POLL_INTERVAL_MS : BATCHING_DELAY_MS)
+    } catch (error) {
+      this.#loop.report(error)
+      await this.#loop.pause(FAILURE_DELAY_MS)
+    }
   }
 
   /** Returns, for the label of each declared version that is stored, whether it needs a batch. */
