@@ -3,6 +3,7 @@ import { call } from './call/bench.ts'
 import { events } from './events/bench.ts'
 import { growth } from './growth/bench.ts'
 import type { Benchmark } from './method/benchmark.ts'
+import { neighbor } from './neighbor/bench.ts'
 import { overload } from './overload/bench.ts'
 import { policy } from './policy/bench.ts'
 import { pooler } from './pooler/bench.ts'
@@ -29,6 +30,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     'replica-reads': replicaReads,
     shards,
     overload,
+    neighbor,
     scale,
     sim,
     'test-kit': testKit,

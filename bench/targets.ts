@@ -285,6 +285,14 @@ export const targets: readonly Target[] = [
     reference: 'baseline',
     bound: { atLeast: 0.8 },
   },
+  ...(['request', 'delivery'] as const).map((what) => ({
+    description: `A tenant's ${what} p99 beside a hostile tenant, relative to being alone`,
+    benchmark: 'neighbor',
+    metric: `${what}P99Ms`,
+    subject: 'neighbor, 20 events per request',
+    reference: 'baseline' as const,
+    bound: { atMost: 3 },
+  })),
   {
     description: 'Speed of a reset between tests, relative to starting a new PGlite',
     benchmark: 'test-kit',

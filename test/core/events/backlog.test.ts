@@ -59,8 +59,8 @@ for (const engine of engines) {
     const shop = system('shop', { services: [source, mail] })
     const world = manualWorld()
     const serviceContext = createTestContext({ system: shop, service: source }, { world, database })
-    const emit = async (events = 1): Promise<void> => {
-      const pendingEvent = { event: 'placed', key: 'k', payload: { key: 'k', n: 1 } }
+    const emit = async (events = 1, account?: string): Promise<void> => {
+      const pendingEvent = { event: 'placed', key: 'k', payload: { key: 'k', n: 1 }, account }
       const flushed = await database.transaction({ timeoutMs: 5_000 }, (tx) =>
         writeEvents(
           serviceContext,
@@ -101,6 +101,28 @@ for (const engine of engines) {
           ),
       )
       assert.equal(await outboxSize(database), 2)
+    })
+
+    test("L4: one tenant's backlog rejects only that tenant, up to twice the limit", async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 4 })
+      await emit(4, 'evil')
+      world.advance(60_000)
+      await gauge.measure(database)
+
+      await assert.rejects(emit(1, 'evil'), isFull)
+      await emit(4, 'acme')
+      await assert.rejects(emit(1, 'other'), isFull)
+    })
+
+    test("L4: the age of one tenant's backlog rejects only that tenant", async () => {
+      const { gauge, emit, world } = setUp({ maxAge: '1h' })
+      await emit(2, 'evil')
+      await database.query(`update hf.outbox set created_at = now() - interval '2 hours'`)
+      world.advance(60_000)
+      await gauge.measure(database)
+
+      await assert.rejects(emit(1, 'evil'), isFull)
+      await emit(1, 'acme')
     })
 
     test('L1: an edge whose oldest event exceeds maxAge rejects an emit even if the backlog is small', async () => {

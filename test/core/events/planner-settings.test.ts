@@ -17,6 +17,10 @@ import {
   recordFailures,
   type OutboxRow,
 } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
+import {
+  fetchRetries,
+  findDueFlows,
+} from '../../../packages/holdfast/src/execution/outbox/retries.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'
@@ -61,6 +65,33 @@ test('I1: no relay query scans a backlog that the planner does not expect', asyn
 
   assert.ok(between - before < 100, `${between - before} rows were read`)
   assert.ok(after - between < COUNTED_MAX + 100, `${after - between} rows were read`)
+})
+
+test('I1: a fetch does not read the failed rows of other keys and flows', async () => {
+  const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
+  const database = await eventDatabase(connections)
+  const group = { edge: EDGE, partitions: [0, 1, 2, 3] }
+  const insert = `insert into hf.outbox (edge, partition, id, key, payload, headers, last_error, due_at)
+    select $1, n % 4, $2 || n, $2 || n, '1', jsonb_build_object('event', 'orders.placed', 'account', $2::text),
+      $3::text, case when $3::text is not null then now() end from generate_series(1, $4::int) as n`
+  await database.query('alter table hf.outbox set (autovacuum_enabled = off)')
+  await database.query(insert, [EDGE, 'early', null, 100])
+  await database.query('analyze hf.outbox')
+  await database.query('delete from hf.outbox')
+  await database.query(insert, [EDGE, 'evil', 'no', ROWS])
+  const options = { ...FETCH_OPTIONS, watermarkOf: await watermarkAboveAll(database) }
+  await database.query(insert, [EDGE, 'acme', 'no', 1])
+  await database.query(insert, [EDGE, 'new', null, 1])
+  const before = await rowsRead(database)
+
+  const { messages } = await deleteAndFetch(database, group, options)
+  const { due } = await findDueFlows(database, EDGE, '')
+  const retries = await Promise.all(due.map((flow) => fetchRetries(database, group, flow, 2)))
+  const after = await rowsRead(database)
+  await database.close()
+
+  assert.deepEqual([messages.length, ...retries.map(({ length }) => length)], [1, 1, 4])
+  assert.ok(after - before < 100, `${after - before} rows were read`)
 })
 
 test('I1: delayed events are not read before they are due', async () => {

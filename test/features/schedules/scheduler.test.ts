@@ -36,6 +36,8 @@ import { db, INSERT_RUN, yearly } from './jobs/system.ts'
 /** The schedule's options, and code that runs in each of its phases. */
 interface Release extends Partial<ScheduleOptions> {
   readonly name?: string
+  /** The names of the schedules, which are otherwise alike. */
+  readonly schedules?: readonly string[]
   readonly prepare?: () => Promise<void> | void
   readonly run?: () => Promise<void> | void
 }
@@ -53,12 +55,18 @@ for (const engine of engines) {
   let telemetry: TelemetryEvent[] = []
 
   /** Starts an instance with a yearly schedule. Its timers fire only when it is polled. */
-  const start = ({ name = 'only', prepare, run, ...options }: Release = {}) => {
+  const start = ({
+    name = 'only',
+    schedules = ['tick'],
+    prepare,
+    run,
+    ...options
+  }: Release = {}) => {
     const declared = service(contract('jobs', {}), db, {
       handlers: {},
-      schedules: [
+      schedules: schedules.map((each) =>
         schedule(
-          'tick',
+          each,
           { cron: '@yearly', timeout: '1h', ...options },
           withPrepare(
             async () => prepare?.(),
@@ -68,7 +76,7 @@ for (const engine of engines) {
             },
           ),
         ),
-      ],
+      ),
     })
     const world = manualWorld()
     const running = { service: declared, system: system('jobs', { services: [declared] }) }
@@ -188,6 +196,53 @@ for (const engine of engines) {
       await paused.worker.stop()
 
       assert.deepEqual(await runs(), ['other 0'])
+    })
+
+    const count = async (condition: string): Promise<number> =>
+      (await database.query(`select from hf.schedule where ${condition}`)).rowCount
+
+    test('slow schedules do not delay each other', async () => {
+      const gate = Promise.withResolvers<void>()
+      const schedules = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
+      start({ schedules, prepare: () => gate.promise })
+      await until(async () => (await count('true')) === 8)
+
+      await database.query('update hf.schedule set slot_at = now(), next_at = now()')
+      await until(async () => (await count('claim is not null')) === 8).finally(gate.resolve)
+    })
+
+    test('schedules that were running at two crashes run one at a time', async () => {
+      const gate = Promise.withResolvers<void>()
+      start({ schedules: ['a', 'b'], prepare: () => gate.promise })
+      await until(async () => (await count('true')) === 2)
+
+      await database.query(
+        `update hf.schedule set slot_at = now(), next_at = now(), attempts = 2, crashes = 1, claim = 'dead'`,
+      )
+      let polls = 0
+      await until(async () => (await count('crashes = 2')) > 0 && (polls += 1) > 20)
+      const started = await count('crashes = 2')
+      gate.resolve()
+      await until(async () => (await count('crashes = 0 and last_slot_at is not null')) === 2)
+
+      assert.equal(started, 1)
+    })
+
+    test('R5: a schedule is parked and reported after its fourth crash, until an operator runs it', async () => {
+      start()
+      await until(isStored)
+
+      await database.query(
+        `update hf.schedule set slot_at = now(), next_at = now(), attempts = 4, crashes = 3, claim = 'dead'`,
+      )
+      await until(() => telemetry.some(({ type }) => type === 'error'))
+      const parked = await status()
+      const before = await runs()
+      await triggerSchedule(database, 'tick')
+      await until(async () => (await count('crashes = 0')) === 1)
+
+      assert.match(parked.lastError ?? '', /parked for an hour, because 4 attempts in a row/)
+      assert.deepEqual([parked.status, before, await runs()], ['failing', [], ['only 0']])
     })
 
     test('a run that hangs fails at its timeout', async () => {

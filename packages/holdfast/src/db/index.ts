@@ -44,7 +44,12 @@ export {
   isStalePreparedStatement,
 } from './sqlstate.ts'
 export { assertOutsideTransaction, currentTransaction } from './transaction-context.ts'
-export { OUTBOX_DEAD_TYPE, OUTBOX_FAILED_KEY, OUTBOX_FLOW } from './tables/outbox.ts'
+export {
+  OUTBOX_DEAD_TYPE,
+  OUTBOX_FAILED_KEY,
+  OUTBOX_FLOW,
+  OUTBOX_RETRY_AT,
+} from './tables/outbox.ts'
 export { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 export type { PoolUsage } from './connection.ts'
 export type { WalState } from './wal-state.ts'

@@ -10,6 +10,9 @@ import { BUCKET_COLUMN } from './buckets.ts'
 export const OUTBOX_FLOW: string = `(case when last_error is not null and due_at < 'infinity'
   then edge || ' ' || coalesce(headers ->> 'event', '') || ' ' || coalesce(headers ->> 'account', '') end collate "C")`
 
+/** When such a row is due. The rows that were deferred come first, and are ordered by `seq`. */
+export const OUTBOX_RETRY_AT: string = `(case when attempts = 0 then '-infinity' else due_at end)`
+
 /** A hash of the edge and the ordering key of a row that has failed, and otherwise null. */
 export const OUTBOX_FAILED_KEY: string = `(case when last_error is not null and key <> '' then hashtext(edge || key) end)`
 
@@ -45,7 +48,7 @@ create index outbox_due on hf.outbox (edge, partition, due_at, seq) where due_at
 -- Finds out whether one key is blocked.
 create index outbox_failed_key on hf.outbox (${OUTBOX_FAILED_KEY}, ${OUTBOX_DEAD_TYPE}) where ${OUTBOX_FAILED_KEY} is not null;
 -- Finds the due retries of one flow without scanning those of others.
-create index outbox_retry on hf.outbox (${OUTBOX_FLOW}, least(attempts, 1), due_at, seq) where ${OUTBOX_FLOW} is not null;
+create index outbox_retry on hf.outbox (${OUTBOX_FLOW}, ${OUTBOX_RETRY_AT}, seq) where ${OUTBOX_FLOW} is not null;
 comment on table  hf.outbox            is 'Undelivered events, one row per subscriber. A row is deleted when its delivery is acknowledged';
 comment on column hf.outbox.edge       is 'producer>consumer';
 comment on column hf.outbox.partition  is 'Partition of the edge. One relay at a time holds its lease';

@@ -4,6 +4,7 @@
  * Invariant: the cost of a query does not depend on how many rows other flows have.
  */
 import { type Database, isOwnedSql, OUTBOX_FLOW, queryWithRelaySettings } from '../../db/index.ts'
+import { OUTBOX_RETRY_AT } from '../../../../../db/index.ts'
 import {
   COLUMNS,
   FETCH_BYTES_MAX,
@@ -67,9 +68,6 @@ export async function fetchRetries(
   return keepSendable(database, group, distinct, rows[0]?.isReplicated === true)
 }
 
-const isDueSql = (flow: string, tried: 0 | 1): string =>
-  `${OUTBOX_FLOW} = ${flow} and least(attempts, 1) = ${tried} and due_at <= ${NOW}`
-
 const selectNextFlow = (after: string): string => `
   select ${OUTBOX_FLOW} from hf.outbox where ${hasRetriesSql('$1')} and ${OUTBOX_FLOW} > ${after}
   order by 1 limit 1`
@@ -81,19 +79,20 @@ const SELECT_FLOWS = `
     union all
     select (${selectNextFlow('found.flow')}) from found where flow is not null)
   select substr(flow, length($1) + 2) as name, split_part(flow, ' ', 2) as event,
-    (select 1 from hf.outbox where ${isDueSql('found.flow', 0)}
-     union all
-     select 1 from hf.outbox where ${isDueSql('found.flow', 1)} limit 1) is not null as "isDue"
+    (select 1 from hf.outbox where ${OUTBOX_FLOW} = found.flow and ${OUTBOX_RETRY_AT} <= ${NOW} limit 1) is not null as "isDue"
   from found where flow is not null limit ${SEARCHED_MAX}`
 
-const selectDue = (tried: 0 | 1, direction: 'asc' | 'desc'): string => `
+const IS_UNTRIED = `${OUTBOX_RETRY_AT} = '-infinity'`
+const IS_TRIED_AND_DUE = `${OUTBOX_RETRY_AT} > '-infinity' and ${OUTBOX_RETRY_AT} <= ${NOW}`
+
+const selectDue = (condition: string, direction: 'asc' | 'desc'): string => `
   select *, sum(bytes) over (rows unbounded preceding) - bytes as ahead from (
     select partition, ${COLUMNS} from hf.outbox
-    where ${isDueSql('$1', tried)} and partition = any($2::smallint[]) and ${isOwnedSql()}
-    order by due_at ${direction}, seq ${direction} limit $3) as some_rows`
+    where ${OUTBOX_FLOW} = $1 and ${condition} and partition = any($2::smallint[]) and ${isOwnedSql()}
+    order by ${OUTBOX_RETRY_AT} ${direction}, seq ${direction} limit $3) as some_rows`
 
 const FETCH_RETRIES = `
   select ${RETURNED_COLUMNS}, current_setting('synchronous_standby_names') <> '' as "isReplicated"
-  from (${selectDue(0, 'desc')} union all ${selectDue(0, 'asc')} union all ${selectDue(1, 'asc')}) as due
+  from (${selectDue(IS_UNTRIED, 'desc')} union all ${selectDue(IS_UNTRIED, 'asc')} union all ${selectDue(IS_TRIED_AND_DUE, 'asc')}) as due
   where ahead < ${FETCH_BYTES_MAX}
   order by due.seq`

@@ -1,0 +1,1 @@
+create table note (id text primary key, title varchar(20) not null);

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ConnectionShare, type ShareClaim } from './connection-share.ts'
+
+/** Creates the share of a pool, with work that runs until it is ended. */
+function setUp(poolSize = 10) {
+  const timeouts: (() => void)[] = []
+  const timers = { after: (_ms: number, run: () => void) => (timeouts.push(run), () => {}) }
+  const share = new ConnectionShare(poolSize, timers)
+  const running: { readonly claim: ShareClaim; readonly end: () => void }[] = []
+  const settle = async (): Promise<void> => {
+    for (let turns = 0; turns < 10; turns += 1) await Promise.resolve()
+  }
+  const run = (claim: ShareClaim): Promise<void> =>
+    share.run(claim, 1_000, () => new Promise((end) => void running.push({ claim, end })))
+  return {
+    run,
+    running,
+    timeouts,
+    settle,
+    /** Requests 20 places, and returns how many were granted. */
+    async flood(claim: ShareClaim): Promise<number> {
+      for (let n = 0; n < 20; n += 1) void run(claim)
+      await settle()
+      return running.filter((each) => each.claim === claim).length
+    },
+  }
+}
+
+test('S1: each group leaves room for its neighbors', async () => {
+  const { flood } = setUp()
+
+  const granted = [
+    await flood({ kind: 'sagas', operation: 'a', account: 'evil' }),
+    await flood({ kind: 'sagas', operation: 'a', account: 'acme' }),
+    await flood({ kind: 'sagas', operation: 'b' }),
+    await flood({ kind: 'events', operation: 'c' }),
+    await flood({ kind: 'schedules', operation: 'd' }),
+    await flood({ operation: 'request', account: 'evil' }),
+  ]
+
+  assert.deepEqual(granted, [5, 1, 1, 1, 0, 3])
+})
+
+test('S1: a pool of one connection admits every kind of work', async () => {
+  assert.equal(await setUp(1).flood({ kind: 'events', operation: 'a', account: 'acme' }), 1)
+})
+
+test('S3: a free place goes to the account that holds the fewest', async () => {
+  const { flood, running, settle } = setUp()
+  for (const account of ['evil', 'worse', 'acme'])
+    await flood({ kind: 'sagas', operation: 'a', account })
+
+  running[0]?.end()
+  await settle()
+
+  assert.deepEqual(
+    running.slice(6).map(({ claim }) => claim.account),
+    ['acme'],
+  )
+})
+
+test('a wait that times out names the limit, but not the account', async () => {
+  const { flood, run, timeouts } = setUp()
+  const claim = { kind: 'sagas', operation: 'a', account: 'evil' } as const
+  await flood(claim)
+
+  const waiting = run(claim)
+  timeouts.at(-1)?.()
+
+  await assert.rejects(waiting, {
+    code: 'HF_DB_UNREACHABLE',
+    detail: /within 1000 ms: the background work of one tenant or user may use 5 of the pool's 10$/,
+  })
+})
