@@ -64,7 +64,8 @@ test('I1: no relay query scans a backlog that the planner does not expect', asyn
   await database.close()
 
   assert.ok(between - before < 100, `${between - before} rows were read`)
-  assert.ok(after - between < COUNTED_MAX + 100, `${after - between} rows were read`)
+  // A full backlog is also counted by account, up to twice its limit.
+  assert.ok(after - between < 3 * COUNTED_MAX + 100, `${after - between} rows were read`)
 })
 
 test('I1: a fetch does not read the failed rows of other keys and flows', async () => {

@@ -3,8 +3,13 @@
  *
  * Invariant: the cost of a query does not depend on how many rows other flows have.
  */
-import { type Database, isOwnedSql, OUTBOX_FLOW, queryWithRelaySettings } from '../../db/index.ts'
-import { OUTBOX_RETRY_AT } from '../../../../../db/index.ts'
+import {
+  type Database,
+  isOwnedSql,
+  OUTBOX_FLOW,
+  OUTBOX_RETRY_AT,
+  queryWithRelaySettings,
+} from '../../db/index.ts'
 import {
   COLUMNS,
   FETCH_BYTES_MAX,
