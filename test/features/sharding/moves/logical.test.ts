@@ -155,7 +155,11 @@ test('a move is reverted before the seal if it lags, differs, is migrated or can
   const conflicting = await copyOnly(rig)
   await rig.script('b', 'alter table wallets add constraint small check (balance < 3)')
   await rig.deposit(owner)
-  await assertReverts(rig, conflicting, /replication stopped with an error/)
+  await assertReverts(
+    rig,
+    conflicting,
+    /replication stopped with an error.*violates check constraint "small"/,
+  )
   await rig.script('b', 'alter table wallets drop constraint small')
 
   const failedOver = await copyOnly(rig)

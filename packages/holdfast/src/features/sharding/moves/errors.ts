@@ -17,8 +17,17 @@ export function refusal(detail: string): HoldfastError {
 /** Describes an error for the operator. */
 export function describeError(error: unknown): string {
   if (isHoldfastError(error, 'HF_SHARD_MISMATCH')) return `${error.detail}. ${error.fix}`
-  if (isHoldfastError(error)) return `${error.code}: ${error.detail}`
-  return error instanceof Error ? error.message : String(error)
+  if (!isHoldfastError(error)) return error instanceof Error ? error.message : String(error)
+  const described = `${error.code}: ${error.detail}`
+  // The detail omits a message that can quote a value, but an operator cannot see the cause.
+  const message = error.code === 'HF_DB_STATEMENT_FAILED' ? driverMessageOf(error) : ''
+  return described.includes(message) ? described : `${described}: ${message}`
+}
+
+/** Returns PostgreSQL's own message for a database error, without its DETAIL. */
+export function driverMessageOf(error: unknown): string {
+  if (!isHoldfastError(error)) return error instanceof Error ? error.message : String(error)
+  return error.cause === undefined ? error.detail : driverMessageOf(error.cause)
 }
 
 /** Adds the name of a shard to the database errors of `work`, which do not say where they occurred. */

@@ -5,17 +5,21 @@
  * in one transaction, so it has all the rows or none. The mover holds one batch at a time.
  */
 import type { Transaction } from '../../../db/index.ts'
+import { isHoldfastError } from '../../../base/errors/index.ts'
 import type { Deadline } from '../../../base/time/index.ts'
 import { inBuckets, readTables, type Table } from './catalog.ts'
 import { deleteRows } from './delete-rows.ts'
+import { describeError } from './errors.ts'
 import type { Copier, MoveRun } from './move-run.ts'
 import { until } from './pause.ts'
-import { pinSettings, skipTriggers, whileOpen } from './statement-options.ts'
+import { clearSearchPath, pinSettings, skipTriggers, whileOpen } from './statement-options.ts'
 import { type Snapshot, verify } from './verification.ts'
 
 const BATCH_ROWS_FIRST = 16
 const BATCH_ROWS_MAX = 1_000
 const BATCH_CHARACTERS = 4_000_000
+
+const REPLAY = { timeoutMs: 60_000 }
 
 const nothing = async (): Promise<void> => {}
 
@@ -37,20 +41,14 @@ async function transfer(
   deadline: Deadline,
   confirm: (tx: Transaction) => Promise<void>,
 ): Promise<void> {
-  const describe = async (tx: Transaction): Promise<Snapshot> => {
-    await pinSettings(tx)
-    return { tx, tables: await readTables(tx, run.tables) }
-  }
   const reading = { ...until(deadline), readOnly: true }
   await whileOpen(run.source.database, reading, async (sourceTx) => {
-    const source = await describe(sourceTx)
+    const source = await describe(run, sourceTx)
     const write = async (tx: Transaction): Promise<void> => {
-      const target = await describe(tx)
+      const target = await describe(run, tx)
       await skipTriggers(tx)
       for (const [index, table] of target.tables.entries()) {
-        const original = source.tables.find(({ declared }) => declared === table.declared) ?? table
-        for await (const batch of readBatches(sourceTx, original, run.move.buckets))
-          await tx.application.query(insertSql(table), [JSON.stringify(batch)])
+        await copyTable(source, tx, table, run.move.buckets)
         run.report({ tablesCopied: index + 1 })
       }
       run.report({ rowsVerified: await verify(source, target, run.move.buckets) })
@@ -60,15 +58,62 @@ async function transfer(
   })
 }
 
-async function* readBatches(
-  { application: tx }: Transaction,
+/**
+ * Repeats a failed logical copy and rolls it back, because PostgreSQL reports the error of a
+ * subscription only in the server's log. Returns the error, if it occurs again within a minute.
+ */
+export async function reproduceCopyError(run: MoveRun): Promise<string | undefined> {
+  const { buckets } = run.move
+  const replay = async (source: Snapshot, tx: Transaction): Promise<void> => {
+    const { tables } = await describe(run, tx)
+    await skipTriggers(tx)
+    await clearSearchPath(tx)
+    for (const table of tables.toReversed())
+      await tx.application.query(`delete from ${table.name} where ${inBuckets(table, buckets)}`)
+    for (const table of tables) {
+      run.throwIfStopped()
+      await copyTable(source, tx, table, buckets)
+    }
+  }
+  try {
+    const reading = { ...REPLAY, readOnly: true, isolation: 'repeatable read' } as const
+    await whileOpen(run.source.database, reading, async (sourceTx) => {
+      const source = await describe(run, sourceTx)
+      const rollBack = (tx: Transaction): Promise<void> =>
+        tx.savepoint(async () => ({ keep: false, value: await replay(source, tx) }))
+      await run.target.changeIn('prepared', rollBack, REPLAY)
+    })
+    return undefined
+  } catch (error) {
+    if (!isHoldfastError(error)) throw error
+    const isRejected = error.code === 'HF_DB_STATEMENT_FAILED' || error.code === 'HF_DB_FULL'
+    return isRejected ? describeError(error) : undefined
+  }
+}
+
+async function describe(run: MoveRun, tx: Transaction): Promise<Snapshot> {
+  await pinSettings(tx)
+  return { tx, tables: await readTables(tx, run.tables) }
+}
+
+async function copyTable(
+  source: Snapshot,
+  target: Transaction,
   table: Table,
   buckets: readonly number[],
+): Promise<void> {
+  const original = source.tables.find(({ declared }) => declared === table.declared) ?? table
+  const select = `select row(moved.*)::text as row from ${original.name} as moved where ${inBuckets(original, buckets)}`
+  for await (const batch of readBatches(source.tx, select))
+    await target.application.query(insertSql(table), [JSON.stringify(batch)])
+}
+
+/** Reads the text column `row` of a query, in batches of a bounded size. */
+export async function* readBatches(
+  { application: tx }: Transaction,
+  select: string,
 ): AsyncGenerator<readonly string[]> {
-  await tx.query(
-    `declare holdfast_move no scroll cursor for
-     select row(moved.*)::text as row from ${table.name} as moved where ${inBuckets(table, buckets)}`,
-  )
+  await tx.query(`declare holdfast_move no scroll cursor for ${select}`)
   try {
     for (let size = BATCH_ROWS_FIRST; size > 0;) {
       const { rows } = await tx.query<{ row: string }>(`fetch ${size} from holdfast_move`)

@@ -26,6 +26,7 @@ import { sleep } from '../../../base/world/index.ts'
 import { exponentialBackoffMs } from '../../../base/async/index.ts'
 import { readTables } from './catalog.ts'
 import { MoveAborted, onShard } from './errors.ts'
+import { reproduceCopyError } from './held-copy.ts'
 import type { Copier, MoveRun } from './move-run.ts'
 import type { Part, Participant } from './participant.ts'
 import { until, withPause } from './pause.ts'
@@ -175,15 +176,17 @@ export class LogicalCopier implements Copier {
     const { source, target } = run
     run.throwIfStopped()
     await source.changeIn('prepared', (_, part) => assertSameServer(source, part))
-    return target.changeIn('prepared', async (tx, part) => {
+    const state = await target.changeIn('prepared', async (tx, part) => {
       assertSameServer(target, part)
-      const [state] = (await tx.query<SubscriptionState>(SELECT_SUBSCRIPTION, [objectName(run)]))
-        .rows
-      if (state?.isEnabled === true) return state
-      throw new MoveAborted(
-        `replication stopped with an error, which is in the server log of shard '${target.name}'. Typical causes are a full disk, a row that violates a unique index there, and a lost connection or slot`,
-      )
+      return (await tx.query<SubscriptionState>(SELECT_SUBSCRIPTION, [objectName(run)])).rows[0]
     })
+    if (state?.isEnabled === true) return state
+    const error = await reproduceCopyError(run)
+    throw new MoveAborted(
+      error === undefined
+        ? `replication stopped with an error, which is in the server log of shard '${target.name}'. Typical causes are a lost connection or slot, a timeout on the source, and a row that the target rejects`
+        : `replication stopped with an error, and copying the rows again failed with ${error}`,
+    )
   }
 
   /** Waits, during a pause, until the target has every commit up to a marker. */

@@ -11,6 +11,8 @@ import { findConflicts } from './move-store.ts'
 import type { CopyMethod, MoveCheck, MoveRequest, MoverShard } from './move.ts'
 import { COUNT_EVENTS_SQL, copiedTablesOf } from './pending-events.ts'
 import { findProjectionProblems } from './projections.ts'
+import { findConnectionProblems } from './replication-check.ts'
+import { findDuplicates, findInvalidRows, type ShardTables } from './row-problems.ts'
 import { listSequences, readSequences } from './sequences.ts'
 import { pinSettings, SCAN_TIMEOUT_MS, SHORT } from './statement-options.ts'
 import {
@@ -93,6 +95,13 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   ]
   if (all.length === 0) all.push(...(await findProjectionProblems(service, [source, target])))
   if (all.length === 0) all.push(...(await findStrayRows(target, to, buckets)))
+  if (all.length === 0 && problems.length === 0) {
+    const shards = [
+      { ...source, tables: from.tables },
+      { ...target, tables: to.tables },
+    ] as const
+    all.push(...(await findCopyProblems(...shards, buckets, method)))
+  }
   const backlog = `the buckets have ${from.events} undelivered events, which are moved during the pause`
   return {
     ...move,
@@ -101,6 +110,20 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
     warnings: from.events < EVENTS_WARNING ? warnings : [...warnings, backlog],
     logicalProblems: findLogicalProblems(from, to),
   }
+}
+
+/** Returns what would make the copy fail, although the catalogs allow it. */
+async function findCopyProblems(
+  source: ShardTables,
+  target: ShardTables,
+  buckets: readonly number[],
+  method: CopyMethod,
+): Promise<readonly string[]> {
+  return [
+    ...(method === 'logical' ? await findConnectionProblems(source, target) : []),
+    ...(await findInvalidRows(source, buckets, method)),
+    ...(await findDuplicates(source, target, buckets)),
+  ]
 }
 
 /** Returns the buckets in ascending order. */

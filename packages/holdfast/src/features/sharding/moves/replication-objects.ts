@@ -10,9 +10,10 @@
  *       the source retain WAL.
  */
 import type { Transaction } from '../../../db/index.ts'
+import { isHoldfastError } from '../../../base/errors/index.ts'
 import { sleep } from '../../../base/world/index.ts'
 import { inBuckets, readServer, readTables } from './catalog.ts'
-import { describeError, MoveAborted } from './errors.ts'
+import { driverMessageOf, MoveAborted } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
 import { withPause } from './pause.ts'
 import { literal } from './statement-options.ts'
@@ -104,21 +105,31 @@ async function subscribe(run: MoveRun, tx: Transaction): Promise<string> {
   }
   const existing = await find()
   if (existing !== undefined) return existing
-  if (run.replicationUrl === undefined)
-    throw new MoveAborted(`shard '${run.source.name}' has no replication URL`)
+  const names = { subscription: name, source: run.source.name, target: run.target.name }
+  await createSubscription(tx, names, run.replicationUrl)
+  return (await find()) ?? '^$'
+}
+
+/** Creates a disabled subscription to the publication of the same name. @throws MoveAborted */
+export async function createSubscription(
+  tx: Transaction,
+  { subscription, source, target }: Readonly<Record<'subscription' | 'source' | 'target', string>>,
+  url: string | undefined,
+): Promise<void> {
+  if (url === undefined) throw new MoveAborted(`shard '${source}' has no replication URL`)
   // Since PostgreSQL 16, the default is to write as each table's owner, whom policies may restrict.
   const asOwner = ((await readServer(tx))?.version ?? 0) >= 16 ? ', run_as_owner = true' : ''
   try {
-    await tx.script(`create subscription ${name} connection ${literal(toLibpqUrl(run.replicationUrl))}
-      publication ${name} with (create_slot = false, enabled = false, disable_on_error = true${asOwner})`)
+    await tx.script(`create subscription ${subscription} connection ${literal(toLibpqUrl(url))}
+      publication ${subscription} with (create_slot = false, enabled = false, disable_on_error = true${asOwner})`)
   } catch (error) {
-    // The server's own message can quote the URL, so it is not passed on.
-    const reason = describeError(error).replaceAll(/"[^"]*(?:password|:\/\/)[^"]*"/g, '"…"')
+    // A syntax error quotes the URL or a part of it, which can be the password.
+    const isSyntaxError = isHoldfastError(error) && Object(error.data).sqlState === '42601'
+    const reason = isSyntaxError ? 'the replication URL is invalid' : driverMessageOf(error)
     throw new MoveAborted(
-      `shard '${run.target.name}' cannot subscribe to shard '${run.source.name}' (${reason}). Its server must be able to connect to the replication URL, with a password, and needs a free replication origin`,
+      `shard '${target}' cannot subscribe to shard '${source}' (${reason}). Its server must be able to connect to the replication URL, with a password and not through a pooler, and needs a free replication origin. DATABASE_REPLICATION_URL_<SERVICE>__<SHARD> sets that URL`,
     )
   }
-  return (await find()) ?? '^$'
 }
 
 const LIBPQ_PARAMETERS = /^(?:host|port|user|password|dbname|sslmode|sslrootcert|sslcert|sslkey)=/

@@ -9,6 +9,9 @@ export const SHORT: TransactionOptions = { timeoutMs: 15_000 }
 /** The time limit of a statement that reads a whole table. */
 export const SCAN_TIMEOUT_MS: number = 6 * 3_600_000
 
+/** The options of a transaction that reads whole tables. */
+export const SCAN: TransactionOptions = { timeoutMs: SCAN_TIMEOUT_MS, readOnly: true }
+
 /** Quotes a string for a statement that cannot have parameters. */
 export function literal(text: string): string {
   return `E'${text.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`
@@ -23,6 +26,11 @@ export async function pinSettings(tx: Transaction): Promise<void> {
     ('datestyle', 'ISO, MDY'), ('intervalstyle', 'postgres'), ('timezone', 'UTC'),
     ('extra_float_digits', '3'), ('bytea_output', 'hex'), ('lc_monetary', 'C'),
     ('xmloption', 'content'), ('array_nulls', 'on'), ('row_security', 'off')) as pinned(name, value)`)
+}
+
+/** Resolves names as the workers of logical replication do. */
+export async function clearSearchPath(tx: Transaction): Promise<void> {
+  await tx.query(`select set_config('search_path', '', true)`)
 }
 
 /** True if the role may turn off triggers and foreign key checks for a transaction. */

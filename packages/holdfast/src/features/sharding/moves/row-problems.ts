@@ -1,0 +1,163 @@
+/**
+ * Finds the rows that the target of a move would reject. It reads both shards and changes neither.
+ */
+import { isHoldfastError } from '../../../base/errors/index.ts'
+import type { Transaction } from '../../../db/index.ts'
+import { inBuckets, type Table } from './catalog.ts'
+import { describeError } from './errors.ts'
+import { readBatches } from './held-copy.ts'
+import type { CopyMethod, MoverShard } from './move.ts'
+import { clearSearchPath, pinSettings, SCAN, whileOpen } from './statement-options.ts'
+
+/** A shard and its copied tables. */
+export interface ShardTables extends MoverShard {
+  readonly tables: readonly Table[]
+}
+
+/** Something that an insert evaluates. `isViolated` is a condition on a row, and can also fail. */
+interface Rule {
+  readonly name: string
+  readonly isViolated: string
+}
+
+// Index expressions, generated columns and domains can only fail. `num_nulls` evaluates any type.
+const SELECT_RULES = `
+  select conname::text as name, case contype
+      when 'c' then format('(%s) is false', pg_get_expr(conbin, conrelid))
+      else format('num_nulls(%I) = 1', attname) end as "isViolated"
+  from pg_constraint as rule left join pg_attribute on attrelid = conrelid and attnum = conkey[1]
+  where conrelid = $1::text::regclass and (contype = 'c' or contype = 'n' and not convalidated)
+    and to_jsonb(rule)->>'conenforced' is distinct from 'false'
+  union all
+  select indexrelid::regclass::text, format('case when %s then num_nulls(%s) < 0 end',
+    coalesce(pg_get_expr(indpred, indrelid), 'true'), coalesce(pg_get_expr(indexprs, indrelid), 'ctid'))
+  from pg_index where indrelid = $1::text::regclass and (indexprs is not null or indpred is not null)
+  union all
+  select attname::text, format('num_nulls(%s) < 0', case attgenerated
+    when '' then format('%I::text::%s', attname, atttypid::regtype) else pg_get_expr(adbin, adrelid) end)
+  from pg_attribute join pg_type on pg_type.oid = atttypid
+    left join pg_attrdef on adrelid = attrelid and adnum = attnum
+  where attrelid = $1::text::regclass and attnum > 0
+    and (attgenerated <> '' or typnamespace <> 'pg_catalog'::regnamespace)
+  order by 1`
+
+/**
+ * Evaluates for the moving rows what their insert would. A stored row can fail that if a constraint
+ * is NOT VALID or depends on the time, or if a function needs the `search_path`.
+ */
+export async function findInvalidRows(
+  { database, tables }: ShardTables,
+  buckets: readonly number[],
+  method: CopyMethod,
+): Promise<readonly string[]> {
+  const hint =
+    method === 'logical'
+      ? "Logical replication has an empty search_path. Qualify the names in the table's functions, give them one with ALTER FUNCTION ... SET search_path, or use the method 'held'"
+      : "Correct the rows, or the table's constraints and functions"
+  return database.transaction(SCAN, async (tx) => {
+    if (method === 'logical') await clearSearchPath(tx)
+    const problems: string[] = []
+    for (const table of tables.filter(({ declared }) => !declared.isFramework)) {
+      for (const leaf of table.leaves) {
+        const rules = (await tx.query<Rule>(SELECT_RULES, [leaf])).rows
+        try {
+          problems.push(...(await findViolation(tx, leaf, rules, inBuckets(table, buckets))))
+        } catch (error) {
+          if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED')) throw error
+          problems.push(`rows of ${leaf} cannot be inserted (${describeError(error)}). ${hint}`)
+        }
+      }
+    }
+    return problems
+  })
+}
+
+async function findViolation(
+  tx: Transaction,
+  table: string,
+  rules: readonly Rule[],
+  isMoving: string,
+): Promise<readonly string[]> {
+  if (rules.length === 0) return []
+  const cases = rules.map(({ isViolated }, index) => `when ${isViolated} then ${index}`)
+  const select = `select min(case ${cases.join(' ')} end) as index from ${table} where ${isMoving}`
+  const { rows } = await tx.savepoint(async () => ({
+    keep: true,
+    value: await tx.application.query<{ index: number | null }>(select),
+  }))
+  const violated = rules[rows[0]?.index ?? -1]
+  if (violated === undefined) return []
+  return [
+    `rows of ${table} violate the constraint ${violated.name}, so the target would reject them even if it is NOT VALID. Correct the rows, or drop the constraint`,
+  ]
+}
+
+/** A unique index without the shard key. Each shard enforces it only among its own rows. */
+interface UniqueIndex {
+  readonly name: string
+  readonly table: string
+  readonly predicate: string
+  readonly nullsAreEqual: boolean
+  readonly keys: readonly { readonly expression: string; readonly type: string }[]
+}
+
+// The index of a partitioned table stands for those that its partitions inherit.
+const SELECT_UNIQUE_INDEXES = `
+  select relname::text as name, listed as table, indnullsnotdistinct as "nullsAreEqual",
+    coalesce(pg_get_expr(indpred, indrelid), 'true') as predicate,
+    (select json_agg(json_build_object('expression', pg_get_indexdef(indexrelid, attnum, false),
+        'type', format_type(atttypid, atttypmod)) order by attnum)
+      from pg_attribute where attrelid = indexrelid and attnum <= indnkeyatts) as keys
+  from unnest($1::text[]) as listed join pg_index on indrelid = to_regclass(listed)
+    join pg_class on pg_class.oid = indexrelid
+  where indisunique and indisready and not relispartition and not exists (select from pg_attribute
+    where attrelid = indrelid and attname = $2 and attnum = any((indkey::int2[])[0:indnkeyatts - 1]))
+  order by 1`
+
+/** Looks up the unique keys of the moving rows on the target. */
+export async function findDuplicates(
+  source: ShardTables,
+  target: ShardTables,
+  buckets: readonly number[],
+): Promise<readonly string[]> {
+  return whileOpen(source.database, SCAN, (from) =>
+    target.database.transaction(SCAN, async (to) => {
+      for (const tx of [from, to]) await pinSettings(tx)
+      const problems: string[] = []
+      for (const table of source.tables) {
+        const params = [[...new Set([table.name, ...table.leaves])], table.declared.column]
+        for (const index of (await to.query<UniqueIndex>(SELECT_UNIQUE_INDEXES, params)).rows) {
+          if (!(await hasDuplicate(from, to, index, inBuckets(table, buckets)))) continue
+          const keys = index.keys.map(({ expression }) => expression).join(', ')
+          problems.push(
+            `rows of ${index.table} have the same (${keys}) as rows on shard '${target.name}', so they would be duplicates in the unique index ${index.name}. Change or delete one row of each pair${table.declared.isFramework ? '' : ', or add the shard key to the index'}`,
+          )
+        }
+      }
+      return problems
+    }),
+  )
+}
+
+async function hasDuplicate(
+  source: Transaction,
+  target: Transaction,
+  { table, predicate, nullsAreEqual, keys }: UniqueIndex,
+  isMoving: string,
+): Promise<boolean> {
+  const values = keys.map(({ expression }) => `(${expression})::text`).join(', ')
+  const select = `select json_build_array(${values})::text as row from ${table} where ${isMoving} and ${predicate}`
+  const matches = keys.map(({ expression, type }, position) => {
+    const given = `(holdfast_given.key->>${position})::${type}`
+    const bothAreNull = nullsAreEqual ? ` or (${expression}) is null and ${given} is null` : ''
+    return `((${expression}) = ${given}${bothAreNull})`
+  })
+  // `limit` keeps the subquery an index lookup. A join could read the whole table for each batch.
+  const lookUp = `select 1 from json_array_elements($1::text::json) as holdfast_given(key),
+    lateral (select from ${table} where ${predicate} and ${matches.join(' and ')} limit 1) as found limit 1`
+  for await (const batch of readBatches(source, select)) {
+    const { rows } = await target.application.query(lookUp, [`[${batch.join(',')}]`])
+    if (rows.length > 0) return true
+  }
+  return false
+}
