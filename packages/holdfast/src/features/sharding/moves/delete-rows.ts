@@ -9,7 +9,7 @@ import { inBuckets, readTables } from './catalog.ts'
 import { MoverStopped } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
 import type { Participant, Phase } from './participant.ts'
-import { pinSettings, skipTriggers } from './statement-options.ts'
+import { markAsMove, pinSettings, skipTriggers } from './statement-options.ts'
 
 /** That is 2 MB. */
 const BLOCKS_PER_RANGE = 256
@@ -38,6 +38,7 @@ export async function deleteRows(run: MoveRun, shard: Participant, phase: Phase)
           run.throwIfStopped()
           await change(async (tx) => {
             await skipTriggers(tx)
+            await markAsMove(tx, run.move.id)
             await tx.application.query(
               `delete from ${leaf} where ctid >= $1::tid and ctid < $2::tid and ${condition}`,
               [`(${block},0)`, `(${block + BLOCKS_PER_RANGE},0)`],

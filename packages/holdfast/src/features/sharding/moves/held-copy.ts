@@ -12,7 +12,13 @@ import { deleteRows } from './delete-rows.ts'
 import { describeError } from './errors.ts'
 import type { Copier, MoveRun } from './move-run.ts'
 import { until } from './pause.ts'
-import { clearSearchPath, pinSettings, skipTriggers, whileOpen } from './statement-options.ts'
+import {
+  clearSearchPath,
+  markAsMove,
+  pinSettings,
+  skipTriggers,
+  whileOpen,
+} from './statement-options.ts'
 import { type Snapshot, verify } from './verification.ts'
 
 const BATCH_ROWS_FIRST = 16
@@ -47,6 +53,7 @@ async function transfer(
     const write = async (tx: Transaction): Promise<void> => {
       const target = await describe(run, tx)
       await skipTriggers(tx)
+      await markAsMove(tx, run.move.id)
       for (const [index, table] of target.tables.entries()) {
         await copyTable(source, tx, table, run.move.buckets)
         run.report({ tablesCopied: index + 1 })

@@ -44,6 +44,14 @@ export async function skipTriggers(tx: Transaction): Promise<void> {
 }
 
 /**
+ * Tells consumers of logical decoding that a transaction only copies or deletes moved rows. Call it
+ * before the first change. A replication origin would need privileges that `'held'` does not.
+ */
+export async function markAsMove(tx: Transaction, moveId: string): Promise<void> {
+  await tx.query(`select pg_logical_emit_message(true, 'holdfast.move', $1::text)::text`, [moveId])
+}
+
+/**
  * Runs `work` with a transaction in which it only reads or locks, and unlike
  * `Database.transaction` lets it use other databases meanwhile. `work` runs once.
  */
