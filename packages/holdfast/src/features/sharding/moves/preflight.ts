@@ -3,7 +3,7 @@
  */
 import type { Database, Transaction } from '../../../db/index.ts'
 import { assertKnownOptions, type Service, type Sharding } from '../../../model/index.ts'
-import { type BucketTable, readDirectory, readOwnership } from '../routing/index.ts'
+import { type BucketTable, isSeedRow, readDirectory, readOwnership } from '../routing/index.ts'
 import { inBuckets, readServer, readTables, SCHEMA_VERSION_SQL } from './catalog.ts'
 import { assertSameBuckets, findUnknownTables } from './declaration-check.ts'
 import { describeError, refusal } from './errors.ts'
@@ -11,6 +11,7 @@ import { findConflicts } from './move-store.ts'
 import type { CopyMethod, MoveCheck, MoveRequest, MoverShard } from './move.ts'
 import { COUNT_EVENTS_SQL, copiedTablesOf } from './pending-events.ts'
 import { findProjectionProblems } from './projections.ts'
+import { compareReferenceTables } from './reference-tables.ts'
 import { findConnectionProblems } from './replication-check.ts'
 import { findDuplicates, findInvalidRows, type ShardTables } from './row-problems.ts'
 import { listSequences, readSequences } from './sequences.ts'
@@ -95,19 +96,23 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   ]
   if (all.length === 0) all.push(...(await findProjectionProblems(service, [source, target])))
   if (all.length === 0) all.push(...(await findStrayRows(target, to, buckets)))
-  if (all.length === 0 && problems.length === 0) {
-    const shards = [
-      { ...source, tables: from.tables },
-      { ...target, tables: to.tables },
-    ] as const
+  const shards = [
+    { ...source, tables: from.tables },
+    { ...target, tables: to.tables },
+  ] as const
+  if (all.length + problems.length === 0)
     all.push(...(await findCopyProblems(...shards, buckets, method)))
-  }
+  const references = await compareReferenceTables(service, ...shards)
   const backlog = `the buckets have ${from.events} undelivered events, which are moved during the pause`
   return {
     ...move,
     method,
-    problems: [...all, ...problems],
-    warnings: from.events < EVENTS_WARNING ? warnings : [...warnings, backlog],
+    problems: [...all, ...references.problems, ...problems],
+    warnings: [
+      ...warnings,
+      ...references.warnings,
+      ...(from.events < EVENTS_WARNING ? [] : [backlog]),
+    ],
     logicalProblems: findLogicalProblems(from, to),
   }
 }
@@ -253,7 +258,7 @@ function findLogicalProblems(source: Inspection, target: Inspection): readonly s
   return [...new Set(own.flatMap(findReplicationProblems))]
 }
 
-/** Reverting a move deletes the buckets' rows from the target, so it must have none of its own. */
+/** Reverting a move deletes the buckets' rows from the target, so it may have only seed rows of them. */
 async function findStrayRows(
   { name, database }: MoverShard,
   { tables }: Inspection,
@@ -263,7 +268,7 @@ async function findStrayRows(
     await pinSettings(tx)
     const problems: string[] = []
     for (const table of tables) {
-      const text = `select 1 from ${table.name} where ${inBuckets(table, buckets)} limit 1`
+      const text = `select 1 from ${table.name} where ${inBuckets(table, buckets)} and not ${isSeedRow(tx)} limit 1`
       if ((await tx.application.query(text)).rows.length === 0) continue
       problems.push(
         `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them`,

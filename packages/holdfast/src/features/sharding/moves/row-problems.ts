@@ -152,9 +152,10 @@ async function hasDuplicate(
     const bothAreNull = nullsAreEqual ? ` or (${expression}) is null and ${given} is null` : ''
     return `((${expression}) = ${given}${bothAreNull})`
   })
+  // The target's rows of these buckets are seed rows, which the move deletes first.
   // `limit` keeps the subquery an index lookup. A join could read the whole table for each batch.
   const lookUp = `select 1 from json_array_elements($1::text::json) as holdfast_given(key),
-    lateral (select from ${table} where ${predicate} and ${matches.join(' and ')} limit 1) as found limit 1`
+    lateral (select from ${table} where not (${isMoving}) and ${predicate} and ${matches.join(' and ')} limit 1) as found limit 1`
   for await (const batch of readBatches(source, select)) {
     const { rows } = await target.application.query(lookUp, [`[${batch.join(',')}]`])
     if (rows.length > 0) return true

@@ -10,6 +10,7 @@ import { raiseAcceptedTokens, readAcceptedTokens } from './accepted-tokens.ts'
 import { COLUMNS_HASH_SQL, readTables, SCHEMA_VERSION_SQL, SERVER_START_SQL } from './catalog.ts'
 import { findUnknownTables } from './declaration-check.ts'
 import { deleteRows } from './delete-rows.ts'
+import { deleteSeedRows } from './delete-seed-rows.ts'
 import { describeError, MoveAborted, MoverStopped } from './errors.ts'
 import { createHeldCopier } from './held-copy.ts'
 import { LogicalCopier } from './logical-copy.ts'
@@ -46,6 +47,7 @@ export class MoveSteps {
       throw new MoveAborted(`shards '${move.from}' and '${move.to}' have different migrations`)
     const problems = await findProjectionProblems(service, [source, target])
     if (problems.length > 0) throw new MoveAborted(problems.join('; '))
+    await deleteSeedRows(this.#run)
     await prepareUnassignedRows({ service, database: source.database }, target.database)
   }
 

@@ -39,15 +39,19 @@ export async function verify(
   return total
 }
 
-/** The sum does not depend on the order of the rows. */
+/** Returns an aggregate of `row` that does not depend on the order of the rows. */
+export function checksumSql(row: string): string {
+  const hash = `encode(sha256(convert_to(${row}::text, 'UTF8')), 'hex')`
+  return `concat(count(*), '/', sum(('x' || left(${hash}, 16))::bit(64)::bigint))`
+}
+
 async function checksum(
   tx: Transaction,
   table: Table,
   buckets: readonly number[],
 ): Promise<{ readonly rows: number; readonly sum: string }> {
-  const hash = `encode(sha256(convert_to(row(moved.*)::text, 'UTF8')), 'hex')`
   const { rows } = await tx.application.query<{ rows: string; sum: string }>(
-    `select count(*)::text as rows, concat(count(*), '/', sum(('x' || left(${hash}, 16))::bit(64)::bigint)) as sum
+    `select count(*)::text as rows, ${checksumSql('row(moved.*)')} as sum
      from ${table.name} as moved where ${inBuckets(table, buckets)}`,
   )
   return { rows: Number(rows[0]?.rows), sum: rows[0]?.sum ?? '' }

@@ -6,6 +6,7 @@ export {
   type BucketTable,
   bucketTablesOf,
   MOVED_FEATURES,
+  quoteTable,
   STREAM_BUCKET_TABLES,
 } from './bucket-tables.ts'
 export {
@@ -26,6 +27,7 @@ export {
   verifyUnsharded,
 } from './membership.ts'
 export { ShardSet } from './router.ts'
+export { isSeedRow } from './seed-rows.ts'
 export type { ShardLink } from './shard-link.ts'
 export { findKeyColumnProblems, findUndeclaredTables, verifyShardTables } from './table-check.ts'
 export { prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'

@@ -15,8 +15,9 @@ import type { Database, Executor } from '../../../db/index.ts'
 import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import type { Service, Sharding } from '../../../model/index.ts'
 import { uuid, type World } from '../../../base/world/index.ts'
-import { bucketTablesOf } from './bucket-tables.ts'
+import { type BucketTable, bucketTablesOf } from './bucket-tables.ts'
 import { publishRoutes, readDirectory, type Route } from './ownership.ts'
+import { hasOnlySeedRows } from './seed-rows.ts'
 
 /** A migrated database and the name under which it is configured. */
 export interface ShardDatabase {
@@ -44,7 +45,8 @@ interface Identity {
 
 interface Found extends ShardDatabase {
   readonly identity: Identity | undefined
-  readonly isEmpty: boolean
+  /** The tables that have, or once had, rows of buckets. */
+  readonly used: readonly BucketTable[]
 }
 
 const TIMEOUT = { timeoutMs: 30_000 }
@@ -102,19 +104,19 @@ export async function verifyUnsharded({ name }: Service, database: Database): Pr
 async function inspect(setup: ShardSetup): Promise<readonly Found[]> {
   const found: Found[] = []
   for (const each of setup.reachable.toReversed()) {
-    const isEmpty = await hasNoRows(each.database, setup.sharding)
-    found.unshift({ ...each, isEmpty, identity: await readIdentity(each.database) })
+    const used = await findUsedTables(each.database, setup.sharding)
+    found.unshift({ ...each, used, identity: await readIdentity(each.database) })
   }
   const setId = found.find((each) => each.identity)?.identity?.setId
   for (const { name, identity } of found) if (identity) checkIdentity(setup, name, identity, setId)
-  for (const { name, identity, isEmpty, database } of found) {
+  for (const { name, identity, used, database } of found) {
     const isFirst = name === setup.names[0]
     if (identity === undefined && isFirst && setId !== undefined) throw replacedError(setup, name)
-    if (identity === undefined && !isFirst && !isEmpty)
+    if (identity === undefined && !isFirst && (await hasData(database, used)))
       throw mismatch(
         setup,
         `the database of the new shard '${name}' already has data`,
-        "A new shard must be empty, so migrations must not insert into sharded tables. The service's existing database must be the first shard.",
+        "The service's existing database must be the first shard. If the rows came from migrations that Holdfast cannot recognize, truncate the new shard's sharded tables (docs/build/sharding.md).",
       )
     if (identity !== undefined && isFirst) await checkOwnersAreConfigured(setup, database)
   }
@@ -158,7 +160,7 @@ async function checkOwnersAreConfigured(setup: ShardSetup, first: Database): Pro
 
 async function createSet(setup: ShardSetup, first: Found, setId: string): Promise<Identity> {
   const { buckets, keyType } = setup.sharding
-  const owners = first.isEmpty ? setup.names : [first.name]
+  const owners = first.used.length === 0 ? setup.names : [first.name]
   const routes = Array.from({ length: buckets }, (_, bucket) => ({
     bucket,
     shard: owners[bucket % owners.length] ?? first.name,
@@ -237,18 +239,24 @@ async function readIdentity(executor: Executor): Promise<Identity | undefined> {
 }
 
 /** Uses the sizes of the tables, because row-level security can hide their rows. */
-async function hasNoRows(database: Database, sharding: Sharding): Promise<boolean> {
+async function findUsedTables(database: Database, sharding: Sharding): Promise<BucketTable[]> {
   // `migrate --baseline` and `restored` write an audit entry on a shard that has no data yet.
   const tables = bucketTablesOf(sharding).filter(({ name }) => name !== 'hf.audit')
   const own = tables.filter((each) => each.isFramework).map(({ name }) => `'${name}'::regclass`)
-  const { rows } = await database.query(
-    `select from unnest(array[${own.join(', ')}]
-       || array(select to_regclass(name) from unnest($1::text[]) as name)) as root
+  const { rows } = await database.query<{ position: number }>(
+    `select position::int from unnest(array(select to_regclass(name) from unnest($1::text[]) as name)
+       || array[${own.join(', ')}]) with ordinality as listed(root, position)
      where pg_relation_size(root) > 0
-       or exists (select from pg_partition_tree(root) where pg_relation_size(relid) > 0) limit 1`,
+       or exists (select from pg_partition_tree(root) where pg_relation_size(relid) > 0)`,
     [tables.filter((each) => !each.isFramework).map(({ name }) => name)],
   )
-  return rows.length === 0
+  return tables.filter((_, index) => rows.some(({ position }) => position === index + 1))
+}
+
+async function hasData(database: Database, used: readonly BucketTable[]): Promise<boolean> {
+  if (used.length === 0) return false
+  const names = used.map(({ name }) => name)
+  return used.some(({ isFramework }) => isFramework) || !(await hasOnlySeedRows(database, names))
 }
 
 function replacedError(setup: ShardSetup, name: string): HoldfastError {

@@ -35,6 +35,7 @@ interface Source {
 
 const PAGE_ROWS = 200
 const TIMEOUT = { timeoutMs: 60_000 }
+const SCAN = { timeoutMs: 3_600_000, readOnly: true }
 const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
 
 /**
@@ -48,7 +49,7 @@ export async function prepareUnassignedRows(source: Source, target: Database): P
   await assignSagas(source)
   await assignEvents(source)
   await assignStreams(source.service, source.database)
-  await copyInbox(source.database, target, `state <> 'dead'`)
+  await copyMissingInbox(source.database, target)
 }
 
 /** Copies the old inbox rows that compensations have changed. Call it after the seal (U2). */
@@ -201,14 +202,51 @@ const UPSERT_INBOX = `
   where inbox.${IS_UNASSIGNED} and excluded.state <> 'done'
     and (inbox.state = 'done' or inbox.response is not null or inbox.status is null)`
 
-async function copyInbox(source: Database, target: Database, condition: string): Promise<void> {
+const HOUR = `(extract(epoch from created_at)::bigint / 3600)::int`
+
+const SELECT_DIGESTS = `
+  select scope, ${HOUR} as hour, sum(hashtextextended(id, 0))::text as digest
+  from hf.inbox where ${IS_UNASSIGNED} and state <> 'dead' group by 1, 2 order by 1, 2`
+
+interface Digest {
+  readonly scope: string
+  readonly hour: number
+  readonly digest: string
+}
+
+/**
+ * Copies only the hours in which the shards differ, so a later move sends little. A watermark would
+ * miss rows that commit late, or that reach the source from a third shard.
+ */
+async function copyMissingInbox(source: Database, target: Database): Promise<void> {
+  const read = (database: Database): Promise<{ readonly rows: readonly Digest[] }> =>
+    database.transaction(SCAN, (tx) => tx.query<Digest>(SELECT_DIGESTS))
+  const [wanted, present] = await Promise.all([read(source), read(target)])
+  const known = new Set(present.rows.map((row) => JSON.stringify(row)))
+  const missing = wanted.rows.filter((row) => !known.has(JSON.stringify(row)))
+  // `id >= $2` lets each page start in the index where the previous one ended.
+  const condition = `state <> 'dead' and scope = $3 and id >= $2 and ${HOUR} = any($4::int[])`
+  for (const [scope, digests] of Map.groupBy(missing, (row) => row.scope))
+    await copyInbox(source, target, condition, [scope, digests.map(({ hour }) => hour)])
+}
+
+async function copyInbox(
+  source: Database,
+  target: Database,
+  condition: string,
+  params: readonly unknown[] = [],
+): Promise<void> {
   const select = `
     select scope, id, state, encode(fingerprint, 'hex') as fingerprint, status, response,
       to_json(created_at) #>> '{}' as created_at
     from hf.inbox where ${IS_UNASSIGNED} and ${condition} and (scope, id) > ($1, $2)
     order by scope, id limit ${PAGE_ROWS}`
   for (let after: readonly string[] = ['', '']; ;) {
-    const { rows } = await source.query<{ scope: string; id: string }>(select, after, TIMEOUT)
+    const { rows } = await source.query<{ scope: string; id: string }>(
+      select,
+      [...after, ...params],
+      TIMEOUT,
+    )
     const last = rows.at(-1)
     if (last !== undefined) await target.query(UPSERT_INBOX, [JSON.stringify(rows)], TIMEOUT)
     if (last === undefined || rows.length < PAGE_ROWS) return
