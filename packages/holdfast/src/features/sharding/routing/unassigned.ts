@@ -219,15 +219,17 @@ interface Digest {
  * miss rows that commit late, or that reach the source from a third shard.
  */
 async function copyMissingInbox(source: Database, target: Database): Promise<void> {
-  const read = (database: Database): Promise<{ readonly rows: readonly Digest[] }> =>
-    database.transaction(SCAN, (tx) => tx.query<Digest>(SELECT_DIGESTS))
-  const [wanted, present] = await Promise.all([read(source), read(target)])
-  const known = new Set(present.rows.map((row) => JSON.stringify(row)))
-  const missing = wanted.rows.filter((row) => !known.has(JSON.stringify(row)))
+  const [wanted, present] = await Promise.all([readDigests(source), readDigests(target)])
+  const known = new Set(present.map((row) => JSON.stringify(row)))
+  const missing = wanted.filter((row) => !known.has(JSON.stringify(row)))
   // `id >= $2` lets each page start in the index where the previous one ended.
   const condition = `state <> 'dead' and scope = $3 and id >= $2 and ${HOUR} = any($4::int[])`
   for (const [scope, digests] of Map.groupBy(missing, (row) => row.scope))
     await copyInbox(source, target, condition, [scope, digests.map(({ hour }) => hour)])
+}
+
+async function readDigests(database: Database): Promise<readonly Digest[]> {
+  return (await database.transaction(SCAN, (tx) => tx.query<Digest>(SELECT_DIGESTS))).rows
 }
 
 async function copyInbox(
