@@ -9,6 +9,9 @@ export const SHORT: TransactionOptions = { timeoutMs: 15_000 }
 /** The time limit of a statement that reads a whole table. */
 export const SCAN_TIMEOUT_MS: number = 6 * 3_600_000
 
+/** The options of a transaction that reads whole tables. */
+export const SCAN: TransactionOptions = { timeoutMs: SCAN_TIMEOUT_MS, readOnly: true }
+
 /** Quotes a string for a statement that cannot have parameters. */
 export function literal(text: string): string {
   return `E'${text.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`
@@ -25,6 +28,11 @@ export async function pinSettings(tx: Transaction): Promise<void> {
     ('xmloption', 'content'), ('array_nulls', 'on'), ('row_security', 'off')) as pinned(name, value)`)
 }
 
+/** Resolves names as the workers of logical replication do. */
+export async function clearSearchPath(tx: Transaction): Promise<void> {
+  await tx.query(`select set_config('search_path', '', true)`)
+}
+
 /** True if the role may turn off triggers and foreign key checks for a transaction. */
 export const CAN_SKIP_TRIGGERS_SQL = `has_parameter_privilege('session_replication_role', 'set')`
 
@@ -33,6 +41,14 @@ export async function skipTriggers(tx: Transaction): Promise<void> {
   await tx.query(
     `select set_config('session_replication_role', 'replica', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
   )
+}
+
+/**
+ * Tells consumers of logical decoding that a transaction only copies or deletes moved rows. Call it
+ * before the first change. A replication origin would need privileges that `'held'` does not.
+ */
+export async function markAsMove(tx: Transaction, moveId: string): Promise<void> {
+  await tx.query(`select pg_logical_emit_message(true, 'holdfast.move', $1::text)::text`, [moveId])
 }
 
 /**
