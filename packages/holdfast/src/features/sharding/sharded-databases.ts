@@ -25,7 +25,13 @@ import { BackgroundLoop, type StepResult } from '../../execution/background/inde
 import { combineShardSnapshots } from './combine-shards.ts'
 import { createCutOverRecovery } from './moves/index.ts'
 import { ShardOperator } from './rebalancing/index.ts'
-import { joinShards, type ShardLink, ShardSet } from './routing/index.ts'
+import {
+  joinShards,
+  readKeyLengthMax,
+  recordShardedTables,
+  type ShardLink,
+  ShardSet,
+} from './routing/index.ts'
 import { combineShardHealth } from './shard-health.ts'
 
 const RETRY_MS = 1_000
@@ -175,6 +181,9 @@ export class ShardedDatabases implements ServiceDatabases {
     )
     for (const { host, link } of reachable) {
       if (link.isReady || !usable.includes(link.name)) continue
+      await recordShardedTables(link.database, shards.sharding)
+      const keyLengthMax = await readKeyLengthMax(link.database, shards.sharding)
+      shards.keyLengthMax = Math.min(shards.keyLengthMax, keyLengthMax)
       await host.activate()
       link.isReady = true
     }

@@ -11,10 +11,12 @@ create table hf.shard_identity (
   shard       text not null,
   first_shard text not null,
   buckets     int  not null,
-  key_type    text not null
+  key_type    text not null,
+  sharded_tables jsonb not null default '{}'
 );
 comment on table  hf.shard_identity        is 'Which shard this database is';
 comment on column hf.shard_identity.set_id is 'Random ID that all shards of one deployment of the service share';
+comment on column hf.shard_identity.sharded_tables is 'The key column of each sharded table, in the release that started last';
 
 create table hf.shard (
   name      text primary key,
@@ -36,6 +38,7 @@ create table hf.move (
   source          text not null,
   target          text not null,
   method          text not null check (method in ('logical', 'held')),
+  scope           jsonb not null,
   max_pause_ms    int  not null,
   max_catch_up_ms int  not null,
   actor           text not null,
@@ -50,6 +53,7 @@ create table hf.move (
   finished_at     timestamptz
 );
 comment on table  hf.move              is 'Moves of buckets. Only the first shard has rows';
+comment on column hf.move.scope        is 'The tables that the move copies, whichever release resumes it';
 comment on column hf.move.token        is 'Fencing token. Increases each time a mover runs or resumes the move';
 comment on column hf.move.heartbeat_at is 'Last heartbeat of the mover, or null if it has stopped';
 

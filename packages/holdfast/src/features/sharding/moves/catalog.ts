@@ -2,7 +2,7 @@
  * Reads what a move needs to know about a shard's server, role and tables.
  */
 import { featureScope, type Transaction } from '../../../db/index.ts'
-import { type BucketTable, MOVED_FEATURES } from '../routing/index.ts'
+import { type BucketTable, IS_SERVICE_RELATION_SQL, MOVED_FEATURES } from '../routing/index.ts'
 import { CAN_SKIP_TRIGGERS_SQL } from './statement-options.ts'
 
 /** All names are quoted for SQL. */
@@ -83,12 +83,11 @@ export const SCHEMA_VERSION_SQL: string = `(
     where not starts_with(scope, '${featureScope({ name: '' })}') or scope in (${MOVED_SCOPES.join(', ')})
     union all select file || '/' || done from hf.migration_progress) as applied)`
 
-/** Changes with the tables and columns of the service's schema, whichever tool has migrated them. */
-export const COLUMNS_HASH_SQL = `(
+/** Changes with the service's tables and columns, whichever tool has migrated them. */
+export const COLUMNS_HASH_SQL: string = `(
   select sum(hashtextextended(concat_ws(' ', relname, attname, atttypid, atttypmod), 0))::text
-  from pg_class join pg_attribute on attrelid = pg_class.oid and attnum > 0
-  where relnamespace = (select oid from pg_namespace where nspname = current_schema())
-    and relkind in ('r', 'p') and not relispartition)`
+  from pg_class as c join pg_attribute on attrelid = c.oid and attnum > 0
+  where relkind in ('r', 'p') and not relispartition and ${IS_SERVICE_RELATION_SQL})`
 
 /** Changes with every restart and failover. */
 export const SERVER_START_SQL = `extract(epoch from pg_postmaster_start_time())::text`
@@ -120,7 +119,7 @@ export async function readTables(
   return [...ordered, ...cyclic]
 }
 
-/** Describes the sequences of the service's schema that only statements and triggers draw from. */
+/** Describes the service's sequences that only statements and triggers draw from. */
 export async function readStandaloneSequences(tx: Transaction): Promise<readonly Sequence[]> {
   const { rows } = await tx.query<{ description: string }>(SELECT_STANDALONE_SEQUENCES)
   return rows.map(({ description }): Sequence => JSON.parse(description))
@@ -208,9 +207,9 @@ const SEQUENCE_FIELDS = `'increment', seqincrement, 'cache', seqcache,
   'canUpdate', has_sequence_privilege(seqrelid, 'update') and has_sequence_privilege(seqrelid, 'select')`
 
 const SELECT_STANDALONE_SEQUENCES = `
-  select json_build_object('name', quote_ident(relname), ${SEQUENCE_FIELDS})::text as description
-  from pg_sequence join pg_class on pg_class.oid = seqrelid
-  where relnamespace = (select oid from pg_namespace where nspname = current_schema())
+  select json_build_object('name', c.oid::regclass::text, ${SEQUENCE_FIELDS})::text as description
+  from pg_sequence join pg_class as c on c.oid = seqrelid
+  where ${IS_SERVICE_RELATION_SQL}
     and not exists (select from pg_depend
       where classid = 'pg_class'::regclass and objid = seqrelid and deptype in ('i', 'e'))
     and not exists (select from pg_depend

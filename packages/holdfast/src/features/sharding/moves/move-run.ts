@@ -6,7 +6,7 @@ import type { Service, Sharding } from '../../../model/index.ts'
 import type { BucketTable } from '../routing/index.ts'
 import type { Deadline } from '../../../base/time/index.ts'
 import type { World } from '../../../base/world/index.ts'
-import type { MoveProgress, StoredMove } from './move-store.ts'
+import type { MoveProgress, MoveScope, StoredMove } from './move-store.ts'
 import type { Parties } from './ownership-transfer.ts'
 
 /** A move, as one mover runs it. */
@@ -15,6 +15,7 @@ export interface MoveRun extends Parties {
   readonly sharding: Sharding
   readonly world: World
   readonly move: StoredMove
+  readonly scope: MoveScope
   readonly tables: readonly BucketTable[]
   /** The source's `replicationUrl`. */
   readonly replicationUrl: string | undefined

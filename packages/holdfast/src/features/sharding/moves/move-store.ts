@@ -3,7 +3,7 @@
  * shards decide what happens to the data.
  */
 import type { Executor } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import type { Move, MoveStep } from './move.ts'
 
 /** The fields of a move that a mover measures. */
@@ -17,11 +17,18 @@ export interface StoredMove extends Move {
   readonly maxCatchUpMs: number
 }
 
+/** What a move copies. The release that starts the move decides it. */
+export interface MoveScope {
+  /** The key column of each sharded table. */
+  readonly tables: Readonly<Record<string, string>>
+  readonly hasStreams: boolean
+}
+
 /** What `insertMove` records. */
 export type NewMove = Pick<
   StoredMove,
   'id' | 'buckets' | 'from' | 'to' | 'method' | 'maxPauseMs' | 'maxCatchUpMs' | 'actor' | 'reason'
->
+> & { readonly scope: MoveScope }
 
 const LIST_MAX = 100
 
@@ -60,6 +67,14 @@ export async function getMove(directory: Executor, id: string): Promise<StoredMo
   throw new HoldfastError('HF_MOVE_UNKNOWN', { detail })
 }
 
+/** Returns the scope of a move that exists. */
+export async function getScope(directory: Executor, id: string): Promise<MoveScope> {
+  const text = 'select scope::text as json from hf.move where id = $1'
+  const [row] = (await directory.query<{ json: string }>(text, [id])).rows
+  assert(row !== undefined, 'moves are never deleted')
+  return JSON.parse(row.json)
+}
+
 /** Describes the unfinished moves of any of the buckets. */
 export async function findConflicts(
   directory: Executor,
@@ -81,11 +96,11 @@ export async function insertMove(tx: Executor, move: NewMove): Promise<readonly 
   await tx.query(`select count(pg_advisory_xact_lock('hf.move'::regclass::oid::int, 0))`)
   const conflicts = await findConflicts(tx, move.buckets)
   if (conflicts.length > 0) return conflicts
-  const { id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason } = move
+  const { id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason, scope } = move
   await tx.query(
-    `insert into hf.move (id, buckets, source, target, method, max_pause_ms, max_catch_up_ms, actor, reason)
-     values ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
-    [id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason],
+    `insert into hf.move (id, buckets, source, target, method, max_pause_ms, max_catch_up_ms, actor, reason, scope)
+     values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::text::jsonb)`,
+    [id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason, JSON.stringify(scope)],
   )
   return []
 }

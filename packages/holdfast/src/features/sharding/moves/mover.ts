@@ -8,10 +8,10 @@ import { assertSameBuckets } from './declaration-check.ts'
 import { refusal } from './errors.ts'
 import { MoveRunner } from './move-runner.ts'
 import { moveSaga } from './move-saga.ts'
-import { getMove, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
+import { getMove, getScope, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
 import type { Move, MoveCheck, Mover, MoveRequest, MoverOptions, RunMoveOptions } from './move.ts'
 import { Participant } from './participant.ts'
-import { copiedTablesOf } from './pending-events.ts'
+import { copiedTablesOf, scopeOf } from './pending-events.ts'
 import { checkMove, type Deployment, findShard } from './preflight.ts'
 import { SHORT } from './statement-options.ts'
 
@@ -59,8 +59,9 @@ class ShardMover implements Mover {
     const { actor = '', reason = '' } = request
     const id = randomHex(this.#options.world.random, 6)
     const move = { id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason }
-    return this.#deployment.directory.transaction(SHORT, async (tx) => {
-      const conflicts = await insertMove(tx, move)
+    const { service, sharding, directory } = this.#deployment
+    return directory.transaction(SHORT, async (tx) => {
+      const conflicts = await insertMove(tx, { ...move, scope: scopeOf(service, sharding) })
       if (conflicts.length > 0) throw refusal(conflicts.join('; '))
       await tx.query(`select set_config('holdfast.bucket', '${SERVICE_BUCKET}', true)`)
       await startSaga(tx, moveSaga(), { id })
@@ -77,6 +78,7 @@ class ShardMover implements Mover {
     await assertSameBuckets(directory, sharding)
     const from = findShard(this.#deployment, move.from)
     const to = findShard(this.#deployment, move.to)
+    const scope = await getScope(directory, id)
     const token = await takeToken(directory, id)
     if (token === undefined) return this.get(id)
     const run = {
@@ -87,7 +89,8 @@ class ShardMover implements Mover {
       directory,
       source: new Participant(from, move, token),
       target: new Participant(to, move, token),
-      tables: copiedTablesOf(service, sharding),
+      scope,
+      tables: copiedTablesOf(scope, sharding),
       replicationUrl: from.replicationUrl,
     }
     await new MoveRunner(run, token, options).run()

@@ -16,6 +16,7 @@
 import type { Statement } from '../../../db/index.ts'
 import type { Service, Sharding } from '../../../model/index.ts'
 import { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from '../routing/index.ts'
+import type { MoveScope } from './move-store.ts'
 
 const HOLDING_TABLES: Readonly<Record<string, string>> = {
   'hf.outbox': 'hf.move_outbox',
@@ -28,9 +29,18 @@ const OUTBOX_COLUMNS =
 /** The second condition selects the partial index. */
 const IN_BUCKETS = 'bucket = any($1::smallint[]) and bucket >= 0'
 
+/** Returns the scope of a move that this release starts. */
+export function scopeOf({ streams }: Service, { tables }: Sharding): MoveScope {
+  return { tables, hasStreams: streams.length > 0 }
+}
+
 /** Returns the tables that a move copies. */
-export function copiedTablesOf({ streams }: Service, sharding: Sharding): readonly BucketTable[] {
-  const unused = streams.length > 0 ? [] : STREAM_BUCKET_TABLES.map((table) => `hf.${table}`)
+export function copiedTablesOf(
+  { tables, hasStreams }: MoveScope,
+  declared: Sharding,
+): readonly BucketTable[] {
+  const sharding = { ...declared, tables }
+  const unused = hasStreams ? [] : STREAM_BUCKET_TABLES.map((table) => `hf.${table}`)
   const used = bucketTablesOf(sharding).filter(({ name }) => !unused.includes(name))
   return used.map((table) => ({
     ...table,

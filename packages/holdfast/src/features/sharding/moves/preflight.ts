@@ -3,13 +3,18 @@
  */
 import type { Database, Transaction } from '../../../db/index.ts'
 import { assertKnownOptions, type Service, type Sharding } from '../../../model/index.ts'
-import { type BucketTable, readDirectory, readOwnership } from '../routing/index.ts'
+import {
+  type BucketTable,
+  findKeyColumnProblems,
+  readDirectory,
+  readOwnership,
+} from '../routing/index.ts'
 import { inBuckets, readServer, readTables, SCHEMA_VERSION_SQL } from './catalog.ts'
 import { assertSameBuckets, findUnknownTables } from './declaration-check.ts'
 import { describeError, refusal } from './errors.ts'
 import { findConflicts } from './move-store.ts'
 import type { CopyMethod, MoveCheck, MoveRequest, MoverShard } from './move.ts'
-import { COUNT_EVENTS_SQL, copiedTablesOf } from './pending-events.ts'
+import { COUNT_EVENTS_SQL, copiedTablesOf, scopeOf } from './pending-events.ts'
 import { findProjectionProblems } from './projections.ts'
 import { listSequences, readSequences } from './sequences.ts'
 import { pinSettings, SCAN_TIMEOUT_MS, SHORT } from './statement-options.ts'
@@ -48,6 +53,7 @@ interface Inspection extends ShardCatalog {
   readonly owned: ReadonlySet<number>
   readonly events: number
   readonly unknownTables: readonly string[]
+  readonly keyProblems: readonly string[]
 }
 
 type Findings = Pick<MoveCheck, 'method' | 'problems' | 'warnings'>
@@ -78,7 +84,7 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   if (conflicts.length > 0) return refused(conflicts)
   if (source === target) return refused([`the buckets are already on shard '${target.name}'`])
   const { service, sharding } = deployment
-  const tables = copiedTablesOf(service, sharding)
+  const tables = copiedTablesOf(scopeOf(service, sharding), sharding)
   const [from, to] = await Promise.all([
     inspect(source, sharding, tables, buckets),
     inspect(target, sharding, tables, buckets),
@@ -89,6 +95,7 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   const all = [
     ...findOwnershipProblems(from, to, buckets),
     ...from.unknownTables,
+    ...new Set([...from.keyProblems, ...to.keyProblems]),
     ...findProblems(tables, from, to),
   ]
   if (all.length === 0) all.push(...(await findProjectionProblems(service, [source, target])))
@@ -176,6 +183,7 @@ async function inspect(
       sequences,
       sequenceValues: await readSequences(tx, readable),
       unknownTables: await findUnknownTables(tx, sharding),
+      keyProblems: await findKeyColumnProblems(tx, sharding),
       identity: row.set,
       owned: new Set(owned.map(({ bucket }) => bucket)),
       events: row.events,

@@ -90,8 +90,9 @@ const SELECT_BACKLOGS = `
 
 /** Waits until the projections are close behind the buckets' streams (V3). @throws MoveAborted */
 export async function catchUpProjections(run: MoveRun): Promise<void> {
-  const { service, world, move } = run
-  if (service.projections.length === 0) return
+  const { scope, world, move } = run
+  // The shard knows which projections run. The mover's release may declare fewer.
+  if (!scope.hasStreams) return
   const deadline = Deadline.in(world.clock, move.maxCatchUpMs)
   const read = (): Promise<readonly Backlog[]> => {
     run.throwIfStopped()

@@ -8,7 +8,7 @@ import { prepareUnassignedRows, readOwnership, syncUnassignedInbox } from '../ro
 import type { Deadline } from '../../../base/time/index.ts'
 import { raiseAcceptedTokens, readAcceptedTokens } from './accepted-tokens.ts'
 import { COLUMNS_HASH_SQL, readTables, SCHEMA_VERSION_SQL, SERVER_START_SQL } from './catalog.ts'
-import { findUnknownTables } from './declaration-check.ts'
+import { assertNothingLeftBehind } from './declaration-check.ts'
 import { deleteRows } from './delete-rows.ts'
 import { describeError, MoveAborted, MoverStopped } from './errors.ts'
 import { createHeldCopier } from './held-copy.ts'
@@ -132,9 +132,6 @@ export class MoveSteps {
       await this.#copier.reset()
       await target.changeIn('confirmed', (tx) => target.enter(tx, 'prepared'))
     }
-    // Another release may have started the move, so the preflight's check is not enough.
-    const unknown = await source.changeIn('prepared', (tx) => findUnknownTables(tx, run.sharding))
-    if (unknown.length > 0) throw new MoveAborted(unknown.join('; '))
     const list = (shard: Participant): Promise<Sequences> =>
       shard.changeBetweenMigrations(async (tx) =>
         listSequences(tx, await readTables(tx, run.tables)),
@@ -160,6 +157,7 @@ export class MoveSteps {
       'prepared',
       async (tx) => {
         await seal(tx, source, deadline.remainingMs())
+        await assertNothingLeftBehind(tx, this.#run)
         await this.#copier.onSeal(tx)
         return {
           values: await readSequences(tx, sourceSequences),
@@ -186,8 +184,8 @@ export class MoveSteps {
 
   /** Projections write to sealed buckets, so the copy must include what follows the seal. */
   async #settleProjections(deadline: Deadline): Promise<void> {
-    const { service, source } = this.#run
-    if (service.projections.length === 0) return
+    const { scope, source } = this.#run
+    if (!scope.hasStreams) return
     await drainProjections(this.#run, deadline)
     await source.changeIn('sealed', (tx) => this.#copier.onSeal(tx), until(deadline))
   }

@@ -31,6 +31,46 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   ...STREAM_BUCKET_TABLES,
 ]
 
+/** All of Holdfast's tables, without their schema. A move refuses a shard that has any other. */
+export const FRAMEWORK_TABLES: readonly string[] = [
+  ...FRAMEWORK_BUCKET_TABLES,
+  // The cut-over carries these to the target.
+  'accepted_token',
+  'move_cancelable_event',
+  'move_outbox',
+  'saga_definition',
+  // These describe one database, and each shard keeps its own.
+  'heartbeat',
+  'idempotency_scope',
+  'lease',
+  'migration',
+  'migration_progress',
+  'move_marker',
+  'move_part',
+  'owner',
+  'projection',
+  'restore',
+  'saga_control',
+  'shard_bucket',
+  'shard_identity',
+  'subscription',
+  'token_epoch',
+  // These describe the whole service.
+  'difference',
+  'leader',
+  'move',
+  'quota',
+  'reconciliation',
+  'schedule',
+  'shard',
+  'shard_isolation',
+  'shard_load',
+  'shard_route',
+  // A sharded service has no followers, so these remain from before it was sharded.
+  'follower',
+  'follower_position',
+]
+
 /** A table whose rows belong to buckets. */
 export interface BucketTable {
   /** The name for SQL. Holdfast's own tables begin with `hf.`, and the service's are quoted. */

@@ -39,6 +39,19 @@ export function canonicalKey(keyType: ShardKeyType, key: unknown, of = 'the shar
   })
 }
 
+/**
+ * PostgreSQL rejects a value that is too long for a `varchar(n)`, unless the excess consists of
+ * spaces. It silently drops those, which would store the row under another key (K2).
+ *
+ * @throws HF_SHARD_KEY_INVALID (effect none)
+ */
+export function assertNotTruncated(key: string, lengthMax: number, of: string): void {
+  if (!key.endsWith(' ') || Array.from(key).length <= lengthMax) return
+  throw new HoldfastError('HF_SHARD_KEY_INVALID', {
+    detail: `${of} is invalid: it must fit into its column of ${lengthMax} characters`,
+  })
+}
+
 /** Returns the bucket of a key. @throws HF_SHARD_KEY_INVALID (effect none) */
 export function bucketOf({ buckets, keyType }: BucketScheme, key: unknown): number {
   const bytes = toBytes(keyType, canonicalKey(keyType, key))

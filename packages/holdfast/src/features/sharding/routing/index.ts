@@ -5,6 +5,7 @@ export { type BucketScheme, bucketOf, bucketSql } from './bucket.ts'
 export {
   type BucketTable,
   bucketTablesOf,
+  FRAMEWORK_TABLES,
   MOVED_FEATURES,
   STREAM_BUCKET_TABLES,
 } from './bucket-tables.ts'
@@ -27,5 +28,12 @@ export {
 } from './membership.ts'
 export { ShardSet } from './router.ts'
 export type { ShardLink } from './shard-link.ts'
-export { findKeyColumnProblems, findUndeclaredTables, verifyShardTables } from './table-check.ts'
+export { IS_SERVICE_RELATION_SQL, SERVICE_ROLES_SQL } from './service-relations.ts'
+export {
+  findKeyColumnProblems,
+  findUndeclaredTables,
+  readKeyLengthMax,
+  recordShardedTables,
+  verifyShardTables,
+} from './table-check.ts'
 export { prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'

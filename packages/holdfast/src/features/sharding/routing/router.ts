@@ -28,7 +28,7 @@ import type { Sharding, ShardKeyContext, ShardKeyFunction } from '../../../model
 import { LoadMeter } from '../load/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import type { World } from '../../../base/world/index.ts'
-import { bucketOf, canonicalKey } from './bucket.ts'
+import { assertNotTruncated, bucketOf, canonicalKey } from './bucket.ts'
 import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'
@@ -53,6 +53,8 @@ export class ShardSet implements ShardRouter<ServiceContext> {
   readonly all: ShardLink[] = []
   /** Called repeatedly while a request waits for a cut-over that is slow or stalled. */
   onLongWait: () => void = () => {}
+  /** The length of the shortest `varchar` column that holds the shard key. */
+  keyLengthMax: number = Infinity
   readonly #world: World
   readonly #routes: RouteTable
   #unsharded: ServiceContext | undefined
@@ -96,6 +98,7 @@ export class ShardSet implements ShardRouter<ServiceContext> {
       throw new HoldfastError('HF_SHARD_KEY_INVALID', { detail, cause })
     }
     const key = canonicalKey(this.sharding.keyType, value, `the shard key of ${of}`)
+    assertNotTruncated(key, this.keyLengthMax, `the shard key of ${of}`)
     return { key, bucket: bucketOf(this.sharding, key) }
   }
 

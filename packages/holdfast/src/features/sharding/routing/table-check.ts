@@ -5,6 +5,7 @@ import type { Database, Executor } from '../../../db/index.ts'
 import { HoldfastError } from '../../../base/errors/index.ts'
 import type { Service, Sharding, ShardKeyType } from '../../../model/index.ts'
 import { quoteTable } from './bucket-tables.ts'
+import { IS_SERVICE_RELATION_SQL } from './service-relations.ts'
 
 /** Other types, such as citext, char(n) and numeric, treat differently spelled values as equal. */
 const COLUMN_TYPES: Readonly<Record<ShardKeyType, readonly string[]>> = {
@@ -33,18 +34,38 @@ const SELECT_COLUMNS = `
 
 const SELECT_UNDECLARED = `
   select c.oid::regclass::text as name from pg_class c
-  where relnamespace in (
-      select oid from pg_namespace where nspname = current_schema()
-      union select relnamespace from pg_class, unnest($2::text[]) as name where oid = to_regclass(name))
-    and relkind in ('r', 'p') and not relispartition
+  where relkind in ('r', 'p') and not relispartition
+    and (${IS_SERVICE_RELATION_SQL}
+      or relnamespace in (select relnamespace from pg_class, unnest($2::text[]) as name where oid = to_regclass(name)))
     and not exists (select from unnest($1::text[]) as name where to_regclass(name) = c.oid)
     and not exists (select from pg_depend
       where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e')
   order by 1 limit 20`
 
+/** Returns the length of the shortest `varchar` column that holds the shard key, or `Infinity`. */
+export async function readKeyLengthMax(database: Executor, { tables }: Sharding): Promise<number> {
+  const { rows } = await database.query<{ length: number | null }>(
+    `select min(atttypmod - 4) as length from unnest($1::text[], $2::text[]) as declared(name, key)
+     join pg_attribute on attrelid = to_regclass(name) and attname = key
+     where atttypid = 'varchar'::regtype and atttypmod > 0`,
+    [Object.keys(tables).map(quoteTable), Object.values(tables)],
+  )
+  return rows[0]?.length ?? Infinity
+}
+
+/** Records which tables this release shards, so that a mover from another release notices it. */
+export async function recordShardedTables(database: Executor, { tables }: Sharding): Promise<void> {
+  const params = [JSON.stringify(tables)]
+  const differs = 'sharded_tables <> $1::text::jsonb'
+  // A shard that is read-only rejects even an update of no rows.
+  const { rows } = await database.query(`select from hf.shard_identity where ${differs}`, params)
+  if (rows.length === 0) return
+  await database.query('update hf.shard_identity set sharded_tables = $1::text::jsonb', params)
+}
+
 /** Describes each sharded table whose key column cannot be used. */
 export async function findKeyColumnProblems(
-  database: Database,
+  database: Executor,
   { tables, keyType }: Sharding,
 ): Promise<readonly string[]> {
   const names = Object.keys(tables)
@@ -54,8 +75,8 @@ export async function findKeyColumnProblems(
 }
 
 /**
- * Returns up to 20 tables that are in neither list of the declaration. It looks in the service's
- * schema, and in each schema that has a sharded table.
+ * Returns up to 20 tables that are in neither list of the declaration. It looks at the service's
+ * tables in all schemas, and at every table in a schema that has a sharded one.
  */
 export async function findUndeclaredTables(
   database: Executor,
