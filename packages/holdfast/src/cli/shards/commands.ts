@@ -49,7 +49,7 @@ export function addShardCommands(parent: Command): void {
     .option(...BY_OPTION)
     .action(async (words, options) => (await run()).runRevert(words, options))
   addCommand(parent, 'resume', ID_ARGUMENT)
-    .description('continue a move that was interrupted')
+    .description('continue an interrupted move, or repeat the clean-up of a finished one')
     .option(...REASON_OPTION)
     .option(...BY_OPTION)
     .action(async (id, folder, options) => (await run()).runResume(id, folder, options))

@@ -104,7 +104,8 @@ export async function runResume(id: string, folder: string, options: Options): P
     const move = await shards.resume({ id, ...authorOf(options) })
     using _ = stopOnInterrupt()
     const { status } = await followMove(shards, move, createReporter(options))
-    reportResult(status === (move.status === 'reverting' ? 'reverted' : 'completed'), options)
+    const isRevert = move.status === 'reverting' || move.status === 'reverted'
+    reportResult(status === (isRevert ? 'reverted' : 'completed'), options)
   })
 }
 

@@ -1,65 +1,128 @@
 /**
  * Deletes the rows of buckets from a shard that does not own them.
  *
- * No index finds a bucket's rows, so each table is read once, by block range. Each range is a short
- * transaction behind the move's fence.
+ * No index finds a bucket's rows, so each table is read by block range. Each range is a short
+ * transaction behind a fence. An UPDATE or a VACUUM FULL can move rows out of the ranges that are
+ * still to be read, so the passes are repeated until one snapshot of all tables has no such row.
  */
-import type { Transaction } from '../../../db/index.ts'
-import { inBuckets, readTables } from './catalog.ts'
-import { MoverStopped } from './errors.ts'
+import { excludeMigrations, JOIN_MOVE_LOCK, type Transaction } from '../../../db/index.ts'
+import { type BucketTable, readOwnership } from '../routing/index.ts'
+import { inBuckets, readTables, type Table } from './catalog.ts'
+import { MoverStopped, onShard, refusal } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
+import type { MoverShard } from './move.ts'
 import type { Participant, Phase } from './participant.ts'
-import { pinSettings, skipTriggers } from './statement-options.ts'
+import { pinSettings, SCAN_TIMEOUT_MS, SHORT, skipTriggers } from './statement-options.ts'
 
 /** That is 2 MB. */
 const BLOCKS_PER_RANGE = 256
 
+const PASSES_MAX = 5
+
+const RANGE = { timeoutMs: 60_000 }
+
+const SELECT_MOVING = `
+  select unnest(buckets) as bucket from hf.move_part where phase not in ('new', 'completed', 'reverted')`
+
+/** The rows to delete. */
+interface Rows {
+  readonly shard: MoverShard
+  readonly tables: readonly BucketTable[]
+  readonly buckets: readonly number[]
+}
+
+/** Runs `work` in a transaction during which the shard cannot receive the buckets. */
+type Fence = <T>(work: (tx: Transaction) => Promise<T>) => Promise<T>
+
 /** Deletes the rows while the shard's part stays in `phase`. */
 export async function deleteRows(run: MoveRun, shard: Participant, phase: Phase): Promise<void> {
-  const change = <T>(work: (tx: Transaction) => Promise<T>): Promise<T> =>
-    shard.change(
-      async (tx, part) => {
-        if (part.phase !== phase) throw new MoverStopped('another mover has continued the move')
+  await deleteAll({ shard, tables: run.tables, buckets: run.move.buckets }, (work) => {
+    run.throwIfStopped()
+    return shard.change((tx, part) => {
+      if (part.phase !== phase) throw new MoverStopped('another mover has continued the move')
+      return work(tx)
+    }, RANGE)
+  })
+}
+
+/**
+ * Repeats the clean-up of a finished move. It skips the buckets that the shard has received since, or
+ * that another move has reserved there.
+ *
+ * @throws HF_MOVE_REFUSED if another move reserves one of the buckets meanwhile.
+ */
+export async function deleteLeftovers({ shard, tables, buckets: moved }: Rows): Promise<void> {
+  const { name, database } = shard
+  const findUnused = async (tx: Transaction): Promise<readonly number[]> => {
+    await tx.query(`select count(pg_advisory_xact_lock_shared(${JOIN_MOVE_LOCK}))`)
+    const moving = (await tx.query<{ bucket: number }>(SELECT_MOVING)).rows
+    const present = (await readOwnership(tx)).filter(({ state }) => state !== 'moved')
+    const used = new Set([...moving, ...present].map(({ bucket }) => bucket))
+    return moved.filter((bucket) => !used.has(bucket))
+  }
+  const buckets = await onShard(name, database.transaction(SHORT, findUnused))
+  if (buckets.length === 0) return
+  await deleteAll({ shard, tables, buckets }, (work) =>
+    onShard(
+      name,
+      database.transaction(RANGE, async (tx) => {
+        const unused = new Set(await findUnused(tx))
+        if (buckets.every((bucket) => unused.has(bucket))) return work(tx)
+        throw refusal(`another move of these buckets has started on shard '${name}'`)
+      }),
+    ),
+  )
+}
+
+async function deleteAll(rows: Rows, fence: Fence): Promise<void> {
+  let remaining: readonly Table[] = await fence((tx) => readTables(tx, rows.tables))
+  for (let pass = 0; pass < PASSES_MAX; pass += 1) {
+    for (const table of remaining.toReversed()) await deleteFrom(table, rows.buckets, fence)
+    remaining = await onShard(rows.shard.name, findRemaining(rows))
+    if (remaining.length === 0) return
+  }
+  throw new Error(
+    `shard '${rows.shard.name}' still has rows of the buckets in ${remaining.map(({ name }) => name).join(', ')} after ${PASSES_MAX} passes. Stop what writes them or prevents their deletion, and resume the move`,
+  )
+}
+
+async function deleteFrom(table: Table, buckets: readonly number[], fence: Fence): Promise<void> {
+  for (const leaf of table.leaves) {
+    const blocks = await fence((tx) => countBlocks(tx, leaf))
+    for (let block = 0; block < blocks; block += BLOCKS_PER_RANGE) {
+      await fence(async (tx) => {
         await pinSettings(tx)
-        return work(tx)
-      },
-      { timeoutMs: 60_000 },
-    )
-  const tables = await change((tx) => readTables(tx, run.tables))
-  for (const table of tables.toReversed()) {
-    const condition = inBuckets(table, run.move.buckets)
-    for (const leaf of table.leaves) {
-      // VACUUM FULL can move rows into a range that was already read, and changes the file.
-      let read: Storage | undefined
-      for (;;) {
-        const storage = await change((tx) => readStorage(tx, leaf))
-        if (storage.file === read?.file || storage.blocks === 0) break
-        for (let block = 0; block < storage.blocks; block += BLOCKS_PER_RANGE) {
-          run.throwIfStopped()
-          await change(async (tx) => {
-            await skipTriggers(tx)
-            await tx.application.query(
-              `delete from ${leaf} where ctid >= $1::tid and ctid < $2::tid and ${condition}`,
-              [`(${block},0)`, `(${block + BLOCKS_PER_RANGE},0)`],
-            )
-          })
-        }
-        read = storage
-      }
+        await skipTriggers(tx)
+        await tx.application.query(
+          `delete from ${leaf} where ctid >= $1::tid and ctid < $2::tid and ${inBuckets(table, buckets)}`,
+          [`(${block},0)`, `(${block + BLOCKS_PER_RANGE},0)`],
+        )
+      })
     }
   }
 }
 
-interface Storage {
-  readonly file: string
-  readonly blocks: number
+/** Returns the tables that have rows of the buckets. */
+async function findRemaining({ shard, tables, buckets }: Rows): Promise<readonly Table[]> {
+  // A migration that is running can still commit copies of rows that it read before their deletion.
+  await shard.database.transaction({ ...RANGE, lockTimeoutMs: RANGE.timeoutMs }, excludeMigrations)
+  return shard.database.transaction({ timeoutMs: SCAN_TIMEOUT_MS, readOnly: true }, async (tx) => {
+    await pinSettings(tx)
+    const found = await readTables(tx, tables)
+    const tests = found.map(
+      (table) => `exists (select from ${table.name} where ${inBuckets(table, buckets)})`,
+    )
+    const { rows } = await tx.application.query<{ hasRows: boolean }>(
+      `select unnest(array[${tests.join(', ')}]) as "hasRows"`,
+    )
+    return found.filter((_, index) => rows[index]?.hasRows !== false)
+  })
 }
 
-async function readStorage(tx: Transaction, table: string): Promise<Storage> {
-  const { rows } = await tx.query<Storage>(
-    `select pg_relation_filenode($1::text::regclass)::text as file,
-       (pg_relation_size($1::text::regclass) / current_setting('block_size')::int)::int as blocks`,
+async function countBlocks(tx: Transaction, table: string): Promise<number> {
+  const { rows } = await tx.query<{ blocks: number }>(
+    `select (pg_relation_size($1::text::regclass) / current_setting('block_size')::int)::int as blocks`,
     [table],
   )
-  return rows[0] ?? { file: '', blocks: 0 }
+  return rows[0]?.blocks ?? 0
 }

@@ -138,6 +138,8 @@ export interface Mover {
    * from any other mover. It also returns, with an unfinished move, if `signal` aborts, if another
    * mover takes over, or if a step that cannot be skipped keeps failing (see `error`).
    *
+   * For a finished move, it repeats the clean-up of the buckets that the cleaned shard does not own.
+   *
    * @throws HF_MOVE_UNKNOWN, HF_DB_* if the directory or the source is unavailable.
    */
   run(id: string, options?: RunMoveOptions): Promise<Move>

@@ -5,6 +5,7 @@ import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/inde
 import { cancelSaga, startSaga } from '../../sagas/index.ts'
 import { randomHex } from '../../../base/world/index.ts'
 import { assertSameBuckets } from './declaration-check.ts'
+import { deleteLeftovers } from './delete-rows.ts'
 import { refusal } from './errors.ts'
 import { MoveRunner } from './move-runner.ts'
 import { moveSaga } from './move-saga.ts'
@@ -74,8 +75,11 @@ class ShardMover implements Mover {
     const { directory, sharding } = this.#deployment
     const { service, world } = this.#options
     const move = await getMove(directory, id)
-    if (move.finishedAt !== undefined) return move
     await assertSameBuckets(directory, sharding)
+    if (move.finishedAt !== undefined) {
+      await this.#repeatCleanUp(move)
+      return move
+    }
     const from = findShard(this.#deployment, move.from)
     const to = findShard(this.#deployment, move.to)
     const scope = await getScope(directory, id)
@@ -97,6 +101,20 @@ class ShardMover implements Mover {
     return this.get(id)
   }
 
+  async #repeatCleanUp({ id, status, from, to, buckets }: Move): Promise<void> {
+    const { directory, sharding } = this.#deployment
+    const scope = await getScope(directory, id)
+    // The rows of any other table were never copied, or no longer belong to buckets.
+    const stillSharded = Object.entries(scope.tables).filter(
+      ([table, column]) => sharding.tables[table] === column,
+    )
+    await deleteLeftovers({
+      shard: findShard(this.#deployment, status === 'completed' ? from : to),
+      tables: copiedTablesOf({ ...scope, tables: Object.fromEntries(stillSharded) }, sharding),
+      buckets,
+    })
+  }
+
   async revert(id: string, by: Author = {}): Promise<Move> {
     const { directory } = this.#deployment
     const { buckets, from, to, maxPauseMs, maxCatchUpMs, ...found } = await getMove(directory, id)
@@ -111,7 +129,7 @@ class ShardMover implements Mover {
         return true
       }))
     // A cut-over that has begun decides the direction, so it has to end first.
-    const move = await (isInTime ? this.get(id) : this.run(id))
+    const move = await (isInTime || found.finishedAt !== undefined ? this.get(id) : this.run(id))
     if (move.status === 'reverting' || move.status === 'reverted') return move
     if (move.status === 'running')
       throw refusal(`move ${id} must finish before it can be reverted (${move.error ?? move.step})`)

@@ -251,7 +251,7 @@ async function findStrayRows(
       const text = `select 1 from ${table.name} where ${inBuckets(table, buckets)} limit 1`
       if ((await tx.application.query(text)).rows.length === 0) continue
       problems.push(
-        `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them`,
+        `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them. If an earlier move left them, \`holdfast shards resume\` with its ID deletes them`,
       )
     }
     return problems

@@ -100,13 +100,13 @@ export class ShardOperator implements ShardOperations {
 
   async resume({ id, ...operator }: Argument<'resume'>): Promise<Move> {
     const move = await this.#mover.get(id)
-    if (isUnfinished(move) && !this.#runs.has(id)) {
+    if (!this.#runs.has(id)) {
       // The mover makes its changes in the background, so the entry has to precede them.
       const change = { kind: 'shard', name: move.to, action: `resume move ${id}` }
       const { text, params } = auditStatement(operator, change)
       await this.#directory.query(text, params)
     }
-    return this.#run(move)
+    return isUnfinished(move) ? this.#run(move) : this.#mover.run(id)
   }
 
   async revert({ id, ...author }: Argument<'revert'>): Promise<Move> {
