@@ -313,6 +313,7 @@ const LEFTOVERS = `
   union all select 'saga' from hf.saga where name = 'holdfast.move' and expires_at is null
   union all select 'marker' from hf.move_marker
   union all select 'held event' from hf.move_outbox
+  union all select 'held key binding' from hf.move_key_binding
   union all select 'inbox row' from hf.inbox join hf.shard_bucket using (bucket) where shard_bucket.state <> 'owned'`
 
 /** Closing the result leaves the pool open. */

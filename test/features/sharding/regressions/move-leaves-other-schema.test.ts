@@ -22,7 +22,7 @@ test('every table of Holdfast is classified', () => {
     .join()
     .matchAll(/create (?:unlogged )?table (?:if not exists )?hf\.(\w+)/g)
 
-  assert.deepEqual(new Set(FRAMEWORK_TABLES), new Set(created.map(([, name]) => name)))
+  assert.deepEqual(new Set(FRAMEWORK_TABLES), new Set(Array.from(created, ([, name]) => name)))
 })
 
 for (const engine of engines) {

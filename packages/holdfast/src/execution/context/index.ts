@@ -4,7 +4,7 @@
 export type { Credentials, PublicOptions, ServiceContext } from './service-context.ts'
 export type { AccessMode, ServiceHooks } from './service-context.ts'
 export { throwUnlisted, useOf } from './use.ts'
-export type { Placement, RoutingTarget, Shard, ShardRouter } from './shards.ts'
+export type { KeyBinding, Placement, RoutingTarget, Shard, ShardRouter } from './shards.ts'
 export type {
   Access,
   DeliveredEvent,

@@ -18,6 +18,16 @@ export interface RoutingTarget extends Pick<Placement, 'bucket'> {
   readonly isUnmetered?: boolean
 }
 
+/** The record that an idempotency key belongs to one bucket. */
+export interface KeyBinding {
+  /** The bucket that stores the record. */
+  readonly home: number
+  readonly scope: string
+  readonly id: string
+  /** The bucket of the request. */
+  readonly bucket: number
+}
+
 /** One database of a sharded service. */
 export interface Shard<Context> {
   readonly name: string
@@ -43,6 +53,11 @@ export interface ShardRouter<Context = unknown> {
    * fenced and runs on the bucket's owner, after waiting for a cut-over if necessary.
    */
   contextFor(target: RoutingTarget): Context
+  /**
+   * Stores a binding unless its key has one, and returns the bucket that the key is bound to. It does
+   * not wait while the home bucket is sealed.
+   */
+  bindKey(binding: KeyBinding, timeoutMs: number): Promise<number>
   /**
    * Runs `work` in read-only transactions that cover each bucket exactly once. `owned` returns the
    * SQL condition for the buckets of one transaction.

@@ -26,13 +26,6 @@ const DEADLINE_RATIO = 0.5
 /** A shard that is down, or cannot write. A lock timeout or a cut-over is not an outage. */
 const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|READ_ONLY|FULL|NO_QUORUM|COMMIT_UNKNOWN)$/
 
-// `status` holds the bucket. A retry renews the record, because its earlier attempts may have failed.
-const BIND = `
-  insert into hf.inbox as inbox (scope, id, status) values ($1, $2, $3)
-  on conflict (scope, id) do update set created_at =
-    case when inbox.status = excluded.status then excluded.created_at else inbox.created_at end
-  returning status`
-
 /** Returns true if the claim of this request must be bound before the request runs (B3). */
 export function needsBinding({ bucket }: ServiceContext, incoming: RequestContext): boolean {
   const operation = operationOf(incoming)
@@ -47,17 +40,13 @@ export async function bindKey(
   incoming: RequestContext,
   { scope, id }: Claim,
 ): Promise<void> {
-  if (shards === undefined) return
+  if (shards === undefined || bucket === undefined) return
   const digest = createHash('sha256').update(`${scope}\0${id}`).digest()
-  const { database } = shards.contextFor({
-    bucket: digest.readUInt16BE(0) % shards.sharding.buckets,
-    isUnmetered: true,
-  })
+  const home = digest.readUInt16BE(0) % shards.sharding.buckets
   const timeoutMs = incoming.deadline.remainingMs() * DEADLINE_RATIO
   try {
-    const params = [`${scope}:#bucket`, id, bucket]
-    const { rows } = await database.query<{ status: number }>(BIND, params, { timeoutMs })
-    if (rows[0]?.status === bucket) return
+    const binding = { home, scope: `${scope}:#bucket`, id, bucket }
+    if ((await shards.bindKey(binding, timeoutMs)) === bucket) return
   } catch (cause) {
     if (!isHoldfastError(cause) || !OUTAGE.test(cause.code)) throw cause
     const error = new HoldfastError(cause.code, {

@@ -17,7 +17,16 @@
  */
 import type { Database, Transaction } from '../../../db/index.ts'
 import { assert } from '../../../base/errors/index.ts'
-import { type BucketState, publishRoutes, readOwnership, writeOwnership } from '../routing/index.ts'
+import {
+  addBindings,
+  type BucketState,
+  deleteHeldBindings,
+  publishRoutes,
+  readHeldBindings,
+  readOwnership,
+  writeOwnership,
+} from '../routing/index.ts'
+import { onShard } from './errors.ts'
 import type { MoveIdentity, Part, Participant, Phase } from './participant.ts'
 import { holdEvents, releaseEvents } from './pending-events.ts'
 
@@ -75,6 +84,17 @@ async function open(
   for (const statement of releaseEvents(move.buckets)) tx.beforeCommit(statement)
 }
 
+/** Makes the source the owner again. */
+async function reopen(
+  tx: Transaction,
+  move: MoveIdentity,
+  epochs?: readonly number[],
+): Promise<void> {
+  await open(tx, move, epochs)
+  await addBindings(tx, await readHeldBindings(tx, move.buckets))
+  await deleteHeldBindings(tx, move.buckets)
+}
+
 /** Reopens the buckets on the source if they are sealed, and returns its phase. */
 export async function unseal(
   source: Participant,
@@ -82,7 +102,7 @@ export async function unseal(
 ): Promise<Phase> {
   return source.change(async (tx, { phase, isOverdue }) => {
     if (phase !== 'sealed' || (ifOverdue && !isOverdue)) return phase
-    await open(tx, source.move)
+    await reopen(tx, source.move)
     source.enter(tx, 'prepared')
     return 'prepared'
   })
@@ -104,10 +124,18 @@ export async function handOver(source: Participant, timeoutMs: number): Promise<
 }
 
 /** Opens buckets that were handed over. Returns false if a failover has cost the target its copy. */
-export async function openTarget(target: Participant, epochs: readonly number[]): Promise<boolean> {
+export async function openTarget(
+  { source, target }: Pick<Parties, 'source' | 'target'>,
+  epochs: readonly number[],
+): Promise<boolean> {
+  const bindings = await onShard(
+    source.name,
+    readHeldBindings(source.database, source.move.buckets),
+  )
   return target.change(async (tx, { phase }) => {
     if (phase === 'confirmed') {
       await open(tx, target.move, epochs)
+      await addBindings(tx, bindings)
       target.enter(tx, 'completed')
     } else if (phase === 'new' || phase === 'prepared') {
       target.enter(tx, 'reverting')
@@ -124,14 +152,14 @@ export async function finishHandOver({ source, target, directory }: Parties): Pr
   const { move } = source
   const { phase, epochs } = await source.change((_, part) => part)
   if (phase !== 'handed-over' || epochs === null) return isHandedOver(phase)
-  const isOpen = await openTarget(target, epochs)
+  const isOpen = await openTarget({ source, target }, epochs)
   const owner = isOpen ? target.name : source.name
   // The target may have been published before it failed over, so the source needs a higher epoch.
   const final = isOpen ? epochs : epochs.map((epoch) => epoch + 1)
   await publish(directory, move, owner, final)
   await source.change(async (tx, part) => {
     if (part.phase !== 'handed-over') return
-    if (!isOpen) await open(tx, move, final)
+    await (isOpen ? deleteHeldBindings(tx, move.buckets) : reopen(tx, move, final))
     source.enter(tx, isOpen ? 'cleaning' : 'reverting')
   })
   return isOpen

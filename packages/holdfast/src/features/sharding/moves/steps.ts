@@ -174,7 +174,7 @@ export class MoveSteps {
         await raiseAcceptedTokens(tx, tokens)
         target.enter(tx, 'confirmed')
       })
-      await openTarget(target, await handOver(source, until(deadline).timeoutMs))
+      await openTarget(this.#run, await handOver(source, until(deadline).timeoutMs))
     } catch (error) {
       // The buckets are sealed, so even a lock timeout must not lead to another attempt.
       if (error instanceof MoverStopped) throw error

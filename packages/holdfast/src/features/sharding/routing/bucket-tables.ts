@@ -37,6 +37,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   // The cut-over carries these to the target.
   'accepted_token',
   'move_cancelable_event',
+  'move_key_binding',
   'move_outbox',
   'saga_definition',
   // These describe one database, and each shard keeps its own.

@@ -26,6 +26,7 @@ export {
   type ShardSetup,
   verifyUnsharded,
 } from './membership.ts'
+export { addBindings, deleteHeldBindings, readHeldBindings } from './key-bindings.ts'
 export { ShardSet } from './router.ts'
 export type { ShardLink } from './shard-link.ts'
 export { IS_SERVICE_RELATION_SQL, SERVICE_ROLES_SQL } from './service-relations.ts'

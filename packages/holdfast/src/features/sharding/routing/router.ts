@@ -5,13 +5,15 @@
  * phase therefore continues on the new owner, and no handler sees that it did.
  *
  * Invariants:
- *   R1. Every transaction on a bucket is fenced (`db/bucket-fence.ts`).
+ *   R1. Every transaction on a bucket is fenced (`db/bucket-fence.ts`), except for the key bindings
+ *       that a sealed bucket holds (`key-bindings.ts`).
  *   R2. A transaction is repeated only after the fence has rejected it, so it had no effect.
  *   R3. A request waits for a sealed bucket without a connection, and at most until its deadline.
  *   R4. `scatter` gives each bucket to exactly one successful transaction, which has verified in its
  *       own snapshot that its shard owns the bucket.
  */
 import type {
+  KeyBinding,
   Placement,
   RoutingTarget,
   ServiceContext,
@@ -29,6 +31,7 @@ import { LoadMeter } from '../load/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import type { World } from '../../../base/world/index.ts'
 import { assertNotTruncated, bucketOf, canonicalKey } from './bucket.ts'
+import { holdBinding, writeBinding } from './key-bindings.ts'
 import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'
@@ -114,6 +117,15 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     return { ...base, bucket, database, wake }
   }
 
+  async bindKey(binding: KeyBinding, timeoutMs: number): Promise<number> {
+    return this.#runOnOwner(
+      { bucket: binding.home, isUnmetered: true },
+      { timeoutMs },
+      (tx) => writeBinding(tx, binding),
+      (tx) => holdBinding(tx, binding),
+    )
+  }
+
   async scatter<T>(options: TransactionOptions, work: ScatterWork<T>): Promise<readonly T[]> {
     const deadline = Deadline.in(this.#world.clock, options.timeoutMs)
     const read = async (buckets: readonly number[]): Promise<readonly T[]> => {
@@ -149,10 +161,12 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     for (const { context, isAvailable } of this.all) if (isAvailable) context.wake()
   }
 
+  /** If the fence rejects `work`, `whileSealed` can return a result instead of waiting for an owner. */
   async #runOnOwner<T>(
     { bucket, key, isUnmetered }: RoutingTarget,
     options: TransactionOptions,
     work: (tx: Transaction) => Promise<T>,
+    whileSealed?: (tx: Transaction) => Promise<T | undefined>,
   ): Promise<T> {
     const checked = options.readOnly === true ? work : withoutUnshardedWrites(this.sharding, work)
     const deadline = Deadline.in(this.#world.clock, options.timeoutMs)
@@ -173,6 +187,12 @@ export class ShardSet implements ShardRouter<ServiceContext> {
           const durationMs = this.#world.clock.monotonicMs() - startedMs
           if (shard !== undefined) this.load.record({ shard, bucket, key, durationMs })
         }
+      }
+      if (whileSealed !== undefined && link !== undefined) {
+        const result = await this.#use(link, bucket, (database) =>
+          database.transaction({ timeoutMs: deadline.remainingMs() }, whileSealed),
+        )
+        if (result !== undefined) return result
       }
       await this.#waitForOwner(bucket, deadline)
     }

@@ -1,0 +1,83 @@
+/**
+ * Stores the records that bind idempotency keys to buckets (`rpc/server/key-binding.ts`).
+ *
+ * A record's home bucket is unrelated to the request's own, so the request must not wait for its
+ * cut-over. While the home bucket is sealed, its source keeps new records in a holding table. The
+ * shard that opens the bucket adds them to its inbox. That is the target, or the source if the
+ * cut-over fails.
+ *
+ * Invariants:
+ *   G1. A record is held only under the bucket's shared lock, while the bucket is sealed. So the
+ *       source's inbox has all earlier records, and the held ones are final after the hand-over.
+ *   G2. The transaction that opens a bucket adds its held records, so no request misses one.
+ *   G3. Nothing is held after the pause should have ended. That bounds the table, and the requests
+ *       that then wait make the service end the cut-over.
+ */
+import { assert } from '../../../base/errors/index.ts'
+import { BUCKET_LOCK_SPACE, type Executor, type Transaction } from '../../../db/index.ts'
+import type { KeyBinding } from '../../../execution/context/index.ts'
+
+// `status` holds the bucket. A retry renews the record, because its earlier attempts may have failed.
+const RENEW = `on conflict (scope, id) do update set created_at =
+  case when record.status = excluded.status then excluded.created_at else record.created_at end`
+
+const BIND = `
+  insert into hf.inbox as record (scope, id, status) values ($1, $2, $3) ${RENEW} returning status`
+
+const HOLD = `
+  insert into hf.move_key_binding as record (scope, id, status, bucket)
+  select $1, $2, coalesce((select status from hf.inbox where scope = $1 and id = $2), $3), $4::int
+  where exists (select from hf.move_part
+    where phase = 'sealed' and $4::int = any(buckets) and pause_ends_at > clock_timestamp())
+  ${RENEW} returning status`
+
+const ADD = `
+  insert into hf.inbox as record (scope, id, status, bucket)
+  select * from json_to_recordset($1::text::json) as held(scope text, id text, status int, bucket int)
+  ${RENEW}`
+
+/** Writes a record in a transaction on its home bucket, and returns the key's bucket. */
+export async function writeBinding(
+  tx: Transaction,
+  { scope, id, bucket }: KeyBinding,
+): Promise<number> {
+  const [row] = (await tx.query<{ status: number }>(BIND, [scope, id, bucket])).rows
+  assert(row !== undefined, 'an upsert returns its row')
+  return row.status
+}
+
+/** Like `writeBinding`, without a fence. Returns `undefined` unless the shard has sealed the home bucket. */
+export async function holdBinding(
+  tx: Transaction,
+  { home, scope, id, bucket }: KeyBinding,
+): Promise<number | undefined> {
+  await tx.query(`select count(pg_advisory_xact_lock_shared(${BUCKET_LOCK_SPACE}, $1::int))`, [
+    home,
+  ])
+  return (await tx.query<{ status: number }>(HOLD, [scope, id, bucket, home])).rows[0]?.status
+}
+
+/** Returns the held records of buckets that are no longer sealed (G1), as JSON. */
+export async function readHeldBindings(
+  source: Executor,
+  buckets: readonly number[],
+): Promise<string> {
+  const { rows } = await source.query<{ json: string | null }>(
+    'select json_agg(held)::text as json from hf.move_key_binding as held where bucket = any($1::int[])',
+    [buckets],
+  )
+  return rows[0]?.json ?? '[]'
+}
+
+/** Adds the result of `readHeldBindings` to the inbox, in the transaction that opens the buckets (G2). */
+export async function addBindings(tx: Transaction, json: string): Promise<void> {
+  if (json !== '[]') await tx.query(ADD, [json])
+}
+
+/** Deletes held records after they were added. */
+export async function deleteHeldBindings(
+  tx: Transaction,
+  buckets: readonly number[],
+): Promise<void> {
+  await tx.query('delete from hf.move_key_binding where bucket = any($1::int[])', [buckets])
+}
