@@ -22,16 +22,11 @@ export const USABLE_SCHEMAS_SQL: string = `
   where nspname ~ '^hf(_[a-z0-9_]+)?$' and has_schema_privilege(n.oid, 'usage') and exists (
     select from pg_catalog.pg_class where relnamespace = n.oid and relname = 'migration')`
 
-/** Returns a SQL expression for the name of Holdfast's schema that belongs to a service's schema. */
-export function frameworkSchemaSql(name: string): string {
-  return `(case
-  when coalesce(${name}, 'public') in ('public', 'pg_catalog') then 'hf'
-  when ${name} ~ '^[a-z0-9_]{1,40}$' then 'hf_' || ${name}
-  else 'hf_' || left(encode(sha256(convert_to(${name}, 'UTF8')), 'hex'), 16) end)`
-}
-
 /** The schema that belongs to the first schema of the search path. It need not exist. */
-const OWN_SCHEMA = frameworkSchemaSql('current_schema()')
+const OWN_SCHEMA = `(case
+  when coalesce(current_schema(), 'public') in ('public', 'pg_catalog') then 'hf'
+  when current_schema() ~ '^[a-z0-9_]{1,40}$' then 'hf_' || current_schema()
+  else 'hf_' || left(encode(sha256(convert_to(current_schema(), 'UTF8')), 'hex'), 16) end)`
 
 /**
  * A SQL expression for the schema of a service's connection. An existing `hf` remains in use when

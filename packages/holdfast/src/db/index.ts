@@ -7,12 +7,7 @@ export { currentShareClaim, type ShareClaim } from './connection-share.ts'
 export { openDatabase } from './create-database.ts'
 export type { Database, StatementOptions, Transaction, TransactionOptions } from './database.ts'
 export { DatabaseView } from './database-view.ts'
-export {
-  frameworkSchemaSql,
-  inFrameworkSchema,
-  qualify,
-  SERVICE_SCHEMA_SQL,
-} from './framework-schema.ts'
+export { inFrameworkSchema, qualify, SERVICE_SCHEMA_SQL } from './framework-schema.ts'
 export { findUnusableTables, inspectPrivileges, type Privileges } from './migrations/privileges.ts'
 export { explainStandbyWait } from './quorum/standby-hint.ts'
 export { claimSchema, verifySearchPath } from './schema-owner.ts'

@@ -20,7 +20,7 @@ async function countLockWaits(rig: MoveRig, shard: string): Promise<number> {
 
 test('a table that the mover does not know is never left behind', async () => {
   await using rig = await openOnServers(2)
-  for (const shard of SHARDS) await rig.migrate(shard, 'create table refunds (owner text)')
+  for (const shard of SHARDS) await rig.migrate(shard, 'create table refunds (owner text not null)')
   await assert.rejects(rig.start(REQUEST), /table refunds .* neither tables nor unshardedTables/)
 
   // A newer release starts the move, and an older one resumes it.

@@ -4,9 +4,8 @@
  * A database can also hold other services, extensions and the tables of its provider. The conditions
  * use the privileges of the service's roles, so the service and a mover get the same answer.
  */
-import { frameworkSchemaSql } from '../../../db/index.ts'
 
-const INBOX = `'hf.inbox'::regclass`
+const INBOX = `to_regclass('hf.inbox')`
 
 /** Selects the roles that run or migrate the service. Every superuser has the privilege, so it proves nothing. */
 export const SERVICE_ROLES_SQL: string = `
@@ -25,7 +24,7 @@ const FOREIGN_SCHEMAS = `
   select oid from pg_namespace as n
   where nspname ~ '^pg_' or nspname in ('information_schema', 'hf_registry')
     or nspname in (${FRAMEWORK_SCHEMAS}) or ${isInExtension('pg_namespace', 'n.oid')}
-    or ${frameworkSchemaSql('n.nspname')} in (${FRAMEWORK_SCHEMAS}
+    or case n.nspname when 'public' then 'hf' else 'hf_' || n.nspname end in (${FRAMEWORK_SCHEMAS}
       and relnamespace <> (select relnamespace from pg_class where oid = ${INBOX}))`
 
 /**
