@@ -11,10 +11,12 @@ create table hf.shard_identity (
   shard       text not null,
   first_shard text not null,
   buckets     int  not null,
-  key_type    text not null
+  key_type    text not null,
+  sharded_tables jsonb not null default '{}'
 );
 comment on table  hf.shard_identity        is 'Which shard this database is';
 comment on column hf.shard_identity.set_id is 'Random ID that all shards of one deployment of the service share';
+comment on column hf.shard_identity.sharded_tables is 'The key column of each sharded table, in the release that started last';
 
 create table hf.shard (
   name      text primary key,
@@ -36,6 +38,7 @@ create table hf.move (
   source          text not null,
   target          text not null,
   method          text not null check (method in ('logical', 'held')),
+  scope           jsonb not null,
   max_pause_ms    int  not null,
   max_catch_up_ms int  not null,
   actor           text not null,
@@ -50,6 +53,7 @@ create table hf.move (
   finished_at     timestamptz
 );
 comment on table  hf.move              is 'Moves of buckets. Only the first shard has rows';
+comment on column hf.move.scope        is 'The tables that the move copies, whichever release resumes it';
 comment on column hf.move.token        is 'Fencing token. Increases each time a mover runs or resumes the move';
 comment on column hf.move.heartbeat_at is 'Last heartbeat of the mover, or null if it has stopped';
 
@@ -85,6 +89,16 @@ create table hf.move_outbox (like hf.outbox, primary key (bucket, edge, partitio
 create table hf.move_cancelable_event (like hf.cancelable_event, primary key (bucket, id));
 comment on table hf.move_outbox           is 'The rows of hf.outbox whose bucket is in a cut-over';
 comment on table hf.move_cancelable_event is 'The rows of hf.cancelable_event whose bucket is in a cut-over';
+
+create table hf.move_key_binding (
+  scope      text not null,
+  id         text not null,
+  status     int  not null,
+  bucket     smallint not null,
+  created_at timestamptz not null default clock_timestamp(),
+  primary key (scope, id)
+);
+comment on table hf.move_key_binding is 'Rows for hf.inbox that bind an idempotency key, written while their bucket is sealed';
 
 create table hf.shard_load (
   started_at timestamptz not null,

@@ -5,13 +5,14 @@ import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/inde
 import { cancelSaga, startSaga } from '../../sagas/index.ts'
 import { randomHex } from '../../../base/world/index.ts'
 import { assertSameBuckets } from './declaration-check.ts'
+import { deleteLeftovers } from './delete-rows.ts'
 import { refusal } from './errors.ts'
 import { MoveRunner } from './move-runner.ts'
 import { moveSaga } from './move-saga.ts'
-import { getMove, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
+import { getMove, getScope, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
 import type { Move, MoveCheck, Mover, MoveRequest, MoverOptions, RunMoveOptions } from './move.ts'
 import { Participant } from './participant.ts'
-import { copiedTablesOf } from './pending-events.ts'
+import { copiedTablesOf, scopeOf } from './pending-events.ts'
 import { checkMove, type Deployment, findShard } from './preflight.ts'
 import { SHORT } from './statement-options.ts'
 
@@ -59,8 +60,9 @@ class ShardMover implements Mover {
     const { actor = '', reason = '' } = request
     const id = randomHex(this.#options.world.random, 6)
     const move = { id, buckets, from, to, method, maxPauseMs, maxCatchUpMs, actor, reason }
-    return this.#deployment.directory.transaction(SHORT, async (tx) => {
-      const conflicts = await insertMove(tx, move)
+    const { service, sharding, directory } = this.#deployment
+    return directory.transaction(SHORT, async (tx) => {
+      const conflicts = await insertMove(tx, { ...move, scope: scopeOf(service, sharding) })
       if (conflicts.length > 0) throw refusal(conflicts.join('; '))
       await tx.query(`select set_config('holdfast.bucket', '${SERVICE_BUCKET}', true)`)
       await startSaga(tx, moveSaga(), { id })
@@ -73,10 +75,14 @@ class ShardMover implements Mover {
     const { directory, sharding } = this.#deployment
     const { service, world } = this.#options
     const move = await getMove(directory, id)
-    if (move.finishedAt !== undefined) return move
     await assertSameBuckets(directory, sharding)
+    if (move.finishedAt !== undefined) {
+      await this.#repeatCleanUp(move)
+      return move
+    }
     const from = findShard(this.#deployment, move.from)
     const to = findShard(this.#deployment, move.to)
+    const scope = await getScope(directory, id)
     const token = await takeToken(directory, id)
     if (token === undefined) return this.get(id)
     const run = {
@@ -87,11 +93,27 @@ class ShardMover implements Mover {
       directory,
       source: new Participant(from, move, token),
       target: new Participant(to, move, token),
-      tables: copiedTablesOf(service, sharding),
+      scope,
+      tables: copiedTablesOf(scope, sharding),
       replicationUrl: from.replicationUrl,
     }
     await new MoveRunner(run, token, options).run()
     return this.get(id)
+  }
+
+  async #repeatCleanUp({ id, status, from, to, buckets }: Move): Promise<void> {
+    const { directory, sharding } = this.#deployment
+    const scope = await getScope(directory, id)
+    // The rows of any other table were never copied, or no longer belong to buckets.
+    const stillSharded = Object.entries(scope.tables).filter(
+      ([table, column]) => sharding.tables[table] === column,
+    )
+    await deleteLeftovers({
+      id,
+      shard: findShard(this.#deployment, status === 'completed' ? from : to),
+      tables: copiedTablesOf({ ...scope, tables: Object.fromEntries(stillSharded) }, sharding),
+      buckets,
+    })
   }
 
   async revert(id: string, by: Author = {}): Promise<Move> {
@@ -108,7 +130,7 @@ class ShardMover implements Mover {
         return true
       }))
     // A cut-over that has begun decides the direction, so it has to end first.
-    const move = await (isInTime ? this.get(id) : this.run(id))
+    const move = await (isInTime || found.finishedAt !== undefined ? this.get(id) : this.run(id))
     if (move.status === 'reverting' || move.status === 'reverted') return move
     if (move.status === 'running')
       throw refusal(`move ${id} must finish before it can be reverted (${move.error ?? move.step})`)

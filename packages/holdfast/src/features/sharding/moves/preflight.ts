@@ -3,13 +3,19 @@
  */
 import type { Database, Transaction } from '../../../db/index.ts'
 import { assertKnownOptions, type Service, type Sharding } from '../../../model/index.ts'
-import { type BucketTable, isSeedRow, readDirectory, readOwnership } from '../routing/index.ts'
+import {
+  type BucketTable,
+  findKeyColumnProblems,
+  isSeedRow,
+  readDirectory,
+  readOwnership,
+} from '../routing/index.ts'
 import { inBuckets, readServer, readTables, SCHEMA_VERSION_SQL } from './catalog.ts'
 import { assertSameBuckets, findUnknownTables } from './declaration-check.ts'
 import { describeError, refusal } from './errors.ts'
 import { findConflicts } from './move-store.ts'
 import type { CopyMethod, MoveCheck, MoveRequest, MoverShard } from './move.ts'
-import { COUNT_EVENTS_SQL, copiedTablesOf } from './pending-events.ts'
+import { COUNT_EVENTS_SQL, copiedTablesOf, scopeOf } from './pending-events.ts'
 import { findProjectionProblems } from './projections.ts'
 import { compareReferenceTables } from './reference-tables.ts'
 import { findConnectionProblems } from './replication-check.ts'
@@ -51,6 +57,7 @@ interface Inspection extends ShardCatalog {
   readonly owned: ReadonlySet<number>
   readonly events: number
   readonly unknownTables: readonly string[]
+  readonly keyProblems: readonly string[]
 }
 
 type Findings = Pick<MoveCheck, 'method' | 'problems' | 'warnings'>
@@ -81,7 +88,7 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   if (conflicts.length > 0) return refused(conflicts)
   if (source === target) return refused([`the buckets are already on shard '${target.name}'`])
   const { service, sharding } = deployment
-  const tables = copiedTablesOf(service, sharding)
+  const tables = copiedTablesOf(scopeOf(service, sharding), sharding)
   const [from, to] = await Promise.all([
     inspect(source, sharding, tables, buckets),
     inspect(target, sharding, tables, buckets),
@@ -92,6 +99,7 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   const all = [
     ...findOwnershipProblems(from, to, buckets),
     ...from.unknownTables,
+    ...new Set([...from.keyProblems, ...to.keyProblems]),
     ...findProblems(tables, from, to),
   ]
   if (all.length === 0) all.push(...(await findProjectionProblems(service, [source, target])))
@@ -204,6 +212,7 @@ async function inspect(
       sequences,
       sequenceValues: await readSequences(tx, readable),
       unknownTables: await findUnknownTables(tx, sharding),
+      keyProblems: await findKeyColumnProblems(tx, sharding),
       identity: row.set,
       owned: new Set(owned.map(({ bucket }) => bucket)),
       events: row.events,
@@ -271,7 +280,7 @@ async function findStrayRows(
       const text = `select 1 from ${table.name} where ${inBuckets(table, buckets)} and not ${isSeedRow(tx)} limit 1`
       if ((await tx.application.query(text)).rows.length === 0) continue
       problems.push(
-        `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them`,
+        `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them. If an earlier move left them, \`holdfast shards resume\` with its ID deletes them`,
       )
     }
     return problems

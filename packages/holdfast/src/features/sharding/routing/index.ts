@@ -5,6 +5,7 @@ export { type BucketScheme, bucketOf, bucketSql } from './bucket.ts'
 export {
   type BucketTable,
   bucketTablesOf,
+  FRAMEWORK_TABLES,
   MOVED_FEATURES,
   quoteTable,
   STREAM_BUCKET_TABLES,
@@ -26,8 +27,16 @@ export {
   type ShardSetup,
   verifyUnsharded,
 } from './membership.ts'
+export { addBindings, deleteHeldBindings, readHeldBindings } from './key-bindings.ts'
 export { ShardSet } from './router.ts'
 export { isSeedRow } from './seed-rows.ts'
 export type { ShardLink } from './shard-link.ts'
-export { findKeyColumnProblems, findUndeclaredTables, verifyShardTables } from './table-check.ts'
+export { IS_SERVICE_RELATION_SQL, SERVICE_ROLES_SQL } from './service-relations.ts'
+export {
+  findKeyColumnProblems,
+  findUndeclaredTables,
+  readKeyLengthMax,
+  recordShardedTables,
+  verifyShardTables,
+} from './table-check.ts'
 export { prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'
