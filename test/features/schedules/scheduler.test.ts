@@ -122,6 +122,9 @@ for (const engine of engines) {
     await database.query(`update hf.schedule set slot_at = ${slot}, next_at = ${slot}`)
   }
 
+  const count = async (condition: string): Promise<number> =>
+    (await database.query(`select from hf.schedule where ${condition}`)).rowCount
+
   /** Makes a challenge older. Returns false if there is none. */
   const age = async (seconds: number): Promise<boolean> => {
     const { rowCount } = await database.query(
@@ -197,9 +200,6 @@ for (const engine of engines) {
 
       assert.deepEqual(await runs(), ['other 0'])
     })
-
-    const count = async (condition: string): Promise<number> =>
-      (await database.query(`select from hf.schedule where ${condition}`)).rowCount
 
     test('slow schedules do not delay each other', async () => {
       const gate = Promise.withResolvers<void>()

@@ -2,24 +2,24 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectionShare, type ShareClaim } from './connection-share.ts'
 
+async function settle(): Promise<void> {
+  for (let turns = 0; turns < 10; turns += 1) await Promise.resolve()
+}
+
 /** Creates the share of a pool, with work that runs until it is ended. */
 function setUp(poolSize = 10) {
   const timeouts: (() => void)[] = []
   const timers = { after: (_ms: number, run: () => void) => (timeouts.push(run), () => {}) }
   const share = new ConnectionShare(poolSize, timers)
   const running: { readonly claim: ShareClaim; readonly end: () => void }[] = []
-  const settle = async (): Promise<void> => {
-    for (let turns = 0; turns < 10; turns += 1) await Promise.resolve()
-  }
   const run = (claim: ShareClaim): Promise<void> =>
     share.run(claim, 1_000, () => new Promise((end) => void running.push({ claim, end })))
   return {
     run,
     running,
     timeouts,
-    settle,
     /** Requests 20 places, and returns how many were granted. */
-    async flood(claim: ShareClaim): Promise<number> {
+    flood: async (claim: ShareClaim): Promise<number> => {
       for (let n = 0; n < 20; n += 1) void run(claim)
       await settle()
       return running.filter((each) => each.claim === claim).length
@@ -47,7 +47,7 @@ test('S1: a pool of one connection admits every kind of work', async () => {
 })
 
 test('S3: a free place goes to the account that holds the fewest', async () => {
-  const { flood, running, settle } = setUp()
+  const { flood, running } = setUp()
   for (const account of ['evil', 'worse', 'acme'])
     await flood({ kind: 'sagas', operation: 'a', account })
 

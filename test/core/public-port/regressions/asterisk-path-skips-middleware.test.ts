@@ -2,7 +2,6 @@
  * No spelling of a request target reaches a mounted route without passing the framework's middleware
  * for that route's path.
  */
-/* oxlint-disable no-extraneous-class -- NestJS identifies a module by its class. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
@@ -82,7 +81,6 @@ async function assertGuarded(server: Pick<Server, 'address'>): Promise<void> {
   }
   const leaked: string[] = []
   for (const target of new Set([...GUARDED, ...GUARDED.flatMap(respell)]))
-    // oxlint-disable-next-line no-await-in-loop -- concurrent requests could be shed.
     if ((await get(target)).includes('confidential')) leaked.push(target)
 
   assert.deepEqual(leaked, [])

@@ -67,7 +67,6 @@ test('no body exhausts the heap or the CPU, and a large valid one is accepted', 
   const empties = `[${Array(349_000).fill('{}').join()}]`
   const rows = Array.from({ length: 5_000 }, () => ({ f0: '', f1: '', f2: '', f3: '', f4: '' }))
 
-  /* oxlint-disable no-await-in-loop -- the CPU time is measured for each request. */
   for (const library of LIBRARIES) {
     assert.match(await post(library, `{"rows":${empties}}`), /^400 .*which is the limit/)
     const form = await post(library, `rows[json]=${empties}`, 'x-www-form-urlencoded')

@@ -27,7 +27,7 @@ function setUp() {
   return {
     breaker,
     advance: (ms: number): void => void (nowMs += ms),
-    fail(account: string, count = MESSAGES_MIN): void {
+    fail: (account: string, count = MESSAGES_MIN): void => {
       for (let n = 0; n < count; n += 1) breaker.recordFailure(message(n, account), FAILURE)
     },
     isDeferred: (account: string, event = PLACED): boolean =>
