@@ -89,7 +89,7 @@ const idOf = (row: Readonly<Record<string, unknown>>): string => String(row['id'
 test('a retry with the same idempotency key resolves a connection that was lost during a commit', async () => {
   const acknowledged = new Set<string>()
   const { violations, trace = [] } = await simulate(smallSystem, {
-    seeds: [8],
+    seeds: [1],
     faults: ['db-connection-lost'],
     keepTrace: true,
     workload: async (world) =>
