@@ -16,7 +16,10 @@ import type { Checkpoint } from './checkpoint.ts'
 const CRASHES_MAX = 4
 
 /** A parked projection still resumes on its own after a fix, or if it was not the cause. */
-export const PARKED = { delayMs: 3_600_000, crashes: CRASHES_MAX - 1 } as const
+export const PARKED: { readonly delayMs: number; readonly crashes: number } = {
+  delayMs: 3_600_000,
+  crashes: CRASHES_MAX - 1,
+}
 
 /** The watch that has the turn under C2. The projectors of a worker share it. */
 export interface Turn {
