@@ -134,7 +134,9 @@ test('W4: a relay does not use its watermarks on a server that was rewound', asy
 
   await queryOnce(green, emit('first'))
   await moveTo(green)
-  assert.deepEqual(await findDuePartitions(rig.database, [partition], polling.lookup), [partition])
+  assert.deepEqual(await findDuePartitions(rig.database, [partition], polling.lookup), [
+    { ...partition, hasFirstAttempts: true },
+  ])
   await queryOnce(green, `select setval('hf.seq', 600); ${emit('second')}`)
   const options = { limit: 10, skips: [], delivered: [], watermarkOf: fetching.lookup }
   const { messages } = await deleteAndFetch(rig.database, { edge: 'a>b', partitions: [0] }, options)
