@@ -21,7 +21,7 @@ for (const engine of engines) {
     await insert()
     let hasInserted = false
     const mover = rig.mover(async (sent) => {
-      if (hasInserted || !sent.includes('delete from public.docs')) return
+      if (hasInserted || !sent.includes('delete from public.docs where ctid')) return
       hasInserted = true
       await insert()
     })
