@@ -122,7 +122,7 @@ for (const engine of engines) {
     await database.query(`update hf.schedule set slot_at = ${slot}, next_at = ${slot}`)
   }
 
-  const count = async (condition: string): Promise<number> =>
+  const countWhere = async (condition: string): Promise<number> =>
     (await database.query(`select from hf.schedule where ${condition}`)).rowCount
 
   /** Makes a challenge older. Returns false if there is none. */
@@ -205,25 +205,25 @@ for (const engine of engines) {
       const gate = Promise.withResolvers<void>()
       const schedules = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
       start({ schedules, prepare: () => gate.promise })
-      await until(async () => (await count('true')) === 8)
+      await until(async () => (await countWhere('true')) === 8)
 
       await database.query('update hf.schedule set slot_at = now(), next_at = now()')
-      await until(async () => (await count('claim is not null')) === 8).finally(gate.resolve)
+      await until(async () => (await countWhere('claim is not null')) === 8).finally(gate.resolve)
     })
 
     test('schedules that were running at two crashes run one at a time', async () => {
       const gate = Promise.withResolvers<void>()
       start({ schedules: ['a', 'b'], prepare: () => gate.promise })
-      await until(async () => (await count('true')) === 2)
+      await until(async () => (await countWhere('true')) === 2)
 
       await database.query(
         `update hf.schedule set slot_at = now(), next_at = now(), attempts = 2, crashes = 1, claim = 'dead'`,
       )
       let polls = 0
-      await until(async () => (await count('crashes = 2')) > 0 && (polls += 1) > 20)
-      const started = await count('crashes = 2')
+      await until(async () => (await countWhere('crashes = 2')) > 0 && (polls += 1) > 20)
+      const started = await countWhere('crashes = 2')
       gate.resolve()
-      await until(async () => (await count('crashes = 0 and last_slot_at is not null')) === 2)
+      await until(async () => (await countWhere('crashes = 0 and last_slot_at is not null')) === 2)
 
       assert.equal(started, 1)
     })
@@ -239,7 +239,7 @@ for (const engine of engines) {
       const parked = await status()
       const before = await runs()
       await triggerSchedule(database, 'tick')
-      await until(async () => (await count('crashes = 0')) === 1)
+      await until(async () => (await countWhere('crashes = 0')) === 1)
 
       assert.match(parked.lastError ?? '', /parked for an hour, because 4 attempts in a row/)
       assert.deepEqual([parked.status, before, await runs()], ['failing', [], ['only 0']])
