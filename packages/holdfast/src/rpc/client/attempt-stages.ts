@@ -33,14 +33,30 @@ export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
   return {
     onRequest: (call) => {
       const circuit = breakers.get(call.validated)
-      call.permit = circuit.tryAcquire(call.attemptBeganMs, random)
+      const nowMs = call.attemptBeganMs
+      const own =
+        call.account === undefined ? undefined : breakers.accountsOf(circuit).get(call.account)
+      const permit = own?.tryAcquire(nowMs, random)
+      call.accountPermit = own && permit && { breaker: own, permit }
+      if (own !== undefined && permit === undefined) {
+        call.permit = undefined
+        return circuitOpenFailure(
+          runtime,
+          call,
+          own.retryAfterMs(nowMs),
+          'calls for this tenant or user',
+        )
+      }
+      call.permit = circuit.tryAcquire(nowMs, random)
       if (call.permit !== undefined) return undefined
-      return circuitOpenFailure(runtime, call, circuit.retryAfterMs(call.attemptBeganMs))
+      if (permit !== undefined) own?.record(permit, 'ignored', nowMs, random)
+      return circuitOpenFailure(runtime, call, circuit.retryAfterMs(nowMs), 'calls')
     },
-    onResponse: ({ permit, validated, attemptBeganMs, attemptUntilMs, client }, result, nowMs) => {
+    onResponse: (call, result, nowMs) => {
+      const { permit, account, accountPermit, attemptBeganMs, attemptUntilMs, client } = call
       if (permit === undefined) return undefined
-      const verdict =
-        result === undefined ? 'ignored' : OUTCOME_TRAITS[classifyResult(result)].circuit
+      const outcome = result && classifyResult(result)
+      const counted = outcome === undefined ? 'ignored' : OUTCOME_TRAITS[outcome].circuit
       const allowedMs = attemptUntilMs - attemptBeganMs
       const durationMs = nowMs - attemptBeganMs
       // A shed request also counts as a success for the breaker, but its duration is not the
@@ -50,10 +66,22 @@ export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
       // could open the circuit by choosing a deadline just above the response time.
       const isSlow =
         countsSlowCalls &&
-        verdict === 'success' &&
+        counted === 'success' &&
         durationMs > allowedMs * SLOW_CALL_RATIO &&
         client?.hasShortDeadline !== true
-      breakers.get(validated).record(permit, isSlow ? 'slow' : verdict, nowMs, random)
+      const verdict = isSlow ? 'slow' : counted
+      const circuit = breakers.get(call.validated)
+      // No account can cause a failure to connect.
+      const wasSent = outcome !== 'not-sent'
+      const mayBeAccount = account !== undefined && wasSent && (isSlow || counted === 'failure')
+      const isShared = !mayBeAccount || breakers.accountsOf(circuit).noteFailure(account, nowMs)
+      circuit.record(permit, isShared ? verdict : 'ignored', nowMs, random)
+      accountPermit?.breaker.record(
+        accountPermit.permit,
+        wasSent ? verdict : 'ignored',
+        nowMs,
+        random,
+      )
       return undefined
     },
   }
@@ -63,10 +91,11 @@ function circuitOpenFailure(
   runtime: EdgeRuntime,
   call: CallContext,
   retryAfterMs: number,
+  calls: string,
 ): CallResult {
   const detail =
     retryAfterMs > 0
-      ? `too many calls failed; trial calls start in ${Math.ceil(retryAfterMs)} ms`
+      ? `too many ${calls} failed; trial calls start in ${Math.ceil(retryAfterMs)} ms`
       : 'the circuit is half-open and did not admit this call as a trial'
   return createFailure(runtime, call, 'HF_CIRCUIT_OPEN', { detail, retryAfterMs, class: 'local' })
 }

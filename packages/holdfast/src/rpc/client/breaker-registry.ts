@@ -13,6 +13,7 @@
  */
 import type { BreakerPolicy } from '../../model/index.ts'
 import { type BreakerListener, CircuitBreaker } from '../../policy/index.ts'
+import { AccountBreakers } from './account-breakers.ts'
 
 /**
  * The maximum number of breakers per operation. It bounds memory if `keyBy` returns, for example, a
@@ -20,7 +21,7 @@ import { type BreakerListener, CircuitBreaker } from '../../policy/index.ts'
  */
 export const BREAKER_KEYS_MAX = 256
 
-/** The number of one call's breakers in each state. Without `breaker.keyBy`, they add up to 1. */
+/** The number of one call's breakers in each state. That of an account counts only while it is open. */
 export interface BreakerCounts {
   /** Such as `orders>payments.charge`. */
   readonly edge: string
@@ -36,6 +37,7 @@ export class BreakerRegistry {
   readonly #shared: CircuitBreaker
   /** Ordered from least to most recently used. */
   readonly #byKey = new Map<string, CircuitBreaker>()
+  readonly #accounts = new WeakMap<CircuitBreaker, AccountBreakers>()
 
   constructor(policy: BreakerPolicy, onChange?: BreakerListener) {
     this.#policy = policy
@@ -50,12 +52,22 @@ export class BreakerRegistry {
     return keyBy === undefined ? this.#shared : this.#getByKey(keyBy(input as never))
   }
 
+  /** Returns the breakers of the failing accounts among the callers of a shared breaker. */
+  accountsOf(shared: CircuitBreaker): AccountBreakers {
+    const known = this.#accounts.get(shared)
+    if (known !== undefined) return known
+    const accounts = new AccountBreakers(this.#policy, this.#onChange)
+    this.#accounts.set(shared, accounts)
+    return accounts
+  }
+
   /** Counts the breakers by state. */
   count(nowMs: number): Omit<BreakerCounts, 'edge'> {
     const breakers = this.#byKey.size === 0 ? [this.#shared] : [...this.#byKey.values()]
     const count = (state: string): number =>
       breakers.filter((each) => each.state(nowMs) === state).length
-    return { closed: count('closed'), open: count('open'), halfOpen: count('half-open') }
+    const accounts = breakers.reduce((sum, each) => sum + this.accountsOf(each).countOpen(nowMs), 0)
+    return { closed: count('closed'), open: count('open') + accounts, halfOpen: count('half-open') }
   }
 
   #getByKey(key: string): CircuitBreaker {

@@ -5,7 +5,12 @@ import { isPositionError, type PositionSession } from '../../db/positions/index.
 import type { Deadline } from '../../base/time/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { type CallOptions, describeIssues, describeUnknownOption } from '../../model/index.ts'
-import { childTrace, currentContext, type PublicClient } from '../../telemetry/index.ts'
+import {
+  accountNameOf,
+  childTrace,
+  currentContext,
+  type PublicClient,
+} from '../../telemetry/index.ts'
 import { type Abort, uuid } from '../../base/world/index.ts'
 import {
   type EdgeRuntime,
@@ -81,6 +86,7 @@ export function startCall(
         : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
     principal: passesPrincipal ? (options.principal ?? inherited) : undefined,
+    account: accountNameOf(options.principal ?? parent?.principal),
     sagaAttempt: parent?.sagaAttempt,
     positions:
       session === undefined || caller.isExternal(reference.target)

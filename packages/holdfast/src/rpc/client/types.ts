@@ -7,6 +7,7 @@ import type { CallOptions, Criticality, EdgeOperation, Principal } from '../../m
 import type { TelemetryListener, PublicClient, Span, Trace, Tracer } from '../../telemetry/index.ts'
 import type {
   BreakerPermit,
+  CircuitBreaker,
   RandomSource,
   Endpoint,
   Hedge,
@@ -119,6 +120,8 @@ export interface CallInit {
   readonly client: PublicClient | undefined
   /** The principal to pass on. It is unset if the callee must not receive one. */
   readonly principal?: Principal | undefined
+  /** The tenant or user that the call is made for, even if the callee does not learn it. */
+  readonly account?: string | undefined
   readonly sagaAttempt?: SagaAttempt | undefined
   /** Unset if the callee is not a Holdfast service. */
   readonly positions?: CallPositions | undefined
@@ -164,6 +167,7 @@ export class CallContext implements CallInit {
   readonly userPriority: number | undefined
   readonly client: PublicClient | undefined
   readonly principal: Principal | undefined
+  readonly account: string | undefined
   readonly sagaAttempt: SagaAttempt | undefined
   readonly positions: CallPositions | undefined
   /**
@@ -191,6 +195,8 @@ export class CallContext implements CallInit {
   attemptSpan: Span | undefined
   /** The circuit breaker's permit, which must be returned. */
   permit: BreakerPermit | undefined
+  /** The account's own breaker and its permit, if the account had one when the attempt began. */
+  accountPermit: { readonly breaker: CircuitBreaker; readonly permit: BreakerPermit } | undefined
   /** The endpoint of this attempt, if the load balancer selected one. */
   endpoint: Endpoint | undefined
   /**
@@ -220,6 +226,7 @@ export class CallContext implements CallInit {
     this.userPriority = init.userPriority
     this.client = init.client
     this.principal = init.principal
+    this.account = init.account
     this.sagaAttempt = init.sagaAttempt
     this.positions = init.positions
     this.nowMs = init.beganMs
@@ -239,8 +246,16 @@ export class CallContext implements CallInit {
   #toInit(): CallInit {
     const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
       this
-    const { principal, sagaAttempt, span, positions } = this
-    const inherited = { criticality, userPriority, client, principal, sagaAttempt, positions }
+    const { principal, account, sagaAttempt, span, positions } = this
+    const inherited = {
+      criticality,
+      userPriority,
+      client,
+      principal,
+      account,
+      sagaAttempt,
+      positions,
+    }
     return { input, options, abort, trace, span, beganMs, untilMs, ...inherited }
   }
 

@@ -7,7 +7,7 @@
 import type { Transaction } from '../../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { Call, HistoryPage, HistoryPosition, HistoryRequest } from '../../../model/index.ts'
-import { parsePosition } from '../streams/index.ts'
+import { parsePosition, streamIdOf } from '../streams/index.ts'
 import { runWithPrincipal } from '../../../telemetry/index.ts'
 import type { Deadline } from '../../../base/time/index.ts'
 import { parseTimestamp } from '../../../base/world/index.ts'
@@ -48,15 +48,7 @@ export const FOLLOWER_HOOKS: ServiceHooks = {
 async function applyDelivered(
   scope: FollowerScope,
   tx: Transaction,
-  {
-    id,
-    event,
-    key: streamId,
-    payload,
-    time,
-    version = 1,
-    streamPosition = '',
-  }: DeliveredEvent['envelope'],
+  { id, event, key, payload, time, version = 1, streamPosition = '' }: DeliveredEvent['envelope'],
 ): Promise<void> {
   const position = parsePosition(streamPosition)
   if (position === undefined) {
@@ -72,6 +64,7 @@ async function applyDelivered(
     payloadVersion: version,
     recordedAtMs: parseTimestamp(time)?.getTime() ?? 0,
   }
+  const streamId = streamIdOf(position.tenant, key)
   const applied = await applyToStream(scope, tx, [{ ...position, streamId, event: stored }])
   if (applied >= position.version) return
   throw new Gap(scope, { ...position, streamId, version: applied }, position.version)

@@ -10,6 +10,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import { partitionOf } from '../../../execution/outbox/index.ts'
+import { orderingKeyOf } from './position.ts'
 import { invalidUse } from './arguments.ts'
 import { checkEvent } from './new-event.ts'
 import { HAS_KEY, keyParams, type PageRow, readPage, type StreamTransaction } from './store.ts'
@@ -57,9 +58,10 @@ async function redactPage(
     changed.map((row) => row.payloadVersion),
     changed.map((row) => row.payload),
   ]
+  const partition = partitionOf({ key: orderingKeyOf(key.tenant, key.id), id: '' })
   await tx.frameworkQueryAll([
     { text: UPDATE_EVENTS, params: [...keyParams(key), ...columns, after, last] },
-    { text: UPDATE_OUTBOX, params: [...columns, partitionOf({ key: key.id, id: '' })] },
+    { text: UPDATE_OUTBOX, params: [...columns, partition] },
     { text: UPDATE_SKIPPED, params: [changed.map((row) => row.id)] },
   ])
   return { changed, last }

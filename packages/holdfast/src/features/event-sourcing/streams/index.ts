@@ -13,7 +13,7 @@ export {
   type StreamStateView,
   type StreamSummary,
 } from './operations.ts'
-export { parsePosition } from './position.ts'
+export { parsePosition, streamIdOf } from './position.ts'
 export { placeStream } from './placement.ts'
 export { reportSavepoints } from './savepoints.ts'
 export { STREAM_OPERATIONS, type StreamResults } from './admin-operations.ts'

@@ -1,7 +1,20 @@
 /**
- * The text with which a message names its event's place in a stream: the version, followed by a
- * colon and the percent-encoded tenant if there is one. The ordering key is the stream's ID.
+ * How a message names its event's place in a stream. Its ordering key identifies the stream. Its
+ * position is the version, followed by a colon and the percent-encoded tenant if there is one.
  */
+
+/**
+ * Returns the ordering key of a stream's events, such as `a1` or `@acme/a1`. It includes the tenant,
+ * because a failing event would otherwise block every tenant's stream with the same ID.
+ */
+export function orderingKeyOf(tenant: string, streamId: string): string {
+  return tenant === '' ? streamId : `@${encodeURIComponent(tenant)}/${streamId}`
+}
+
+/** The inverse of `orderingKeyOf`. */
+export function streamIdOf(tenant: string, orderingKey: string): string {
+  return orderingKey.slice(orderingKeyOf(tenant, '').length)
+}
 
 /** Returns the text, such as `7` or `7:acme`. */
 export function formatPosition(tenant: string, version: number): string {

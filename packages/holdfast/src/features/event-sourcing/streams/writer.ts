@@ -24,7 +24,7 @@ import { checkInteger, checkOptions, invalidUse, keyOf } from './arguments.ts'
 import { redactStream } from './erase.ts'
 import { fold, type Folded } from './fold.ts'
 import { type CheckedEvent, checkEvent, type UncheckedEvent } from './new-event.ts'
-import { formatPosition } from './position.ts'
+import { formatPosition, orderingKeyOf } from './position.ts'
 import { Reader } from './reader.ts'
 import { snapshotStatement } from './snapshot.ts'
 import {
@@ -257,7 +257,7 @@ export class Writer {
       const row = { ...common, id, version, type, payloadVersion, payload: JSON.stringify(payload) }
       const resolve = () => {
         const current: unknown = JSON.parse((this.#appended.get(id) ?? row).payload)
-        return { event: type, key: streamId, payload: current, stored }
+        return { event: type, key: orderingKeyOf(tenant, streamId), payload: current, stored }
       }
       return { row, name: type, resolve }
     })
