@@ -1,0 +1,19 @@
+/**
+ * The combined system in the simulator, with a hostile tenant, shard moves and a rolling deploy.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { simulate } from 'holdfast-dev/sim'
+import { scaleSeeds } from '../support/seeds.ts'
+import { scenario } from './combined.sim.ts'
+import { combined, declareSystem } from './system.ts'
+
+test('all features work together during faults, moves and a deploy', async () => {
+  const { violations } = await simulate(combined, {
+    ...scenario,
+    previousVersion: declareSystem(1),
+    seeds: scaleSeeds(4),
+  })
+
+  assert.deepEqual(violations, [])
+})

@@ -1,0 +1,198 @@
+/**
+ * The wallets: sharded by tenant, with a stream, a projection, a saga, a delayed event and a schedule.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import {
+  edge,
+  type Projection,
+  projection,
+  requirePrincipal,
+  saga,
+  scatterGather,
+  schedule,
+  type Service,
+  service,
+  sharded,
+  sql,
+  type SqlExecutor,
+  stream,
+  subscribe,
+} from 'holdfast'
+import type { z } from 'zod'
+import {
+  amountsIn,
+  authenticate,
+  isFrozen,
+  ledger,
+  OwnedAmount,
+  type Release,
+  setFrozen,
+  STREAM_ID,
+  TENANT_ROLE,
+  wallets,
+} from './contracts.ts'
+
+const TABLES = ['deposit', 'reminder', 'payout', 'frozen', 'balance_v1', 'balance_v2']
+
+export const database = sharded(sql({ migrations: new URL('./wallets/', import.meta.url) }), {
+  tables: Object.fromEntries(TABLES.map((table) => [table, 'tenant'])),
+  unshardedTables: ['slot'],
+  buckets: 16,
+  shards: ['a', 'b'],
+})
+
+const toLedger = edge(ledger, { deadline: '3s', only: ['hold', 'release', 'settle'] })
+
+const wallet = stream('wallet', {
+  events: [wallets.changed],
+  initial: () => 0,
+  evolve: (cents, { data }) => cents + data.cents,
+  shardBy: ({ tenant }) => tenant,
+})
+
+const balances = (version: number): Projection<SqlExecutor> =>
+  projection('balances', {
+    version,
+    streams: [wallet],
+    tables: [`balance_v${version}`],
+    async apply({ tx, events }) {
+      for (const event of events) {
+        await tx.query(
+          `insert into balance_v${version} as old (cents, versions) values ($1, array[$2::int])
+           on conflict (tenant) do update set cents = old.cents + $1, versions = old.versions || $2::int`,
+          [event.data.cents, event.version],
+        )
+      }
+    },
+  })
+
+const payout = saga(wallets, database, {
+  name: 'payout',
+  state: OwnedAmount,
+  id: ({ id }) => id,
+  shardBy: ({ state }) => state.tenant,
+  retry: { maxDelay: '2s' },
+  steps: (steps) =>
+    steps
+      .local('review', async ({ tx }) => {
+        if (await isFrozen(tx)) await sleep(300)
+      })
+      .call('hold', toLedger.hold, { input: ({ state }) => state, compensate: toLedger.release })
+      .waitFor('approval', ledger.approved, {
+        id: ({ id }) => id,
+        shardBy: ({ event }) => event.tenant,
+        timeout: '1h',
+      })
+      .sleep('coolOff', '500ms')
+      .pivot('settle', toLedger.settle, { input: ({ state }) => state })
+      .local('debit', async ({ tx, streams, state: { id, cents } }) => {
+        const data = { id, cents: -cents }
+        await streams.append(
+          wallet,
+          STREAM_ID,
+          { type: 'changed', data },
+          { expectedVersion: 'any' },
+        )
+        await tx.query(`update payout set status = 'paid' where id = $1`, [id])
+      }),
+  onCompensated: async ({ tx, id }) => {
+    await tx.query(`update payout set status = 'failed' where id = $1`, [id])
+  },
+})
+
+async function countReminder(tx: SqlExecutor, id: string): Promise<void> {
+  await tx.query(
+    `insert into reminder as old (id, times) values ($1, 1)
+     on conflict (tenant, id) do update set times = old.times + 1`,
+    [id],
+  )
+}
+
+const tick = schedule<typeof wallets, SqlExecutor>(
+  'tick',
+  { cron: '*/2 * * * * *', timeout: '3s' },
+  async ({ tx, slot }) => {
+    await tx.query(
+      'insert into slot as old values ($1, 1) on conflict (at) do update set runs = old.runs + 1',
+      [slot],
+    )
+  },
+)
+
+const byTenant = ({ principal }: { principal?: { tenant: string } | undefined }) =>
+  principal?.tenant
+
+export function declareWallets(release: Release): Service {
+  return service(wallets, database, {
+    uses: [toLedger],
+    authenticate,
+    authorize: {
+      deposit: 'authenticated',
+      payOut: 'authenticated',
+      freeze: 'authenticated',
+      balance: 'authenticated',
+      // Denies the request unless the rule's statements run as the tenant.
+      overview: async ({ principal, db }) => {
+        const { rows } = await db.query<{ tenant: string }>('select distinct tenant from deposit')
+        return rows.length === 1 && rows[0]?.tenant === principal.tenant
+      },
+    },
+    tenancy: {
+      role: TENANT_ROLE,
+      withoutTenant: ['allDeposits', ...(release === 1 ? [] : ['schedule:tick'])],
+    },
+    shardBy: {
+      deposit: byTenant,
+      payOut: byTenant,
+      freeze: byTenant,
+      overview: byTenant,
+      balance: byTenant,
+      allDeposits: 'all-shards',
+    },
+    streams: [wallet],
+    projections: release === 1 ? [balances(1)] : [balances(1), balances(2)],
+    sagas: [payout],
+    schedules: release === 1 ? [] : [tick],
+    subscriptions: [
+      subscribe(wallets.reminded, ({ tx, event }) => countReminder(tx, event.id), {
+        shardBy: ({ event }) => event.tenant,
+      }),
+    ],
+    handlers: {
+      async deposit({ tx, streams, emit, principal, input: data }) {
+        await tx.query('insert into deposit (id, cents) values ($1, $2)', [data.id, data.cents])
+        await streams.append(
+          wallet,
+          STREAM_ID,
+          { type: 'changed', data },
+          { expectedVersion: 'any' },
+        )
+        emit.deposited(data)
+        const reminder = { ...data, tenant: requirePrincipal(principal).tenant }
+        emit.reminded(reminder, { delay: '2s', cancelId: data.id })
+      },
+      async payOut({ tx, sagas, principal, input }) {
+        await tx.query(`insert into payout (id, status) values ($1, 'pending')`, [input.id])
+        await sagas.start(payout, { ...input, tenant: requirePrincipal(principal).tenant })
+      },
+      freeze: ({ tx, input }) => setFrozen(tx, input),
+      async overview({ tx }) {
+        const { rows } = await tx.query<{ id: string; status: string }>('select * from payout')
+        const payouts = Object.fromEntries(rows.map(({ id, status }) => [id, status]))
+        return { deposits: await amountsIn(tx, 'deposit'), payouts }
+      },
+      async balance({ tx, projections }) {
+        const [cents = 0] = await amountsIn(tx, `balance_v${await projections.version('balances')}`)
+        return cents
+      },
+      allDeposits: scatterGather({
+        maxRowsPerShard: 5_000,
+        scatter: async ({ tx, owned }) => {
+          const text = `select * from all_deposits() where ${owned('tenant')}`
+          return (await tx.query<z.infer<typeof OwnedAmount>>(text)).rows
+        },
+        gather: ({ rows }) => [...rows],
+      }),
+    },
+  })
+}
