@@ -59,7 +59,7 @@ class Instance {
     const child = fork(new URL('combined-process.ts', import.meta.url), [String(release)], {
       execArgv: ['--conditions=holdfast-src'],
       env: { ...process.env, ...this.#environment, PORT: String(this.port) },
-      stdio: ['ignore', process.env['DEBUG_OUT'] ? 'inherit' : 'ignore', 'inherit', 'ipc'],
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     })
     this.#child = child
     const [message] = await Promise.race([once(child, 'message'), once(child, 'exit')])
@@ -182,7 +182,6 @@ test('all features work together during crashes, a deploy, moves and a rebuild',
           `progress after ${name}`,
         ),
       )
-      if (process.env['DEBUG_T']) console.error(name, Math.round(performance.now()))
     }
     isFinished = true
   }

@@ -9,11 +9,12 @@ import { scenario } from './combined.sim.ts'
 import { combined, declareSystem } from './system.ts'
 
 test('all features work together during faults, moves and a deploy', async () => {
-  const { violations } = await simulate(combined, {
+  const { violations, faultsFired } = await simulate(combined, {
     ...scenario,
     previousVersion: declareSystem(1),
     seeds: scaleSeeds(4),
   })
 
   assert.deepEqual(violations, [])
+  for (const kind of ['crash', 'shard-move', 'replica-lag']) assert.ok(kind in faultsFired, kind)
 })

@@ -285,6 +285,27 @@ describe('interleaving several connections on one backend', () => {
     assert.equal(cents(interleaver.attempt(new TransactionState(), READ)), 75)
   })
 
+  for (const restriction of [
+    'set transaction read only',
+    `select set_config('role', 'pg_monitor', true)`,
+  ]) {
+    test(`resuming a transaction does not rewind a sequence after: ${restriction}`, () => {
+      const next = query(`select nextval('entry_id_seq')`)
+      const interleaver = fixture.createInterleaver({ shouldYield: true })
+      const [reader, other] = [new TransactionState(), new TransactionState()]
+      interleaver.attempt(reader, script('begin'))
+      interleaver.attempt(reader, query('select pg_advisory_xact_lock(1)'))
+      interleaver.attempt(reader, query(restriction))
+      const first = interleaver.attempt(other, next)
+      assert.ok('result' in first)
+
+      assert.ok('result' in interleaver.attempt(reader, query('select 1')))
+      interleaver.attempt(reader, script('commit'))
+
+      assert.notDeepEqual(interleaver.attempt(other, next), first)
+    })
+  }
+
   test('a transaction keeps its sequence value and its SKIP LOCKED row after waiting for another transaction', () => {
     const free = query('select id from entry for update skip locked limit 1')
     const [interleaver, holder, one] = [

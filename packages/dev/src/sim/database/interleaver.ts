@@ -159,7 +159,7 @@ export class Interleaver {
 
   /** Executes a statement in a session's transaction, if it can run now. */
   attempt(transaction: TransactionState, query: Query): AttemptOutcome {
-    this.#usesRoles ||= findWireRequest(query) !== undefined && CHANGES_ROLE.test(query.text)
+    this.#usesRoles ||= CHANGES_ROLE.test(query.text)
     if (transaction.isLost) return { status: 'lost' }
     if (transaction.autocommit !== undefined)
       return attemptAutocommit(transaction, query, (each) => this.#attempt(transaction, each))
@@ -491,7 +491,10 @@ export class Interleaver {
     this.#prepared.rollBack(transaction)
     if (this.#rules.unsafeSuspended === transaction) this.#rules.unsafeSuspended = undefined
     if (transaction.isRepeatableRead) this.#snapshots.hold(transaction)
-    const isSame = withSequenceValues(this.#runAsSuperuser, transaction.sequenceValues, () =>
+    // A read-only transaction could not set the sequences forward again after its replay.
+    const isReadOnly = transaction.log.some(({ query }) => SETS_READ_ONLY.test(query.text))
+    const sequenceValues = isReadOnly ? [] : transaction.sequenceValues
+    const isSame = withSequenceValues(this.#runAsSuperuser, sequenceValues, () =>
       replay(this.#run, transaction, this.#snapshots),
     )
     this.#owner = isSame ? transaction : undefined
@@ -571,6 +574,9 @@ function replayStatement(
   if ('error' in outcome) return fails
   return !fails && (resultHash === undefined || hashResult(outcome.result) === resultHash)
 }
+
+const SETS_READ_ONLY =
+  /\b(?:begin|transaction)\b[^;]*\bread\s+only\b|\btransaction_read_only'?\s*(?:,|=|to\b)/i
 
 const HELD_LOCKS_SQL = `
   select 1 from pg_locks l
