@@ -90,7 +90,7 @@ function createDriver(instances: readonly Instance[], signal: AbortSignal): Driv
       const response = await fetch(`http://127.0.0.1:${port}${path}`, {
         method,
         headers: { ...headers, 'content-type': 'application/json' },
-        body: body === undefined ? null : JSON.stringify(body),
+        ...(body === undefined ? {} : { body: JSON.stringify(body) }),
       })
       return {
         status: response.status,

@@ -11,6 +11,8 @@ export type ReadRows = (
   text: string,
 ) => Promise<readonly Record<string, unknown>[]>
 
+const depositsOf = ({ deposits }: Tenant) => deposits.map((cents, n) => `deposit-${n} ${cents}`)
+
 /** Asserts that each acknowledged request has had each of its effects once, and for its own tenant. */
 export async function assertNothingLostOrLeaked(
   read: ReadRows,
@@ -40,7 +42,6 @@ export async function assertNothingLostOrLeaked(
   }
   const statuses = await readLines('wallets', 'payout', 'id, status')
   const holds = await readLines('ledger', 'hold', 'id')
-  const depositsOf = ({ deposits }: Tenant) => deposits.map((cents, n) => `deposit-${n} ${cents}`)
   const payoutsOf = ({ name, payouts }: Tenant) =>
     payouts.map((cents, n) => {
       const id = `payout-${n}`
