@@ -17,6 +17,7 @@ export const neighbor: Benchmark = {
       unit: 'ms, 99th percentile from the request to the subscriber',
       better: 'lower',
     },
+    { name: 'nodeCpuPercent', unit: '% of a core that Node uses', better: 'lower' },
   ],
   samplesPerRound: 1,
   usesPeers: false,

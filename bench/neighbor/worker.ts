@@ -6,6 +6,7 @@ import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { serve as serveCommands } from '../method/child.ts'
 import { quantile } from '../method/statistics.ts'
+import { cpuUs } from '../method/usage.ts'
 
 /** Each tenant sends requests at this rate, which is its quota. */
 const REQUESTS_PER_SECOND = 50
@@ -90,10 +91,12 @@ async function load(durationMs: number, send: () => Promise<number | undefined>)
 serveCommands({
   async measure(durationMs = 0, failingEvents = 0) {
     deliveriesMs = []
+    const [startMs, startCpuUs] = [performance.now(), cpuUs()]
     const [results] = await Promise.all([
       load(durationMs, () => add('acme', 1)),
       failingEvents > 0 && load(durationMs, () => add('evil', failingEvents)),
     ])
+    const nodeCpuPercent = (cpuUs() - startCpuUs) / (10 * (performance.now() - startMs))
     const requestsMs = results.map((ms) => ms ?? Infinity)
     const accepted = results.filter((ms) => ms !== undefined).length
     for (let waits = 0; deliveriesMs.length < accepted; waits += 1) {
@@ -101,6 +104,10 @@ serveCommands({
         throw new Error(`${accepted - deliveriesMs.length} events did not arrive.`)
       await sleep(10)
     }
-    return { requestP99Ms: quantile(requestsMs, 0.99), deliveryP99Ms: quantile(deliveriesMs, 0.99) }
+    return {
+      requestP99Ms: quantile(requestsMs, 0.99),
+      deliveryP99Ms: quantile(deliveriesMs, 0.99),
+      nodeCpuPercent,
+    }
   },
 })
