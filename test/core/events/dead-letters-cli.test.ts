@@ -157,7 +157,28 @@ describe('holdfast dead-letters', () => {
 
     assert.equal(code, 1)
     assert.match(out, /3 failing without a key, oldest .+\n {4}HF_HANDLER_FAILED: RangeError/)
-    assert.match(out, /\nno dead letters\n$/)
+    assert.match(out, /\nno dead letters, but 4 failing events\n$/)
+    assert.match((await holdfast('show', 'id-1')).out, /isDead +false\n[^]*"n": 1/)
+    const skipped = await holdfast('skip', 'id-1', '--reason', 'stale', '--yes')
+    assert.match(skipped.out, /is still being retried/)
+    assert.equal((await remainingRows()).length, 5)
+  })
+
+  test('list names the tenants, and redrive can select one', async () => {
+    await orders().query(
+      `update hf.outbox set headers = headers || jsonb_build_object('account', 'tenant-' || key)`,
+    )
+
+    assert.match((await holdfast('list')).out, /3 dead with 2 keys, .*, for tenant-b and 1 more\n/)
+    assert.equal((await holdfast('redrive', '--tenant', 'tenant-b', '--yes')).out, '2 redriven\n')
+  })
+
+  test('a repeated option or an unknown code is a usage error', async () => {
+    const repeated = await holdfast('redrive', '--id', 'id-1', '--id', 'id-2', '--yes')
+    const unknown = await holdfast('list', '--code', 'HF_TYPO')
+
+    assert.deepEqual([repeated.code, unknown.code], [2, 2])
+    assert.match(repeated.errors, /can be given only once/)
   })
 
   test('events for a renamed subscriber are listed, and remain until they are purged', async () => {

@@ -159,6 +159,10 @@ describe('holdfast sagas', { concurrency: 3 }, () => {
     await rig.start(booking, { id: 't1', n: 1 })
     await rig.untilWaiting('t1', 'review')
     await assert.rejects(rig.addInstance([]), { code: 'HF_SAGA_RELEASE_REFUSED' })
+    const doctor = await runCli(['doctor', '--json', 'test/features/sagas/release'], {
+      DATABASE_URL_TRIPS: rig.url ?? '',
+    })
+    assert.match(doctor.out, /"check":"sagas",[^}]*"fail",[^}]*does not declare it/)
 
     assert.match((await cli(rig, 'pause', 'trip', '--all')).out, /all sagas are paused/)
     await rig.addInstance([])

@@ -23,8 +23,25 @@ export async function createProgram(): Promise<Command> {
   addOperationalCommands(cli)
   for (const each of withSubcommands(cli)) {
     each.exitOverride().showHelpAfterError('See holdfast --help.')
+    rejectRepeatedOptions(each)
   }
   return cli
+}
+
+/** Commander keeps only the last value of an option, unless its parser takes the earlier one too. */
+function rejectRepeatedOptions(command: Command): void {
+  for (const option of command.options) {
+    if (
+      !option.required ||
+      option.variadic ||
+      (option.parseArg?.length === 2 && option.argChoices === undefined)
+    )
+      continue
+    let count = 0
+    command.on(`option:${option.name()}`, () => {
+      if ((count += 1) > 1) command.error(`error: option '${option.flags}' can be given only once`)
+    })
+  }
 }
 
 function addOperationalCommands(cli: Command): void {

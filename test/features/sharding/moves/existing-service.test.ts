@@ -99,3 +99,28 @@ test('a move sends only the earlier idempotency records that the target lacks', 
   assert.deepEqual(await sentIn(3), ['record-2'])
   assert.deepEqual(await rig.column('b', 'select count(*)::int from hf.inbox'), [2])
 })
+
+test('the check finds an earlier event whose shard key is unknown, and assigns no bucket', async () => {
+  await using rig = await openOnServers(2)
+  await rig.column(
+    'a',
+    `insert into hf.outbox (edge, partition, id, key, payload, headers, due_at, last_error)
+     values ('wallets>audit', 0, 'e1', 'ada', '{}', '{"event":"wallets.removed"}', 'infinity', 'HF_HANDLER_FAILED')`,
+  )
+
+  const { problems } = await rig.mover().check({ buckets: [1], to: 'b' })
+
+  assert.match(problems.join(), /undelivered event wallets.removed from before it was sharded/)
+  assert.deepEqual(await rig.column('a', 'select bucket::int from hf.outbox'), [-1])
+})
+
+test('a move to a shard that no instance has started with is refused', async () => {
+  await using rig = await openOnServers(2)
+  // This is how `holdfast migrate` leaves a new shard.
+  await rig.column('b', 'update hf.shard_identity set sharded_tables = default')
+
+  await assert.rejects(
+    rig.start({ buckets: [1], to: 'b' }),
+    /no instance .* has started with shard 'b'/,
+  )
+})

@@ -80,6 +80,15 @@ describe('a sharded service', () => {
     assert.deepEqual(await reader.call(carts.notes, { customer: onA }), ['after'])
   })
 
+  test('an instance that lacks the shard to which a bucket has moved says so', async () => {
+    await using rig = await Rig.create()
+    const { call } = await rig.start({ a: 'a' })
+    await rig.start()
+    await rig.move(0, 'a', 'b')
+
+    await assert.rejects(call(carts.notes, { customer: onA }), { code: 'HF_DB_UNREACHABLE' })
+  })
+
   test('requests wait during a cut-over, and neither a retry nor a listing repeats anything', async () => {
     await using rig = await Rig.create()
     const { call } = await rig.start()

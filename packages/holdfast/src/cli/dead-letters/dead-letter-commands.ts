@@ -9,6 +9,10 @@ const CODE_OPTION = [
   '--code <code>',
   'only events that failed with this code, such as HF_HANDLER_FAILED',
 ] as const
+const TENANT_OPTION = [
+  '--tenant <id>',
+  'only the events of this tenant, or of this user if it has no tenant',
+] as const
 
 const deadLetters = () => import('./dead-letters.ts')
 
@@ -20,11 +24,12 @@ export function addDeadLetterCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
+    .option(...TENANT_OPTION)
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await deadLetters()).runList(folder, options))
   parent
     .command('show')
-    .description('print one dead letter with its payload')
+    .description('print one dead letter or failing event with its payload')
     .argument('<id>')
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
@@ -35,6 +40,7 @@ export function addDeadLetterCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
+    .option(...TENANT_OPTION)
     .option('--id <id>', 'only the dead letter with this ID')
     .option('--reason <text>', 'why delivery can succeed now; recorded in the history')
     .option(...BY_OPTION)

@@ -7,7 +7,7 @@
  */
 import { type ActiveSubscription, declaredRoutes } from '../../execution/outbox/index.ts'
 import type { DeadLetterFilter, FailureCause, OrphanedEvents } from '../../events/index.ts'
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { catalog, escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { formatDuration, plural } from '../format.ts'
 import { readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
@@ -24,6 +24,7 @@ interface OutputOptions {
 interface FilterOptions extends OutputOptions {
   readonly edge?: string
   readonly code?: string
+  readonly tenant?: string
 }
 
 interface RedriveOptions extends FilterOptions, AuthorOptions {
@@ -60,7 +61,7 @@ export async function runList(folder: string, options: FilterOptions): Promise<v
   for (const each of abandoned) printAbandoned(each)
   print(
     causes.length === 0
-      ? 'no dead letters'
+      ? `no dead letters${failing.length === 0 ? '' : `, but ${plural(countLetters(failing), 'failing event')}`}`
       : `${plural(countLetters(causes), 'dead letter')}. To deliver again, run: holdfast dead-letters redrive --yes`,
   )
 }
@@ -113,7 +114,8 @@ export async function runSkip(id: string, folder: string, options: SkipOptions):
   const system = await loadSystem(folder)
   const isConfirmed = options.yes === true
   const filter = { ...createFilter(system, options), id }
-  const letters = flatten(await runOnEachService(system, 'deadLetters.show', filter))
+  const found = flatten(await runOnEachService(system, 'deadLetters.show', filter))
+  const letters = found.filter(({ isDead }) => isDead)
   const counts = isConfirmed
     ? flatten(
         await runOnEachService(system, 'deadLetters.skip', { ...filter, ...authorOf(options) }),
@@ -122,6 +124,8 @@ export async function runSkip(id: string, folder: string, options: SkipOptions):
   const skipped = counts.reduce((sum, each) => sum + each, 0)
   if (letters.length === 0) process.exitCode = 1
   if (options.json) return printJson({ dryRun: !isConfirmed, letters, skipped })
+  if (letters.length === 0 && found.length > 0)
+    return print(`${id} is still being retried. It can be skipped once it is a dead letter.`)
   if (letters.length === 0) return print(`no dead letter has the ID ${id}`)
   for (const letter of letters) {
     const summary = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
@@ -210,6 +214,7 @@ function printDead(cause: FailureCause): void {
 function printFailing(cause: FailureCause): void {
   printSummary(cause, 'failing')
   print(paint('dim', '    Not dead-lettered. Delivery is retried until the consumer is fixed.'))
+  print(paint('dim', `    holdfast dead-letters show ${escapeText(cause.oldestId)}`))
 }
 
 function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
@@ -222,10 +227,12 @@ function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
 }
 
 function printSummary(cause: FailureCause, state: 'dead' | 'failing'): void {
-  const { edge, event, count: letters, keys, oldestMs } = cause
+  const { edge, event, count: letters, keys, accounts, account, oldestMs } = cause
   const keySummary = keys === 0 ? 'without a key' : `with ${plural(keys, 'key')}`
   const count = `${letters} ${state} ${keySummary}, oldest ${formatDuration(oldestMs)}`
-  print(`${paint('cyan', edge)}  ${escapeText(event)}  ${count}`)
+  const others = accounts > 1 ? ` and ${accounts - 1} more` : ''
+  const owners = accounts === 0 ? '' : `, for ${escapeText(account)}${others}`
+  print(`${paint('cyan', edge)}  ${escapeText(event)}  ${count}${owners}`)
   print(`    ${escapeText(cause.cause)}`)
 }
 
@@ -235,14 +242,17 @@ function countLetters(causes: readonly FailureCause[]): number {
 
 function createFilter(
   system: System,
-  { edge, code, id }: { readonly edge?: string; readonly code?: string; readonly id?: string },
+  { edge, code, id, tenant }: FilterOptions & { readonly id?: string },
 ): DeadLetterFilter {
+  if (code !== undefined && !Object.hasOwn(catalog, code))
+    throw new HoldfastError('HF_USAGE', { detail: `unknown error code '${escapeText(code)}'` })
   const names = system.eventEdges.map(({ name }) => name)
   if (edge === undefined || names.includes(edge)) {
     return {
       ...(edge === undefined ? {} : { edge }),
       ...(code === undefined ? {} : { code }),
       ...(id === undefined ? {} : { id }),
+      ...(tenant === undefined ? {} : { account: tenant }),
     }
   }
   throw new HoldfastError('HF_USAGE', {

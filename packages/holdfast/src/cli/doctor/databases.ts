@@ -38,6 +38,7 @@ import {
   checkVersion,
 } from './server-checks.ts'
 import { checkReplicas } from './replicas.ts'
+import { checkSagas } from './sagas.ts'
 import { checkStandbys } from './standbys.ts'
 import { checkTenancy } from './tenancy.ts'
 
@@ -137,6 +138,7 @@ async function checkServer(
     }
     return pass(`a pooler in ${mode} mode, which is supported`)
   })
+  const features = featureTablesOf(service, config)
   const results = await Promise.all([
     run('database', () => checkPrimary(database)),
     run('postgres-version', () => checkVersion(database)),
@@ -146,8 +148,9 @@ async function checkServer(
     run('long-transactions', () => checkTransactions(database, transactionAgeMsMax)),
     // These come last, because a running migration can make them wait for a lock.
     run('restore', () => checkRestore(database)),
-    run('migrations', () => checkMigrations(database, service, featureTablesOf(service, config))),
+    run('migrations', () => checkMigrations(database, service, features)),
   ])
+  results.push(...(await checkSagas(database, service, features)))
   const { tenancy } = service
   if (tenancy !== undefined)
     results.push(await run('tenancy', () => checkTenancy(database, tenancy.role)))

@@ -42,7 +42,7 @@ export function formatSummary(saga: InService<SagaSummary>): string {
   if (wakeAtMs !== null && !isPaused) parts.push(paint('dim', `due ${formatTime(wakeAtMs)}`))
   const lines = [parts.join('  ')]
   if (stuckReason !== null) lines.push(`${paint('red', 'stuck')}  ${escapeText(stuckReason)}`)
-  for (const step of saga.failingSteps) {
+  for (const step of status === 'abandoned' ? [] : saga.failingSteps) {
     const description = describeFailingStep(step)
     if (stuckReason?.startsWith(description)) continue
     lines.push(`${paint('yellow', 'failing')}  ${escapeText(`${description}: ${step.lastError}`)}`)

@@ -35,7 +35,7 @@ export function addSagaCommands(parent: Command): void {
         .default('unfinished'),
     )
     .option('--name <name>', "only this saga, such as 'checkout' or 'orders:checkout'")
-    .option('--key <key>', 'only sagas with this concurrency key')
+    .option('--key <key>', 'only sagas with this concurrency key, which by default is the tenant')
     .option('--limit <count>', 'the most sagas to list for each service', parseCount, 100)
     .option('--after <id>', 'continue after this ID; needs --name')
     .option(...JSON_OPTION)
@@ -44,7 +44,7 @@ export function addSagaCommands(parent: Command): void {
     .command('show')
     .description('print the steps, state and history of one saga')
     .argument(...NAME_ARGUMENT)
-    .argument('<id>')
+    .argument('<id>', "such as 'o1', or '@acme/o1' for the tenant acme")
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
     .action(async (name, id, folder, options) => (await sagas()).runShow(name, id, folder, options))

@@ -101,6 +101,7 @@ export async function runRetry(
   const subject = escapeText(subjects.join(', ')) || 'the saga'
   const change = assume === undefined ? 'is due now' : `is recorded as ${assume}`
   print(`${formatTitle({ ...saga, id })}  ${subject} ${change}`)
+  if (failing.length === 0) print('It becomes stuck again unless the cause has been removed.')
 }
 
 const CANCEL_OUTCOMES: Readonly<Record<OperationResults['sagas.cancel'], string>> = {

@@ -62,6 +62,8 @@ export interface MigrateResult {
 export interface MigrationStatus {
   readonly applied: readonly MigrationStep[]
   readonly pending: readonly MigrationStep[]
+  /** The service's applied migrations that belong to a newer release. */
+  readonly newer: readonly MigrationStep[]
 }
 
 /** Configures `migrate`. */
@@ -186,9 +188,10 @@ export async function migrationStatus(
     const all = await readAppliedIfAny(tx)
     const framework = compareFramework(all, features)
     const records = all.get('service') ?? []
-    const { pending } = compareHistory(records, available)
+    const { pending, newer } = compareHistory(records, available)
     const adoptable = await findAdoptable(tx, available, pending)
     return {
+      newer: toSteps('service', newer.map(fileNameOfRecord)),
       applied: [
         ...toSteps('hf', framework.applied),
         ...toSteps('service', [...records.map(fileNameOfRecord), ...adoptable.map(fileNameOf)]),

@@ -39,6 +39,8 @@ export interface DeadLetterFilter {
   readonly cause?: string | undefined
   /** The code of the last error, such as `HF_HANDLER_FAILED`. */
   readonly code?: string | undefined
+  /** See `DeadLetter.account`. */
+  readonly account?: string | undefined
 }
 
 /** A message that the relay has stopped retrying. */
@@ -48,6 +50,8 @@ export interface DeadLetter {
   readonly event: string
   readonly key: string
   readonly id: string
+  /** The tenant for which it was emitted, or else the user, or else an empty string. */
+  readonly account: string
   readonly attempts: number
   /** The code and detail of the last error. It contains no secrets. */
   readonly lastError: string
@@ -67,7 +71,10 @@ const CAUSE = String.raw`regexp_replace(last_error,
 
 const MATCHES_FILTER = `last_error is not null and ${isOwnedSql()} and ($1::text is null or edge = $1) and ($2::text is null or key = $2)
   and ($3::text is null or id = $3) and ($4::text is null or split_part(last_error, ':', 1) = $4)
-  and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)`
+  and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)
+  and ($7::text is null or headers ->> 'account' = $7)`
+
+const ACCOUNT = `coalesce(headers ->> 'account', '')`
 
 const IS_DEAD = `due_at = 'infinity' and ${MATCHES_FILTER}`
 
@@ -82,7 +89,7 @@ export async function listDeadLetters(
   filter: DeadLetterFilter = {},
 ): Promise<readonly DeadLetter[]> {
   const { rows } = await database.query<DeadLetter>(
-    `select edge, headers ->> 'event' as event, key, id, attempts, last_error as "lastError",
+    `select edge, headers ->> 'event' as event, key, id, ${ACCOUNT} as account, attempts, last_error as "lastError",
        (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs"
      from hf.outbox where ${IS_DEAD} order by seq limit ${LISTED_MAX}`,
     filterParams(filter),
@@ -102,6 +109,10 @@ export interface FailureCause {
   readonly count: number
   /** The number of distinct ordering keys, or 0 if the events have none. */
   readonly keys: number
+  /** The number of distinct tenants, or users without one. */
+  readonly accounts: number
+  /** The one with the most events, or an empty string if there is none. */
+  readonly account: string
   /** The age of the oldest event, in milliseconds. */
   readonly oldestMs: number
   readonly oldestId: string
@@ -137,6 +148,8 @@ async function groupByCause(
   const { rows } = await database.query<FailureCause>(
     `select edge, headers ->> 'event' as event, ${CAUSE} as cause,
        count(*)::int as count, count(distinct nullif(key, ''))::int as keys,
+       count(distinct headers ->> 'account')::int as accounts,
+       coalesce(mode() within group (order by headers ->> 'account'), '') as account,
        (extract(epoch from clock_timestamp() - min(created_at)) * 1000)::float8 as "oldestMs",
        (array_agg(id order by seq))[1] as "oldestId"
      from hf.outbox where ${condition}
@@ -146,8 +159,10 @@ async function groupByCause(
   return rows
 }
 
-/** A dead letter with its payload and metadata. */
+/** A dead letter or a failing event, with its payload and metadata. */
 export interface DeadLetterDetails extends DeadLetter {
+  /** False if it is still being retried. */
+  readonly isDead: boolean
   readonly payload: unknown
   readonly emittedAt: string
   readonly traceparent: string
@@ -155,13 +170,13 @@ export interface DeadLetterDetails extends DeadLetter {
   readonly blockedCount: number
 }
 
-/** Returns the dead letters with this ID, one for each subscriber whose copy was dead-lettered. */
+/** Returns the dead letters and failing events with this ID, one for each subscriber whose copy failed. */
 export async function getDeadLetterDetails(
   database: Database,
   id: string,
   edge?: string,
 ): Promise<readonly DeadLetterDetails[]> {
-  return selectDetails(database, edge === undefined ? { id } : { id, edge }, LISTED_MAX)
+  return selectDetails(database, MATCHES_FILTER, { id, edge }, LISTED_MAX)
 }
 
 /** Returns the number of dead letters that a redrive would affect, and the oldest 50 of them. */
@@ -173,21 +188,22 @@ export async function previewDeadLetters(
     `select count(*)::int as count from hf.outbox where ${IS_DEAD}`,
     filterParams(filter),
   )
-  return { count: rows[0]?.count ?? 0, letters: await selectDetails(database, filter, 50) }
+  return { count: rows[0]?.count ?? 0, letters: await selectDetails(database, IS_DEAD, filter, 50) }
 }
 
 async function selectDetails(
   database: Database,
+  condition: string,
   filter: DeadLetterFilter,
   limit: number,
 ): Promise<readonly DeadLetterDetails[]> {
   const { rows } = await database.query<DeadLetterDetails>(
-    `select edge, headers ->> 'event' as event, key, id, attempts, last_error as "lastError",
+    `select edge, headers ->> 'event' as event, key, id, ${ACCOUNT} as account, attempts, last_error as "lastError",
        (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs",
-       payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
+       due_at = 'infinity' as "isDead", payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
        (select count(*)::int from hf.outbox later where dead.key <> '' and later.edge = dead.edge
           and later.partition = dead.partition and later.key = dead.key and later.seq > dead.seq) as "blockedCount"
-     from (select * from hf.outbox where ${IS_DEAD} order by seq limit ${limit}) as dead order by seq`,
+     from (select * from hf.outbox where ${condition} order by seq limit ${limit}) as dead order by seq`,
     filterParams(filter),
   )
   return rows
@@ -402,6 +418,7 @@ const REDRIVE = buildDecisionSql(`
   update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, created_at = clock_timestamp(),
     headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`)
 
-function filterParams({ edge, key, id, code, event, cause }: DeadLetterFilter): readonly unknown[] {
-  return [edge ?? null, key ?? null, id ?? null, code ?? null, event ?? null, cause ?? null]
+function filterParams(filter: DeadLetterFilter): readonly unknown[] {
+  const { edge, key, id, code, event, cause, account } = filter
+  return [edge, key, id, code, event, cause, account].map((value) => value ?? null)
 }

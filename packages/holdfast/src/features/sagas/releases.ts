@@ -205,8 +205,8 @@ export class Release {
     )
   }
 
-  /** Checks V2 and registers this release. @throws HF_SAGA_RELEASE_REFUSED */
-  async register(migrated: Pick<MigrateResult, 'newer'>): Promise<void> {
+  /** Checks V2, and changes nothing. @throws HF_SAGA_RELEASE_REFUSED */
+  async check(migrated: Pick<MigrateResult, 'newer'>): Promise<void> {
     await this.load()
     const problems: string[] = []
     for (const other of this.others) {
@@ -215,6 +215,11 @@ export class Release {
     }
     if (problems.length > 0)
       throw new HoldfastError('HF_SAGA_RELEASE_REFUSED', { detail: problems.join('; ') })
+  }
+
+  /** Checks V2 and registers this release. @throws HF_SAGA_RELEASE_REFUSED */
+  async register(migrated: Pick<MigrateResult, 'newer'>): Promise<void> {
+    await this.check(migrated)
     await this.heartbeat()
     for (const other of this.others) {
       const saga = this.#sagas.find(({ name }) => name === other.name)

@@ -1,6 +1,6 @@
 /**
- * The operator actions on dead letters and orphaned events. A read-only token receives no payloads
- * or keys.
+ * The operator actions on dead letters and orphaned events. A read-only token receives no payloads,
+ * keys or accounts.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../../db/index.ts'
@@ -65,24 +65,22 @@ export interface DeadLetterResults {
   'deadLetters.purge': readonly number[]
 }
 
-const FILTER = ['edge', 'event', 'cause', 'code', 'id']
+const FILTER = ['edge', 'event', 'cause', 'code', 'id', 'account']
 
 /** The operations by name. */
 export const DEAD_LETTER_OPERATIONS: AdminOperations<DeadLetterResults> = {
-  'deadLetters.causes': read(FILTER, async (call) =>
-    collect(call, (database) => listDeadLetterCauses(database, readFilter(call.parameters))),
-  ),
+  'deadLetters.causes': read(FILTER, async (call) => collectCauses(call, listDeadLetterCauses)),
   'deadLetters.list': read(FILTER, async (call) => {
     const filter = readFilter(call.parameters)
     const isFiltered = Object.values(filter).some((value) => value !== undefined)
     const dead = await collect(call, (database) => listDeadLetters(database, filter))
     const undeclared = isFiltered ? [] : await findUndeclaredSubscriptions(call)
     return {
-      causes: await collect(call, (database) => listDeadLetterCauses(database, filter)),
-      failing: await collect(call, (database) => listRetryCauses(database, filter)),
+      causes: await collectCauses(call, listDeadLetterCauses),
+      failing: await collectCauses(call, listRetryCauses),
       orphaned: isFiltered ? [] : await findOrphaned(call),
       abandoned: undeclared.filter(({ isAbandoned }) => isAbandoned),
-      dead: call.canReadPayloads ? dead : dead.map(withoutKey),
+      dead: call.canReadPayloads ? dead : dead.map(withoutKey).map(withoutAccount),
     }
   }),
   'deadLetters.show': read(['id', 'edge'], async (call) => {
@@ -145,6 +143,19 @@ async function collect<T>(
   return (await onEachDatabase(call, find)).flat()
 }
 
+async function collectCauses(
+  call: OperationCall,
+  list: typeof listRetryCauses,
+): Promise<readonly FailureCause[]> {
+  const causes = await collect(call, (database) => list(database, readFilter(call.parameters)))
+  return call.canReadPayloads ? causes : causes.map(withoutAccount)
+}
+
+/** A user's ID can be an email address. */
+function withoutAccount<T extends { readonly account: string }>(value: T): T {
+  return value.account === '' ? value : { ...value, account: '[redacted]' }
+}
+
 /** Applies a decision to each database, and wakes the relays. */
 async function decide(
   call: OperationCall,
@@ -188,7 +199,9 @@ function redact(
   { canReadPayloads }: OperationCall,
   letters: readonly DeadLetterDetails[],
 ): readonly DeadLetterDetails[] {
-  return canReadPayloads ? letters : letters.map((each) => ({ ...withoutKey(each), payload: null }))
+  return canReadPayloads
+    ? letters
+    : letters.map((each) => ({ ...withoutAccount(withoutKey(each)), payload: null }))
 }
 
 function readFilter(parameters: Parameters): DeadLetterFilter {
@@ -198,5 +211,6 @@ function readFilter(parameters: Parameters): DeadLetterFilter {
     cause: parameters.optionalText('cause'),
     code: parameters.optionalText('code'),
     id: parameters.optionalText('id'),
+    account: parameters.optionalText('account'),
   }
 }

@@ -6,6 +6,7 @@ import { assertKnownOptions, type Service, type Sharding } from '../../../model/
 import {
   type BucketTable,
   findKeyColumnProblems,
+  findUnassignedProblems,
   isSeedRow,
   readDirectory,
   readOwnership,
@@ -56,6 +57,8 @@ interface Inspection extends ShardCatalog {
   readonly identity: string
   readonly owned: ReadonlySet<number>
   readonly events: number
+  /** False until an instance of the service has started with this shard. */
+  readonly hasServed: boolean
   readonly unknownTables: readonly string[]
   readonly keyProblems: readonly string[]
 }
@@ -104,6 +107,7 @@ export async function checkMove(deployment: Deployment, request: MoveRequest): P
   ]
   if (all.length === 0) all.push(...(await findProjectionProblems(service, [source, target])))
   if (all.length === 0) all.push(...(await findStrayRows(target, to, buckets)))
+  if (all.length === 0) all.push(...(await findUnassignedProblems({ ...source, service })))
   const shards = [
     { ...source, tables: from.tables },
     { ...target, tables: to.tables },
@@ -189,9 +193,10 @@ async function inspect(
       shard: string
       events: number
       incomplete: string | null
+      hasServed: boolean
     }>(
       `select ${SCHEMA_VERSION_SQL} as version, set_id as set, shard, (${COUNT_EVENTS_SQL}) as events,
-         (select min(file) from hf.migration_progress) as incomplete
+         (select min(file) from hf.migration_progress) as incomplete, sharded_tables <> '{}' as "hasServed"
        from hf.shard_identity`,
       [buckets],
     )
@@ -216,6 +221,7 @@ async function inspect(
       identity: row.set,
       owned: new Set(owned.map(({ bucket }) => bucket)),
       events: row.events,
+      hasServed: row.hasServed,
     }
   }
   try {
@@ -232,6 +238,10 @@ function findOwnershipProblems(
 ): string[] {
   if (source.identity !== target.identity)
     return [`shard '${target.name}' belongs to another deployment. Check its URL`]
+  if (!target.hasServed)
+    return [
+      `no instance of the service has started with shard '${target.name}', so none could serve its buckets. Deploy every instance with it first`,
+    ]
   const wrong = buckets.find((bucket) => !source.owned.has(bucket) || target.owned.has(bucket))
   if (wrong === undefined) return []
   return [`the shards and the directory disagree about bucket ${wrong}. Run \`holdfast doctor\``]

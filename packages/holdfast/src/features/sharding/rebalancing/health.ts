@@ -44,7 +44,7 @@ export async function probeShard(
     return unavailable(
       'misconfigured',
       found === undefined
-        ? 'is not initialized. Deploy the service with it, or run `holdfast migrate`.'
+        ? 'is not initialized. Deploy every instance of the service with it.'
         : `has the URL of the shard '${found.shard}'. Correct its URL.`,
     )
   } catch (error) {

@@ -39,4 +39,4 @@ export {
   recordShardedTables,
   verifyShardTables,
 } from './table-check.ts'
-export { prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'
+export { findUnassignedProblems, prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'

@@ -173,7 +173,7 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     for (let { timeoutMs } = options; ; timeoutMs = deadline.remainingMs()) {
       const link = this.#linkOf(bucket)
       // A bucket has no route if the instance started during its cut-over, with the directory down.
-      if (link !== undefined || this.all.some((each) => !each.isAvailable)) {
+      if (this.routeOf(bucket) !== undefined || this.all.some((each) => !each.isAvailable)) {
         const startedMs = this.#world.clock.monotonicMs()
         let shard = isUnmetered === true ? undefined : link?.name
         try {
@@ -230,8 +230,10 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     while (!limit.hasPassed()) {
       if (await this.#routes.waitForOwner(bucket, limit.within(LONG_WAIT_MS))) return
       this.onLongWait()
+      // Only the directory can tell that the bucket has gone to a shard that this instance lacks.
+      this.#refreshSoon()
+      if (this.routeOf(bucket) !== undefined && this.#linkOf(bucket) === undefined) return
     }
-    this.#refreshSoon()
     throw new HoldfastError('HF_DB_WRONG_SHARD', {
       detail: `bucket ${bucket} is being moved, and no shard accepted it before the deadline`,
       retryAfterMs: 1_000,

@@ -18,8 +18,15 @@ const PAGE_STREAMS = 200
 /** A page can have long streams, and the search for it can read every stream. */
 const TIMEOUT = { timeoutMs: 3_600_000 }
 
+/** `'check'` only computes the buckets. */
+export type AssignMode = 'assign' | 'check'
+
 /** Gives a bucket to every row of the streams that have none. It can be repeated. */
-export async function assignStreams(service: Service, database: Database): Promise<void> {
+export async function assignStreams(
+  service: Service,
+  database: Database,
+  mode: AssignMode,
+): Promise<void> {
   const { sharding } = service.db
   if (sharding === undefined || service.streams.length === 0) return
   for (const table of STREAM_BUCKET_TABLES) {
@@ -32,7 +39,7 @@ export async function assignStreams(service: Service, database: Database): Promi
         if (last === undefined) break
         const keys = (['stream', 'tenant', 'id'] as const).map((key) => rows.map((row) => row[key]))
         const buckets = rows.map((row) => bucketOfStream(service, sharding, row))
-        await database.query(update, [projection, ...keys, buckets], TIMEOUT)
+        if (mode === 'assign') await database.query(update, [projection, ...keys, buckets], TIMEOUT)
         after = [last.stream, last.tenant, last.id]
       }
     }

@@ -13,7 +13,7 @@
  */
 import { receivePrincipal } from '../../../execution/auth/index.ts'
 import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type {
   Principal,
   Schema,
@@ -25,7 +25,7 @@ import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
 import { decodeState } from '../../sagas/index.ts'
 import { validate } from '../../../model/serialization/index.ts'
 import { bucketOf } from './bucket.ts'
-import { assignStreams } from './unassigned-streams.ts'
+import { type AssignMode, assignStreams } from './unassigned-streams.ts'
 
 /** The shard that a move takes buckets from. */
 interface Source {
@@ -45,11 +45,26 @@ const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
  * @throws HF_SHARD_MISMATCH if a row cannot be assigned (U1), HF_DB_*
  */
 export async function prepareUnassignedRows(source: Source, target: Database): Promise<void> {
-  // A saga can emit further events without a bucket until it has one.
-  await assignSagas(source)
-  await assignEvents(source)
-  await assignStreams(source.service, source.database)
+  await assignAll(source, 'assign')
   await copyMissingInbox(source.database, target)
+}
+
+/** Returns why `prepareUnassignedRows` would fail, and changes nothing. @throws HF_DB_* */
+export async function findUnassignedProblems(source: Source): Promise<readonly string[]> {
+  try {
+    await assignAll(source, 'check')
+    return []
+  } catch (error) {
+    if (!isHoldfastError(error, 'HF_SHARD_MISMATCH')) throw error
+    return [`${error.detail}. ${error.fix}`]
+  }
+}
+
+async function assignAll(source: Source, mode: AssignMode): Promise<void> {
+  // A saga can emit further events without a bucket until it has one.
+  await assignSagas(source, mode)
+  await assignEvents(source, mode)
+  await assignStreams(source.service, source.database, mode)
 }
 
 /** Copies the old inbox rows that compensations have changed. Call it after the seal (U2). */
@@ -82,7 +97,7 @@ const ASSIGN_SAGAS = `
     token = token + (owner is not null)::int
   from given where saga.name = given.name and saga.id = given.id and saga.${IS_UNASSIGNED}`
 
-async function assignSagas({ service, database }: Source): Promise<void> {
+async function assignSagas({ service, database }: Source, mode: AssignMode): Promise<void> {
   const names = service.sagas.map(({ name }) => name)
   for (let after: readonly string[] = ['', '']; ;) {
     const { rows } = await database.query<SagaRow>(SELECT_SAGAS, [names, ...after], TIMEOUT)
@@ -90,7 +105,7 @@ async function assignSagas({ service, database }: Source): Promise<void> {
     if (last === undefined) return
     const buckets = await Promise.all(rows.map((row) => bucketOfSaga(service, row)))
     const params = [rows.map(({ name }) => name), rows.map(({ id }) => id), buckets]
-    await database.query(ASSIGN_SAGAS, params, TIMEOUT)
+    if (mode === 'assign') await database.query(ASSIGN_SAGAS, params, TIMEOUT)
     after = [last.name, last.id]
   }
 }
@@ -118,6 +133,7 @@ async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
 }
 
 interface EventRow {
+  readonly position: readonly string[]
   readonly id: string
   readonly payload: unknown
   readonly headers: OutboxHeaders
@@ -125,9 +141,10 @@ interface EventRow {
 
 // Other rows have no order to keep, or are events of other services that wait for a retry here.
 const SELECT_EVENTS = `
-  select id, payload, headers from hf.outbox
+  select array[edge, partition::text, seq::text] as position, id, payload, headers from hf.outbox
   where ${IS_UNASSIGNED} and starts_with(edge, $1 || '>') and (key <> '' or headers ? 'cancelable')
-  limit ${PAGE_ROWS}`
+    and (edge, partition, seq) > ($2, $3::smallint, $4::bigint)
+  order by edge, partition, seq limit ${PAGE_ROWS}`
 
 const ASSIGN_EVENTS = `
   with given as (select * from unnest($1::text[], $2::int[]) as given(id, bucket)),
@@ -136,12 +153,19 @@ const ASSIGN_EVENTS = `
   update hf.outbox set bucket = given.bucket from given
   where outbox.id = given.id and outbox.${IS_UNASSIGNED}`
 
-async function assignEvents({ service, database }: Source): Promise<void> {
-  for (;;) {
-    const { rows } = await database.query<EventRow>(SELECT_EVENTS, [service.name], TIMEOUT)
-    if (rows.length === 0) return
+async function assignEvents({ service, database }: Source, mode: AssignMode): Promise<void> {
+  for (let after: readonly string[] = ['', '0', '0']; ;) {
+    const { rows } = await database.query<EventRow>(
+      SELECT_EVENTS,
+      [service.name, ...after],
+      TIMEOUT,
+    )
+    const last = rows.at(-1)
+    if (last === undefined) return
     const buckets = await Promise.all(rows.map((row) => bucketOfEvent(service, row)))
-    await database.query(ASSIGN_EVENTS, [rows.map(({ id }) => id), buckets], TIMEOUT)
+    if (mode === 'assign')
+      await database.query(ASSIGN_EVENTS, [rows.map(({ id }) => id), buckets], TIMEOUT)
+    after = last.position
   }
 }
 
