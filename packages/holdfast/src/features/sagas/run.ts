@@ -296,7 +296,9 @@ class SagaRun {
       retiredSteps: this.#successor?.retiredSteps,
     })
     const isDue = !planned.isFinished && planned.wakeAtMs <= draft.now.earliestMs
-    const crashes = isCalling || (this.#rounds === 0 && isDue) ? this.#claimed.crashes : 0
+    // A branch that keeps failing must not clear the count before the step that crashes has run.
+    const isUnproven = isDue && (this.#rounds === 0 || draft.notices.some(isSetback))
+    const crashes = isCalling || isUnproven ? ((this.#saved ?? this.#claimed).crashes ?? 0) : 0
     const progress = { ...draft.progress, state: draft.state.json, version: saga.version }
     const checkpoint = {
       status: statusOf(progress, planned),
@@ -563,6 +565,10 @@ function isLocal(action: Action): action is Action<LocalStep> {
 
 function isCall(action: Action): action is Action<CallStep> {
   return action.step.kind === 'call'
+}
+
+function isSetback({ change }: Notice): boolean {
+  return change === 'step-failed' || change === 'step-delayed'
 }
 
 function timeLimitMs({ step, isCompensation }: Action): number {

@@ -1,0 +1,238 @@
+/**
+ * Tests that a backlog, a slow branch or a crash holds up no other saga work, on PostgreSQL.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { z } from 'zod'
+import { nodeTimers, type Timers } from '../../../packages/holdfast/src/base/world/index.ts'
+import { retrySaga, startSaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
+import { type Saga, saga } from '../../../packages/holdfast/src/model/index.ts'
+import { postgres } from '../../support/databases.ts'
+import { database, defaults, eventually, Gate, hotel, log, rooms, SagaRig, trips } from './rig.ts'
+
+const input = ({ id }: { readonly id: string }) => ({ item: id })
+const approval = {
+  id: (event: { readonly tripId: string }) => event.tripId,
+  timeout: '1h',
+} as const
+
+/** The start of a saga's ID selects whether it waits for an event or makes a call. */
+function declare(options: { readonly name?: string; readonly concurrency?: { max: number } } = {}) {
+  return saga(trips, database, {
+    ...defaults,
+    ...options,
+    steps: (steps) =>
+      steps
+        .waitFor('review', hotel.approved, { ...approval, if: ({ id }) => id.startsWith('waits') })
+        .call('reserve', rooms.reserve, {
+          input,
+          compensate: rooms.release,
+          if: ({ id }) => id.startsWith('slow'),
+        })
+        .local('record', ({ tx, id }) => log(tx, id)),
+  })
+}
+
+function slowStates(count: number): { id: string }[] {
+  return Array.from({ length: count }, (_, index) => ({ id: `slow${index}` }))
+}
+
+/** Holds every call until it is opened or disposed of. */
+function holdCalls(rig: SagaRig): Disposable & { count: number; open: () => void } {
+  const { promise, resolve: open } = Promise.withResolvers<void>()
+  const held = { count: 0, open, [Symbol.dispose]: open }
+  rig.intercept = (_operation, send) => {
+    held.count += 1
+    return promise.then(send)
+  }
+  return held
+}
+
+async function insertForTenant(
+  rig: SagaRig,
+  declared: Saga<{ id: string }>,
+  tenant: string,
+  states: readonly { id: string }[],
+): Promise<void> {
+  const withUsers = { ...declared, principal: z.object({ id: z.string(), tenant: z.string() }) }
+  await rig.trips.transaction({ timeoutMs: 50_000 }, async (tx) => {
+    for (const state of states)
+      await startSaga(tx, withUsers, state, { principal: { id: 'ann', tenant } })
+  })
+}
+
+async function countWhere(rig: SagaRig, condition: string): Promise<number> {
+  return (await rig.trips.query(`select from hf.saga where ${condition}`)).rowCount
+}
+
+describe('a backlog of slow sagas', { concurrency: 3 }, () => {
+  test('L1: the backlogs of two tenants leave slots for a third tenant', async () => {
+    const declared = declare()
+    await using rig = await SagaRig.open(postgres, declared)
+    using calls = holdCalls(rig)
+    await insertForTenant(rig, declared, 'big', slowStates(40))
+    await eventually(() => calls.count >= 32)
+    await insertForTenant(rig, declared, 'greedy', slowStates(40))
+    await eventually(() => calls.count >= 40)
+
+    await insertForTenant(rig, declared, 'small', [{ id: 'quick' }])
+    await eventually(() => rig.count('completed') > 0)
+
+    assert.deepEqual([await rig.lines('trips'), calls.count], [['quick'], 32 + 8])
+  })
+
+  test('W1, L2: it delays neither another name nor a saga that an event has woken', async () => {
+    const [declared, other] = [declare(), declare({ name: 'other' })]
+    await using rig = await SagaRig.open(postgres, declared, other)
+    using calls = holdCalls(rig)
+    await rig.start(declared, { id: 'waits' })
+    await rig.untilWaiting('waits', 'review')
+    await rig.insert(declared, ...slowStates(40))
+    await eventually(() => calls.count >= 32)
+
+    await rig.start(other, { id: 'quick' })
+    await eventually(() => rig.count('completed') > 0)
+    await rig.deliver('approved', 'waits')
+    await eventually(() => rig.count('completed') > 1)
+
+    assert.deepEqual([await rig.lines('trips'), calls.count], [['quick', 'waits'], 32])
+  })
+
+  test('W4: under a limit, a woken saga gets the next slot', async () => {
+    const declared = declare({ concurrency: { max: 1 } })
+    await using rig = await SagaRig.open(postgres, declared)
+    using calls = holdCalls(rig)
+    await rig.start(declared, { id: 'waits' })
+    await rig.untilWaiting('waits', 'review')
+    await rig.insert(declared, ...slowStates(3))
+    await eventually(() => calls.count > 0)
+
+    await rig.deliver('approved', 'waits')
+    calls.open()
+    await eventually(() => rig.count('completed') === 4)
+
+    assert.deepEqual(await rig.lines('trips'), ['slow0', 'waits', 'slow1', 'slow2'])
+  })
+})
+
+describe('a local step that waits for a connection', { concurrency: 2 }, () => {
+  /** Starts seven sagas, of which six get a connection and keep it until `released` resolves. */
+  async function startSeven(rig: SagaRig, released: Promise<void>, timers = nodeTimers) {
+    const declared = saga(trips, database, {
+      ...defaults,
+      retry: { maxAttempts: 1 },
+      steps: (steps) => steps.local('hold', () => released, { timeout: '60s' }),
+    })
+    await rig.insert(declared, ...slowStates(7))
+    await rig.addInstance([declared], { world: { timers } })
+  }
+
+  test('T1: renews its claim', async () => {
+    await using rig = await SagaRig.openWithoutWorker(postgres)
+    const { promise, resolve } = Promise.withResolvers<void>()
+    await startSeven(rig, promise)
+
+    // A checkpoint extends the claim by the step's timeout and 2 seconds.
+    const isRenewed = `wake_at > updated_at + interval '63 seconds'`
+    await eventually(async () => (await countWhere(rig, isRenewed)) > 0).finally(resolve)
+    await eventually(() => rig.count('completed') === 7)
+
+    assert.equal(rig.count('claim-lost'), 0)
+  })
+
+  test('O1: is delayed, and uses up no attempt, if the wait is too long', async () => {
+    await using rig = await SagaRig.openWithoutWorker(postgres)
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const timers: Timers = { after: (ms, run) => nodeTimers.after(ms === 10_000 ? 10 : ms, run) }
+    await startSeven(rig, promise, timers)
+
+    await eventually(() => rig.count('step-delayed') + rig.count('compensated') > 0).finally(
+      resolve,
+    )
+    await eventually(() => rig.count('completed') + rig.count('compensated') === 7)
+
+    assert.equal(rig.count('compensated'), 0)
+  })
+})
+
+describe('a saga that has crashed its process', { concurrency: 3 }, () => {
+  /** Starts a saga as if that many processes had died while they ran it. */
+  async function openAfterCrashes(declared: Saga<{ id: string }>, crashes: number) {
+    const rig = await SagaRig.openWithoutWorker(postgres)
+    await rig.insert(declared, { id: 't1' })
+    await rig.trips.query('update hf.saga set crashes = $1', [crashes])
+    await rig.addInstance([declared])
+    return rig
+  }
+
+  test('keeps its count when another branch fails first, and loses it when a step completes', async () => {
+    const [suspected, next] = [new Gate(), new Gate()]
+    const declared = saga(trips, database, {
+      ...defaults,
+      steps: (steps) =>
+        steps.parallel('both', [
+          (branch) =>
+            branch.local('fails', () => assert.fail('a bug'), { retry: { maxDelay: '1m' } }),
+          (branch) =>
+            branch
+              .local('suspected', () => suspected.pass(), { timeout: '60s' })
+              .local('next', () => next.pass(), { timeout: '60s' }),
+        ]),
+    })
+    await using rig = await openAfterCrashes(declared, 1)
+    const counts: unknown[] = []
+
+    for (const gate of [suspected, next]) {
+      using _ = gate
+      await gate.reached
+      counts.push(...(await rig.trips.query('select crashes from hf.saga')).rows)
+    }
+
+    assert.deepEqual(counts, [{ crashes: 1 }, { crashes: 0 }])
+  })
+
+  test('stays parked until an operator retries it', async () => {
+    const declared = declare()
+    await using rig = await openAfterCrashes(declared, 6)
+    await rig.until(declared, 't1', ({ stuckReason }) => stuckReason !== undefined)
+    assert.equal(rig.count('step-started'), 0)
+
+    await retrySaga(rig.trips, { name: 'trip', id: 't1' }, { actor: 'ann' })
+
+    const { status, stuckReason } = await rig.until(declared, 't1')
+    assert.deepEqual([status, stuckReason], ['completed', undefined])
+  })
+
+  test('is compensated at its timeout while it is parked, without planning a step', async () => {
+    let plans = 0
+    const declared = saga(trips, database, {
+      ...defaults,
+      timeout: '100ms',
+      steps: (steps) => steps.local('work', () => {}, { if: () => (plans += 1) > 0 }),
+    })
+    await using rig = await openAfterCrashes(declared, 6)
+
+    assert.deepEqual([(await rig.until(declared, 't1')).failure?.reason, plans], ['timeout', 0])
+  })
+})
+
+test('an event ends a wait while another branch has a call in flight', async () => {
+  const declared = saga(trips, database, {
+    ...defaults,
+    steps: (steps) =>
+      steps.parallel('both', [
+        (branch) => branch.call('reserve', rooms.reserve, { input, compensate: rooms.release }),
+        (branch) =>
+          branch.waitFor('review', hotel.approved, { ...approval, save: () => ({ n: 1 }) }),
+      ]),
+  })
+  await using rig = await SagaRig.open(postgres, declared)
+  using call = rig.hold('reserve')
+  await rig.start(declared, { id: 't1' })
+  await call.reached
+
+  await rig.deliver('approved', 't1')
+
+  await rig.until(declared, 't1', ({ state }) => state.n === 1)
+  assert.equal(rig.count('step-failed'), 0)
+})
