@@ -47,6 +47,11 @@ const CASES: readonly (readonly [RegExp, (steps: StepBuilder) => unknown, object
   [/a wait needs a `timeout`/, (s) => s.waitFor('a', hotel.approved, { id: input })],
   [/must retain its idempotency keys for longer/, (s) => s.pivot('a', mail.queue, { input })],
   [/can outlast the saga's timeout/, (s) => s.sleep('a', '25h')],
+  [/sleeps together outlast/, (s) => s.sleep('a', '13h').sleep('b', '13h')],
+  [
+    /maxAttempts does not apply after the pivot/,
+    (s) => afterPivot(s).local('a', nothing, { retry: { maxAttempts: 3 } }),
+  ],
   [/two steps are named 'a'/, (s) => one(one(s))],
   [/must match/, (s) => s.local('a[0]', nothing)],
   [/but can run 0/, nothing],
@@ -72,4 +77,9 @@ test("a service must declare its sagas' edges, and each saga name once", () => {
   const options = { sagas: [booking, booking], handlers: { run: nothing } }
 
   assert.throws(() => service(trips, database, options), /not in `uses`.*two sagas are named/)
+})
+
+test('sleeps that may be skipped, or that follow the pivot, can together outlast the timeout', () => {
+  declare((s) => s.sleep('a', '13h').sleep('b', '13h', { if: () => false }))
+  declare((s) => afterPivot(s.sleep('a', '13h')).sleep('b', '13h'))
 })

@@ -15,7 +15,7 @@ import {
 } from '../../../packages/holdfast/src/features/sagas/index.ts'
 import { runCli } from '../../support/command-line.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, hotel, rooms, SagaRig, trips } from './rig.ts'
+import { database, defaults, eventually, hotel, rooms, SagaRig, trips } from './rig.ts'
 
 const input = ({ id }: { readonly id: string }) => ({ item: id })
 const operator = { actor: 'ann' }
@@ -177,6 +177,37 @@ describe('holdfast sagas', { concurrency: 3 }, () => {
       audit.map(({ id, action }) => `${id} ${action}`),
       ['null pause', 'null resume with concurrency 2', 't1 pause', 't1 cancel'],
     )
+  })
+
+  test('abandon needs a reason, names the steps that may remain, and fences the worker', async () => {
+    await using rig = await SagaRig.open(postgres, booking)
+    using call = rig.hold('charge')
+    await rig.start(booking, { id: 't1' })
+    await call.reached
+
+    assert.match((await cli(rig, 'abandon', 'trip', 't1')).errors, /needs --reason/)
+    const { out } = await cli(rig, 'abandon', 'trip', 't1', '--reason=refunded by hand')
+    call.open()
+    await eventually(() => rig.count('claim-lost') + rig.count('completed') > 0)
+
+    assert.match(out, /abandoned\n.*were not undone: reserve, charge/)
+    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
+    assert.equal(await rig.cancel(booking, 't1'), 'too-late')
+    const { status, audit } = await showSaga(rig.trips, 'trip', 't1')
+    assert.deepEqual([status, audit.map(({ action }) => action)], ['abandoned', ['abandon']])
+    await rig.addInstance([])
+  })
+
+  test('cancel says if it has no effect yet, or comes after the compensation', async () => {
+    await using rig = await SagaRig.open(postgres, booking)
+    await rig.start(booking, { id: 't1', n: 1 })
+    await rig.untilWaiting('t1', 'review')
+    await cli(rig, 'pause', 'trip', '--all')
+
+    assert.match((await cli(rig, 'cancel', 'trip', 't1')).out, /recorded, but has no effect/)
+    await cli(rig, 'resume', 'trip', '--all')
+    await rig.until(booking, 't1')
+    assert.match((await cli(rig, 'cancel', 'trip', 't1')).out, /has already been compensated/)
   })
 
   test('incorrect usage exits with 2 and changes nothing', async () => {

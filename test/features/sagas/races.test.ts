@@ -38,12 +38,13 @@ function waiting(timeout: '1h' | '1ms') {
 }
 
 /** Declares a saga whose second step, which can be the pivot, stops at the gate once. */
-function gated(gate: Gate, kind: 'local' | 'localPivot' = 'local') {
+function gated(gate: Gate, kind: 'local' | 'localPivot' = 'local', isLast = true) {
   return saga(trips, database, {
     ...defaults,
     steps: (steps) => {
       steps.local('open', ({ tx }) => log(tx, 'open'), { compensate: ({ tx }) => log(tx, 'close') })
       steps[kind]('ship', ({ tx }) => log(tx, 'ship').then(() => gate.pass()), { timeout: '60s' })
+      if (!isLast) steps.local('bill', ({ tx }) => log(tx, 'bill'))
     },
   })
 }
@@ -280,6 +281,40 @@ describe('the pivot', { concurrency: 4 }, () => {
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
     await next.drain()
   })
+})
+
+describe('U3: a local step', { concurrency: 4 }, () => {
+  for (const [kind, isLast, rival, expected] of [
+    ['local', true, 'timeout', ['open', 'ship']],
+    ['local', false, 'timeout', ['open', 'close']],
+    ['local', true, 'canceled', ['open', 'close']],
+    ['local', false, 'canceled', ['open', 'close']],
+    ['localPivot', true, 'timeout', ['open', 'ship']],
+    ['localPivot', false, 'timeout', ['open', 'ship', 'bill']],
+    ['localPivot', false, 'canceled', ['open', 'close']],
+  ] as const) {
+    const commits = expected[1] === 'ship'
+    test(`${rival} during a ${kind} step that is ${isLast ? '' : 'not '}the last ${commits ? 'lets it commit' : 'rolls it back'}`, async () => {
+      const gate = new Gate()
+      const declared = { ...gated(gate, kind, isLast), timeoutMs: 30_000 }
+      let skippedMs = 0
+      const clock = { ...nodeClock, monotonicMs: () => nodeClock.monotonicMs() + skippedMs }
+      await using rig = await SagaRig.openWithoutWorker(postgres)
+      using _ = gate
+      const instance = await rig.addInstance([declared], { world: { clock } })
+      await rig.start(declared, { id: 't1' }, instance)
+      await gate.reached
+      if (rival === 'timeout') skippedMs = declared.timeoutMs + 1
+      else assert.equal(await rig.cancel(declared, 't1', instance), 'canceled')
+      gate.open()
+
+      const { failure } = await rig.until(declared, 't1')
+      assert.deepEqual(
+        [await rig.lines('trips'), failure?.reason],
+        [expected, commits ? undefined : rival],
+      )
+    })
+  }
 })
 
 describe('a failing database or clock', { concurrency: 4 }, () => {

@@ -280,8 +280,8 @@ describe('the saga worker', { concurrency: 3 }, () => {
       const [reserve] = progress?.steps ?? []
       assert.notEqual(wakeAtMs, null, 'the claim is released')
       assert.deepEqual(
-        [reserve?.status, reserve?.mayHaveEffect],
-        [endsInTime ? 'done' : 'running', true],
+        [reserve?.status, reserve?.mayHaveEffect, reserve?.failures],
+        [endsInTime ? 'done' : 'running', true, undefined],
       )
       await rig.addInstance([twoCalls])
       await rig.until(twoCalls, 't1')

@@ -98,6 +98,7 @@ test('G3: an option that cannot be enforced is rejected by name', () => {
     [{ ops: { charge: { hedge: '80ms' } } }, /charge.*'hedge'/],
     [{ ops: { note: { cache: { maxAge: '1s' } } } }, /note.*'cache'/],
     [{ ops: { balance: { timeout: '1s' } } }, /balance.*'timeout'/],
+    [{ ops: { balance: { hedge: '2s' } } }, /balance.*shorter than the deadline/],
     [{ retries: 3 }, /'retries'/],
     [{ concurrency: { inflight: 8 } }, /'inflight'.*Valid options: inFlight/],
     [{ ops: { note: { breaker: { threshold: 5 } } } }, /note.*'threshold'/],
@@ -182,6 +183,20 @@ test('a system reports all of its problems in one error', () => {
         "subscribes to 'payments'",
         'two handlers',
       ].every((part) => error.message.includes(part)),
+  )
+})
+
+test('a deadline above 60 seconds is rejected on an edge to a service of the system', () => {
+  const callee = service(payments, db, {
+    handlers: { charge: () => {}, note: () => {}, balance: () => ({ cents: 0 }) },
+  })
+  const caller = (deadline: '60s' | '20m') =>
+    service(orders, db, { uses: [edge(payments, { only: ['charge'], deadline })], handlers: {} })
+
+  system('shop', { services: [caller('60s'), callee] })
+  assert.throws(
+    () => system('shop', { services: [caller('20m'), callee] }),
+    matchesError('HF_DECLARATION_INVALID', /'payments.charge' with a deadline of 1200000 ms/),
   )
 })
 

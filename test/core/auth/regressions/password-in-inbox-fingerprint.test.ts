@@ -5,9 +5,12 @@
 import assert from 'node:assert/strict'
 import { hash, scryptSync } from 'node:crypto'
 import { test } from 'node:test'
-import { command, contract, edge, service, system } from 'holdfast'
+import { command, contract, edge, saga, service, system } from 'holdfast'
 import { z } from 'zod'
+import { startSaga } from 'holdfast/node'
+import { migrate } from '../../../../packages/holdfast/src/db/index.ts'
 import { IdempotencyKeyDeriver } from '../../../../packages/holdfast/src/rpc/client/derived-keys.ts'
+import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { engines } from '../../../support/databases.ts'
 import { noDatabase } from '../../../support/manual-services.ts'
 import { createDatabaseWithTables, createTestServer } from '../../../support/test-server.ts'
@@ -24,6 +27,12 @@ const declared = {
   service: accountService,
   system: system('passwords', { services: [accountService] }),
 }
+const onboarding = saga(accounts, noDatabase, {
+  name: 'onboarding',
+  state: input,
+  id: ({ email }) => email,
+  steps: (steps) => steps.local('welcome', () => {}),
+})
 const ada = { email: 'ada@example.com', password: 'winter731204' }
 
 const slowHash = (text: string, salt: string): string =>
@@ -51,6 +60,26 @@ for (const engine of engines) {
     assert.deepEqual(rows, [
       { hex: slowHash(JSON.stringify(ada), `call:accounts.signUp\0${ada.email}\0`) },
       { hex: hash('sha256', 'call:accounts.signUp\0ben\0{"email":"ben"}') },
+    ])
+  })
+
+  test(`${engine.name}: a saga has a slow hash of a state with a password, and compares it`, async (t) => {
+    const database = await createDatabaseWithTables(engine, 'select 1')
+    t.after(() => database.close())
+    await migrate(database, [{ number: 1, name: 'tables', sql: 'select 1' }], ALL_FEATURES)
+    const start = async (state: z.infer<typeof input>): Promise<boolean> =>
+      (await startSaga(database, onboarding, state)).isNew
+
+    assert.deepEqual([await start(ada), await start(ada)], [true, false])
+    await assert.rejects(start({ ...ada, password: 'another' }), { code: 'HF_SAGA_CONFLICT' })
+    await start({ email: 'ben' })
+
+    const { rows } = await database.query(
+      `select encode(fingerprint, 'hex') as hex from hf.saga order by id`,
+    )
+    assert.deepEqual(rows, [
+      { hex: slowHash(JSON.stringify(ada), `onboarding\0${ada.email}\0`) },
+      { hex: hash('sha256', 'onboarding\0ben\0{"email":"ben"}') },
     ])
   })
 }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { saga } from '../../../../packages/holdfast/src/model/index.ts'
-import { PlannedSaga } from '../planner-rig.ts'
+import { HOUR_MS, PlannedSaga } from '../planner-rig.ts'
 import { database, defaults, hotel, trips } from '../rig.ts'
 
 const declared = saga(trips, database, {
@@ -25,4 +25,13 @@ test('a later event ends the wait', async () => {
   await run.claim()
 
   assert.deepEqual([run.plan.isFinished, run.progress.state], [true, { id: 't1', n: 7 }])
+})
+
+test('the wait still times out', async () => {
+  const run = new PlannedSaga(declared)
+  run.signal('approved', 'bad')
+  await run.claim()
+  await run.claim(HOUR_MS)
+
+  assert.deepEqual([run.plan.isFinished, run.progress.failure?.reason], [true, 'timeout'])
 })

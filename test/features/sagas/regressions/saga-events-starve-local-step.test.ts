@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { saga } from '../../../../packages/holdfast/src/model/index.ts'
+import { saga, sql } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { database, defaults, Gate, hotel, SagaRig, trips } from '../rig.ts'
+import { database, defaults, eventually, Gate, hotel, log, SagaRig, trips } from '../rig.ts'
 
 const gate = new Gate()
 
@@ -27,4 +27,39 @@ test('an event during a local step does not repeat it', async () => {
 
   assert.equal((await rig.until(declared, 't1')).status, 'completed')
   assert.equal(rig.count('step-started'), 1)
+})
+
+test('under repeatable read, the repetition of the step makes further events wait', async () => {
+  const db = sql({ migrations: new URL('./', import.meta.url), isolation: 'repeatable read' })
+  const deliveries: Promise<number>[] = []
+  const gates: Gate[] = []
+  const repeated = saga(trips, db, {
+    ...defaults,
+    steps: (steps) =>
+      steps
+        .local(
+          'l',
+          async ({ tx }) => {
+            await log(tx, 'l')
+            const own = new Gate()
+            if (gates.push(own) <= 2) await own.pass()
+          },
+          { timeout: '60s' },
+        )
+        .waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+  })
+  await using rig = await SagaRig.openWithoutWorker(postgres)
+  const instance = await rig.addInstance([repeated], { db })
+  await rig.start(repeated, { id: 't1' }, instance)
+  const waiters = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
+
+  for (const attempt of [0, 1]) {
+    using _ = await eventually(() => gates[attempt])
+    let isDelivered = false
+    deliveries.push(rig.deliver('approved', 't1', instance).finally(() => (isDelivered = true)))
+    await eventually(async () => isDelivered || (await rig.trips.query(waiters)).rowCount > 0)
+  }
+  await Promise.all([rig.until(repeated, 't1'), ...deliveries])
+
+  assert.deepEqual([gates.length, await rig.lines('trips')], [2, ['l']])
 })

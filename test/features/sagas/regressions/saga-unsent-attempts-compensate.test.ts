@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { saga } from '../../../../packages/holdfast/src/model/index.ts'
 import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
 import { postgres } from '../../../support/databases.ts'
+import { PlannedSaga } from '../planner-rig.ts'
 import { database, defaults, rooms, SagaRig, trips } from '../rig.ts'
 
 const declared = saga(trips, database, {
@@ -22,4 +23,11 @@ test('a rejected call is not an attempt', async () => {
   await rig.start(declared, { id: 't1' })
 
   assert.equal((await rig.until(declared, 't1')).status, 'completed')
+})
+
+test('a call that a crash interrupted is not an attempt', async () => {
+  const run = new PlannedSaga(declared)
+  for (let claims = 0; claims < 3; claims += 1) assert.deepEqual(await run.claim(), ['p'])
+
+  assert.equal(run.progress.steps[0]?.failures, undefined)
 })
