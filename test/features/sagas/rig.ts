@@ -154,6 +154,8 @@ export interface Work {
 export interface InstanceOptions {
   readonly world?: Partial<World>
   readonly db?: DatabaseDeclaration
+  /** Replaces the large pool that the instances share. */
+  readonly pool?: ConnectionPool
   readonly wrap?: (connection: Connection) => Connection
 }
 
@@ -226,7 +228,8 @@ export class SagaRig implements AsyncDisposable {
         ),
       },
     })
-    return this.#start(declared, [declared, hotelService, gateway], this.#pools[0], options)
+    const pool = options.pool ?? this.#pools[0]
+    return this.#start(declared, [declared, hotelService, gateway], pool, options)
   }
 
   async #start(

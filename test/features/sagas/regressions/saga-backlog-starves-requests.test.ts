@@ -3,12 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { saga } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
 import { eventually } from '../../../support/releases.ts'
 import { database, defaults, SagaRig, trips } from '../rig.ts'
 
-test('slow steps leave connections for requests, /readyz and other sagas', async () => {
+test('slow steps leave connections for requests, /readyz and other sagas', async (t) => {
   const gate = Promise.withResolvers<void>()
   let running = 0
   const hold = (): Promise<void> => {
@@ -24,15 +25,17 @@ test('slow steps leave connections for requests, /readyz and other sagas', async
     name: 'quick',
     steps: (steps) => steps.local('pass', () => {}),
   })
-  await using rig = await SagaRig.open(postgres, slow, quick)
+  await using rig = await SagaRig.openWithoutWorker(postgres)
+  const pool = connectPostgres({ url: rig.url ?? '', poolSize: 10 })
+  t.after(() => pool.close())
+  const instance = await rig.addInstance([slow, quick], { pool })
   try {
     await rig.insert(slow, ...Array.from({ length: 40 }, (_, n) => ({ id: `t${n}` })))
     await eventually(() => running >= 6)
 
-    await rig.start(quick, { id: 'q' })
-
+    assert.equal((await instance.health.readiness()).ready, true)
+    await rig.start(quick, { id: 'q' }, instance)
     assert.equal((await rig.until(quick, 'q')).status, 'completed')
-    assert.equal((await rig.firstInstance.health.readiness()).ready, true)
     assert.equal(running, 6)
   } finally {
     gate.resolve()
