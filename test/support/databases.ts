@@ -97,11 +97,13 @@ const spare: ConnectionPool[] = []
 let server: Promise<PostgresServer> | undefined
 let pooler: Promise<PgBouncer> | undefined
 let databases = 0
+let hasEnded = false
 
 // Registered at module level, because a hook registered when the server starts would belong to the
 // first test.
 after(async () => {
   await Promise.all(cleanups.map((cleanup) => cleanup()))
+  hasEnded = true
   await Promise.all(spare.map((connections) => connections.close()))
   await (await pooler?.catch(() => undefined))?.[Symbol.asyncDispose]()
   // If the server did not start, the test that asked for it has already failed.
@@ -126,6 +128,9 @@ function recycleOnClose(connections: ConnectionPool): ConnectionPool {
  * still holds its connection.
  */
 async function recycle(connections: ConnectionPool): Promise<void> {
+  // The `after` hooks of a file that runs alone follow this module's. An open PGlite has a timer that
+  // would keep the process alive.
+  if (hasEnded) return connections.close()
   try {
     const connection = await connections.acquire(1_000)
     await connection.script(RESET_SQL)
@@ -134,6 +139,7 @@ async function recycle(connections: ConnectionPool): Promise<void> {
   } catch {
     await connections.close()
   }
+  return undefined
 }
 
 const RESET_SQL = `
