@@ -115,18 +115,18 @@ describe('a backlog of slow sagas', { concurrency: 3 }, () => {
   })
 })
 
-describe('a local step that waits for a connection', { concurrency: 2 }, () => {
-  /** Starts seven sagas, of which six get a connection and keep it until `released` resolves. */
-  async function startSeven(rig: SagaRig, released: Promise<void>, timers = nodeTimers) {
-    const declared = saga(trips, database, {
-      ...defaults,
-      retry: { maxAttempts: 1 },
-      steps: (steps) => steps.local('hold', () => released, { timeout: '60s' }),
-    })
-    await rig.insert(declared, ...slowStates(7))
-    await rig.addInstance([declared], { world: { timers } })
-  }
+/** Starts seven sagas, of which six get a connection and keep it until `released` resolves. */
+async function startSeven(rig: SagaRig, released: Promise<void>, timers = nodeTimers) {
+  const declared = saga(trips, database, {
+    ...defaults,
+    retry: { maxAttempts: 1 },
+    steps: (steps) => steps.local('hold', () => released, { timeout: '60s' }),
+  })
+  await rig.insert(declared, ...slowStates(7))
+  await rig.addInstance([declared], { world: { timers } })
+}
 
+describe('a local step that waits for a connection', { concurrency: 2 }, () => {
   test('T1: renews its claim', async () => {
     await using rig = await SagaRig.openWithoutWorker(postgres)
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -155,16 +155,16 @@ describe('a local step that waits for a connection', { concurrency: 2 }, () => {
   })
 })
 
-describe('a saga that has crashed its process', { concurrency: 3 }, () => {
-  /** Starts a saga as if that many processes had died while they ran it. */
-  async function openAfterCrashes(declared: Saga<{ id: string }>, crashes: number) {
-    const rig = await SagaRig.openWithoutWorker(postgres)
-    await rig.insert(declared, { id: 't1' })
-    await rig.trips.query('update hf.saga set crashes = $1', [crashes])
-    await rig.addInstance([declared])
-    return rig
-  }
+/** Starts a saga as if that many processes had died while they ran it. */
+async function openAfterCrashes(declared: Saga<{ id: string }>, crashes: number) {
+  const rig = await SagaRig.openWithoutWorker(postgres)
+  await rig.insert(declared, { id: 't1' })
+  await rig.trips.query('update hf.saga set crashes = $1', [crashes])
+  await rig.addInstance([declared])
+  return rig
+}
 
+describe('a saga that has crashed its process', { concurrency: 3 }, () => {
   test('keeps its count when another branch fails first, and loses it when a step completes', async () => {
     const [suspected, next] = [new Gate(), new Gate()]
     const declared = saga(trips, database, {

@@ -29,8 +29,8 @@ test('an event during a local step does not repeat it', async () => {
   assert.equal(rig.count('step-started'), 1)
 })
 
-test('under repeatable read, the repetition of the step makes further events wait', async () => {
-  const db = sql({ migrations: new URL('./', import.meta.url), isolation: 'repeatable read' })
+test('under serializable isolation, the repetition of the step makes further events wait', async () => {
+  const db = sql({ migrations: new URL('./', import.meta.url), isolation: 'serializable' })
   const deliveries: Promise<number>[] = []
   const gates: Gate[] = []
   const repeated = saga(trips, db, {
