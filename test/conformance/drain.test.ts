@@ -13,6 +13,7 @@ import {
   withPrepare,
   command,
   contract,
+  edge,
   service,
   sql,
   system,
@@ -65,5 +66,48 @@ test('a draining instance refuses new connections while it completes in-flight r
   paid.resolve()
   assert.equal((await sale).status, 200)
   await Promise.all([stopped, again])
+  await rm(folder, { recursive: true })
+})
+
+test('a request in flight can still call another service of the draining process', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'holdfast-drain-'))
+  const database = sql({ migrations: pathToFileURL(`${folder}/`) })
+  const [begun, isDraining] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const bank = contract('bank', { charge: command({ input: z.object({}) }) })
+  const toBank = edge(bank, { deadline: '30s', only: ['charge'] })
+  const tillService = service(till, database, {
+    uses: [toBank],
+    handlers: {
+      sell: withPrepare(
+        async ({ call }) => {
+          begun.resolve()
+          await isDraining.promise
+          await call(toBank.charge, {})
+        },
+        () => undefined,
+      ),
+    },
+  })
+  const services = [service(bank, database, { handlers: { charge: () => {} } }), tillService]
+  await linkTemplate(folder)
+  const running = await serve(system('shop', { services }), {
+    environment: { PORT: '0', HOLDFAST_DIR: folder },
+    access: 'audit',
+    onTelemetry: (event) => {
+      if (event.type === 'lifecycle' && event.phase === 'draining') isDraining.resolve()
+    },
+  })
+  const origin = running.services.find(({ name }) => name === 'till')?.origin
+  const headers = {
+    'content-type': 'application/json',
+    'idempotency-key': '"one"',
+    'holdfast-deadline-ms': '30000',
+  }
+  const sale = fetch(`${origin}/till/sell`, { method: 'POST', headers, body: '{}' })
+  await begun.promise
+
+  await running.drain()
+
+  assert.equal((await sale).status, 200)
   await rm(folder, { recursive: true })
 })

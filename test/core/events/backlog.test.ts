@@ -125,6 +125,26 @@ for (const engine of engines) {
       await emit(1, 'acme')
     })
 
+    test('L5: old events reject only their own tenants, until three tenants have some', async () => {
+      const { gauge, emit, world } = setUp({ maxAge: '1h' })
+      const emitOld = async (tenant: string): Promise<void> => {
+        await emit(1, tenant)
+        const text = `update hf.outbox set created_at = now() - interval '2 hours' where headers ->> 'account' = $1`
+        await database.query(text, [tenant])
+        world.advance(60_000)
+        await gauge.measure(database)
+      }
+
+      await emitOld('first')
+      await emit(5, 'large')
+      await emitOld('second')
+      await emit(1, 'acme')
+      await assert.rejects(emit(1, 'second'), isFull)
+
+      await emitOld('third')
+      await assert.rejects(emit(1, 'acme'), isFull)
+    })
+
     test('L1: an edge whose oldest event exceeds maxAge rejects an emit even if the backlog is small', async () => {
       const { gauge, emit, world } = setUp({ maxAge: '1h' })
       await emit()

@@ -91,10 +91,16 @@ export class ConnectionShare {
     return this.#waiters.size
   }
 
+  /** Returns true if the claim would have to wait for a place now. */
+  isFull(claim: ShareClaim): boolean {
+    return this.#findFull(groupsOf(claim)) !== undefined
+  }
+
   /**
    * Runs `work` while it has its places.
    *
-   * @throws HF_DB_UNREACHABLE (effect none) if it gets none within `waitMsMax`.
+   * @throws HF_OVERLOADED for a request, or HF_DB_UNREACHABLE for background work (effect none), if it
+   *   gets none within `waitMsMax`.
    */
   async run<T>(claim: ShareClaim, waitMsMax: number, work: () => Promise<T>): Promise<T> {
     const groups = groupsOf(claim)
@@ -164,7 +170,8 @@ export class ConnectionShare {
     const full = this.#findFull(groups)
     assert(full !== undefined, 'S2: a transaction waits only while one of its groups is full')
     const limit = `${full.description} may use ${this.#limitOf(full)}`
-    return new HoldfastError('HF_DB_UNREACHABLE', {
+    const isRequest = groups.every(({ name }) => name !== 'background')
+    return new HoldfastError(isRequest ? 'HF_OVERLOADED' : 'HF_DB_UNREACHABLE', {
       detail: `no connection became free within ${Math.ceil(waitMs)} ms: ${limit} of the pool's ${this.#poolSize}`,
       fix: 'Make these transactions shorter, or raise HOLDFAST_DB_POOL_SIZE.',
     })

@@ -109,9 +109,8 @@ class PooledDatabase implements Database {
     if (connectTimeoutMs !== undefined)
       return this.share.run(claim, connectTimeoutMs, () => run(timeoutMs))
     const deadline = Deadline.in(this.#world.clock, timeoutMs)
-    // Background work that started with little time left would fail, and be blamed for it.
-    const waitMsMax = claim.kind === undefined ? timeoutMs : timeoutMs / 2
-    return this.share.run(claim, waitMsMax, () => run(deadline.remainingMs()))
+    // Work that started with little time left would use a connection and then fail.
+    return this.share.run(claim, timeoutMs / 2, () => run(deadline.remainingMs()))
   }
 
   /**

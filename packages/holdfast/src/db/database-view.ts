@@ -28,6 +28,10 @@ export class DatabaseView implements Database {
     return this.#findBase()
   }
 
+  get share(): Database['share'] {
+    return this.base.share
+  }
+
   async query<Row>(
     text: string,
     params: readonly unknown[] = [],

@@ -36,7 +36,10 @@ export async function slowFingerprint(
   parsed: unknown,
   salt: string,
 ): Promise<Uint8Array> {
-  return Buffer.concat(await Promise.all(formsOf(raw, parsed).map((json) => slowHash(json, salt))))
+  const digests: Buffer[] = []
+  // One at a time, so that a fingerprint occupies one thread.
+  for (const json of formsOf(raw, parsed)) digests.push(await slowHash(json, salt))
+  return Buffer.concat(digests)
 }
 
 function slowHash(text: string, salt: string): Promise<Buffer> {

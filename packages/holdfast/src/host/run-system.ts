@@ -11,7 +11,8 @@
  *       instance after a refused connection, but not after a 503. The other ports, and in development
  *       all of them, are bound before any database is opened, so a port conflict fails fast.
  *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
- *   Y3. Draining closes the public port first and then the services, so accepted requests finish.
+ *   Y3. Draining closes the public port first and then the services, callers before their
+ *       callees, so accepted requests finish.
  *   Y4. The configurations of all services are checked together, before anything is started.
  *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
  */
@@ -20,7 +21,7 @@ import { type Lookup, ServiceDiscovery } from '../rpc/discovery/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
-import type { Service, System } from '../model/index.ts'
+import { type Service, type System } from '../model/index.ts'
 import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Address, Listener, Network, WireHandler, World } from '../base/world/index.ts'
@@ -121,7 +122,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     const stopped = registrations.map(async (each) => each.stop())
     await Promise.allSettled([shutdownDelay.wait(delayMs), ...stopped])
     topology.stop()
-    await drainAll(hosts, publicListener, listeners)
+    await drainAll(system, hosts, publicListener, listeners)
   }
   try {
     const gateway = createGateway({ ...system, services: localServices }, hosts, {
@@ -324,12 +325,13 @@ function forwardToHost(hosts: ReadonlyMap<string, ServiceHost>, name: string): W
 }
 
 async function drainAll(
+  system: System,
   hosts: ReadonlyMap<string, ServiceHost>,
   publicListener: Listener | undefined,
   internalListeners: readonly Listener[],
 ): Promise<void> {
   await Promise.allSettled([publicListener?.close()])
-  const drained = [...hosts.values()].map(async (host) => host.drain())
+  const drained = drainCallersFirst(system, hosts)
   // Services in one process may call each other until all have drained, so their ports stay open. A
   // single service has only remote callers, which move to another instance as soon as its port
   // closes.
@@ -338,4 +340,26 @@ async function drainAll(
     ...drained,
     ...internalListeners.map(async (listener) => listener.close()),
   ])
+}
+
+/** Starts to drain each service once its callers in this process have drained. A cycle is cut anywhere. */
+function drainCallersFirst(
+  { services }: System,
+  hosts: ReadonlyMap<string, ServiceHost>,
+): readonly Promise<void>[] {
+  const started = new Map<string, Promise<void>>()
+  const drain = (name: string, host: ServiceHost): Promise<void> => {
+    const known = started.get(name)
+    if (known !== undefined) return known
+    started.set(name, Promise.resolve())
+    const callers = services.flatMap((each) => {
+      const caller = hosts.get(each.name)
+      const isCaller = each.uses.some((edge) => edge['~edge'].target === name)
+      return caller !== undefined && isCaller ? drain(each.name, caller) : []
+    })
+    const drained = Promise.allSettled(callers).then(() => host.drain())
+    started.set(name, drained)
+    return drained
+  }
+  return [...hosts].map(([name, host]) => drain(name, host))
 }

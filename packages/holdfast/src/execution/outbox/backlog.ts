@@ -23,6 +23,8 @@
  *       does the age of events that it blocked for more than a day (`dead-letters.ts`).
  *   L4. The events of the account with the largest backlog do not count against other accounts. One
  *       tenant therefore cannot make the others fail, and a backlog stays below twice its limit.
+ *   L5. The age of the two accounts with the oldest events counts only against themselves. It takes
+ *       three to show that the subscriber is behind.
  */
 import { Deadline } from '../../base/time/index.ts'
 import type { Contract, Event, EventEdge, Rows } from '../../model/index.ts'
@@ -49,22 +51,25 @@ export interface Backlog {
   /** The events with an active subscription on this edge, for example `orders.placed`. */
   readonly subscribed: readonly string[]
   /** Present once the backlog has reached half of a limit. */
-  readonly largest?: LargestAccount | undefined
+  readonly accounts?: { readonly largest: LargestAccount; readonly oldest: OldestAccounts }
 }
 
 /** The tenant or user with the most pending events. Events without one count as one account. */
 interface LargestAccount {
   readonly account: string
   readonly events: number
-  /** Like `Backlog.oldestMs`, for the events of all other accounts. */
-  readonly othersOldestMs: number
 }
 
-/** Returns the part of a backlog that counts against the events of an account (L4). */
+/** The three accounts with the oldest events, oldest first. */
+type OldestAccounts = readonly { readonly account: string; readonly oldestMs: number }[]
+
+/** Returns the part of a backlog that counts against the events of an account (L4, L5). */
 export function backlogFor(backlog: Backlog, account = ''): Backlog {
-  const { largest } = backlog
-  if (largest === undefined || largest.account === account) return backlog
-  return { ...backlog, events: backlog.events - largest.events, oldestMs: largest.othersOldestMs }
+  if (backlog.accounts === undefined) return backlog
+  const { largest, oldest } = backlog.accounts
+  const events = backlog.events - (largest.account === account ? 0 : largest.events)
+  const { oldestMs = 0 } = oldest.find((each) => each.account === account) ?? oldest[2] ?? {}
+  return { ...backlog, events, oldestMs }
 }
 
 type Query = (statement: Statement) => Promise<Rows<unknown> | undefined>
@@ -137,12 +142,15 @@ export class BacklogGauge {
     )
   }
 
-  async #withLargest(backlog: Backlog, query: Query): Promise<Backlog> {
+  async #withAccounts(backlog: Backlog, query: Query): Promise<Backlog> {
     const params = [backlog.edge, 2 * this.#countMax, this.#nonBlockingSubscriptions]
     const result = await query({ text: MEASURE_ACCOUNTS, params })
     // The query determines the row type.
-    const row = result?.rows[0] as (LargestAccount & { readonly total: number }) | undefined
-    return row === undefined ? backlog : { ...backlog, events: row.total, largest: row }
+    const row = result?.rows[0] as
+      | (LargestAccount & { total: number; oldest: OldestAccounts })
+      | undefined
+    if (row === undefined) return backlog
+    return { ...backlog, events: row.total, accounts: { largest: row, oldest: row.oldest } }
   }
 
   async #runMeasurement(watermarkOf: WatermarkLookup, query: Query): Promise<void> {
@@ -167,7 +175,7 @@ export class BacklogGauge {
       const rows = (result?.rows ?? []) as readonly Backlog[]
       const backlogs = new Map<string, Backlog>()
       for (const row of rows)
-        backlogs.set(row.edge, this.#isHalfFull(row) ? await this.#withLargest(row, query) : row)
+        backlogs.set(row.edge, this.#isHalfFull(row) ? await this.#withAccounts(row, query) : row)
       backlogsByDatabase.set(this.#database, backlogs)
       const active = rows.flatMap(({ edge, subscribed }) =>
         subscribed.map((event) => ({ edge, event })),
@@ -246,8 +254,9 @@ const MEASURE_ACCOUNTS = `
     from (select key, headers, due_at, last_error, created_at from hf.outbox where edge = $1 limit $2) as pending
     group by 1)
   select name as account, events, (select sum(events)::int from account) as total,
-    (select coalesce(extract(epoch from clock_timestamp() - min(oldest)) * 1000, 0)::float8
-      from account where name <> largest.name) as "othersOldestMs"
+    (select coalesce(json_agg(first order by "oldestMs" desc), '[]') from (
+      select name as account, extract(epoch from statement_timestamp() - oldest) * 1000 as "oldestMs"
+      from account where oldest is not null order by oldest, name limit 3) as first) as oldest
   from (select * from account order by events desc, name limit 1) as largest`
 
 // The scan starts at the low watermark, below which only rows with a `due_at` remain. Conditions on

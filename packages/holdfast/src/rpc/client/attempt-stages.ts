@@ -39,7 +39,6 @@ export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
       const permit = own?.tryAcquire(nowMs, random)
       call.accountPermit = own && permit && { breaker: own, permit }
       if (own !== undefined && permit === undefined) {
-        call.permit = undefined
         return circuitOpenFailure(
           runtime,
           call,
@@ -100,13 +99,39 @@ function circuitOpenFailure(
   return createFailure(runtime, call, 'HF_CIRCUIT_OPEN', { detail, retryAfterMs, class: 'local' })
 }
 
+/** The part of an edge's slots that the sagas of one account can hold. A rejection only delays a saga. */
+const SAGA_SLOTS_RATIO = 0.8
+
 /** Holds one of the edge's bulkhead slots for as long as the attempt is in flight. */
 export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
-  const { bulkhead: slots } = runtime.upstream
+  const { bulkhead: slots, sagaCalls } = runtime.upstream
   const { clock } = runtime.caller.world
+  const sagaCallsMax = Math.ceil(
+    SAGA_SLOTS_RATIO * runtime.reference.policy.edge.bulkhead.inFlightMax,
+  )
+  const count = ({ sagaAttempt, account }: CallContext, change: 1 | -1): void => {
+    if (sagaAttempt === undefined) return
+    const calls = (sagaCalls.get(account) ?? 0) + change
+    if (calls === 0) sagaCalls.delete(account)
+    else sagaCalls.set(account, calls)
+  }
+  const waitOrReject = async (call: CallContext): Promise<CallResult | undefined> => {
+    const rejection = await enqueueOrReject(runtime, call)
+    if (rejection !== undefined) count(call, -1)
+    return rejection
+  }
   return {
-    onRequest: (call) => (slots.tryEnter() ? undefined : enqueueOrReject(runtime, call)),
-    onResponse: ({ running }, _result, nowMs) => {
+    onRequest: (call) => {
+      if (call.sagaAttempt !== undefined && sagaCalls.get(call.account) === sagaCallsMax) {
+        const detail = `the sagas of one tenant or user may have ${sagaCallsMax} calls in flight`
+        return createFailure(runtime, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
+      }
+      count(call, 1)
+      return slots.tryEnter() ? undefined : waitOrReject(call)
+    },
+    onResponse: (call, _result, nowMs) => {
+      const { running } = call
+      count(call, -1)
       if (running === undefined) slots.leave(nowMs)?.wake()
       else void running.then(() => slots.leave(clock.monotonicMs())?.wake())
       return undefined

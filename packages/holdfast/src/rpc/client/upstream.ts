@@ -38,6 +38,8 @@ export class Upstream {
    */
   readonly shortDeadlineBudget: RetryBudget
   readonly bulkhead: Bulkhead<Waiter>
+  /** The number of attempts in the bulkhead or its queue that sagas make, by their account. */
+  readonly sagaCalls: Map<string | undefined, number> = new Map()
   readonly retryAfterHold: RetryAfterHold
   readonly #balancer: LoadBalancer
   readonly #outlierDetector: OutlierDetector

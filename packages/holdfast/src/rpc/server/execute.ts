@@ -24,7 +24,7 @@ import {
   openHandlerScope,
   slowFingerprint,
 } from '../../execution/index.ts'
-import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { currentShareClaim, findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
 import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
@@ -133,7 +133,7 @@ async function handleCommand(
   handler: AnyHandler,
 ): Promise<Reply> {
   const { serviceContext } = server
-  const claim = await buildClaim(incoming)
+  const claim = await buildClaim(server, incoming)
   if (claim !== undefined && needsBinding(serviceContext, incoming))
     await bindKey(serviceContext, incoming, claim)
   if (claim !== undefined && handler.prepare !== undefined) {
@@ -160,7 +160,7 @@ async function handleCompensation(
 ): Promise<Reply> {
   const { serviceContext } = server
   const operation = operationOf(incoming)
-  const claim = await buildClaim(incoming, compensates)
+  const claim = await buildClaim(server, incoming, compensates)
   assert(claim !== undefined, 'C3: a compensation has an idempotency key')
   if (needsBinding(serviceContext, incoming)) await bindKey(serviceContext, incoming, claim)
   const response = await compensate(serviceContext, {
@@ -203,6 +203,7 @@ async function runTimedPrepare(
  * A compensation uses the claim of the command that it `compensates`.
  */
 async function buildClaim(
+  { slowHashes }: ServerContext,
   incoming: RequestContext,
   compensates?: string,
 ): Promise<Claim | undefined> {
@@ -215,7 +216,7 @@ async function buildClaim(
   if (operation.http?.webhook !== undefined) return { scope, id: key, sharedBy }
   const salt = `${scope}\0${key}\0`
   const digest = holdsSecret(operation.input, rawInput, input)
-    ? await slowFingerprint(rawInput, input, salt)
+    ? await slowHashes.run(incoming.deadline, () => slowFingerprint(rawInput, input, salt))
     : fingerprint(rawInput, input, salt)
   return { scope, id: key, fingerprint: digest, sharedBy }
 }
@@ -367,14 +368,18 @@ function trackConnectionWait(
     })
   }
   let hasBegun = false
-  if (admitted !== undefined) loadMonitor.startWait(admitted)
+  // A tenant that waits for its own part of the pool must not make the service shed other requests.
+  const claim = currentShareClaim()
+  const isOwnWait = claim !== undefined && serviceContext.database.share?.isFull(claim) === true
+  const queued = isOwnWait ? undefined : admitted
+  if (queued !== undefined) loadMonitor.startWait(queued)
   const onBegin = (): void => {
     const nowMs = clock.monotonicMs()
     const waitedMs = nowMs - sinceMs
     // A retried transaction begins more than once, but only the first wait is recorded.
     const isFirst = !hasBegun
     hasBegun = true
-    if (admitted !== undefined && isFirst) loadMonitor.endWait(admitted, 'database', waitedMs)
+    if (queued !== undefined && isFirst) loadMonitor.endWait(queued, 'database', waitedMs)
     rejectIfLate(incoming, loadMonitor, { nowMs, waitedMs, resource: 'a database connection' })
     if (admitted !== undefined && isFirst) loadMonitor.startHandler(admitted, nowMs)
   }

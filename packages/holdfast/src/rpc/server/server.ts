@@ -13,6 +13,7 @@ import { assertWebhookSecrets } from './http/webhook-secrets.ts'
 import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
 import { createRouter } from './router.ts'
+import { SlowHashQueue } from './slow-hash-queue.ts'
 
 /** The receiving end of a service's edges. */
 export interface Server {
@@ -52,6 +53,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
     authentication: new Authentication(serviceContext),
     drainState,
     loadMonitor,
+    slowHashes: new SlowHashQueue(),
     router: createRouter(serviceContext.service, 'internal', basePath),
     publicPolicy: publicPolicy(serviceContext.public),
     dependencies,

@@ -29,6 +29,7 @@ import { startRequestSpan } from './request-span.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 import type { CallableOperation, Route, Router } from './router.ts'
 import { ANONYMOUS, header } from '../protocol/headers.ts'
+import type { SlowHashQueue } from './slow-hash-queue.ts'
 
 /** The state that all stages and requests of one service share. */
 export interface ServerContext {
@@ -39,6 +40,7 @@ export interface ServerContext {
   readonly authentication: Authentication
   readonly drainState: DrainState
   readonly loadMonitor: LoadMonitor
+  readonly slowHashes: SlowHashQueue
   /** Makes the service's outgoing calls. */
   readonly dependencies: CallFactory
   readonly receive: EventReceiver
