@@ -81,6 +81,11 @@ export class Bulkhead<Waiter extends object> {
     assert(this.#options.inFlightMax >= 1, 'inFlightMax must be at least 1')
   }
 
+  /** The maximum number of concurrent calls. */
+  get inFlightMax(): number {
+    return this.#options.inFlightMax
+  }
+
   /** Acquires a slot if one is free. */
   tryEnter(): boolean {
     if (this.#inFlight >= this.#options.inFlightMax) return false

@@ -9,7 +9,7 @@
  *       against the upstream.
  */
 import { assert, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
+import { type Bulkhead, type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
 import {
   type EdgeRuntime,
   classifyResult,
@@ -99,41 +99,30 @@ function circuitOpenFailure(
   return createFailure(runtime, call, 'HF_CIRCUIT_OPEN', { detail, retryAfterMs, class: 'local' })
 }
 
-/** The part of an edge's slots that the sagas of one account can hold. A rejection only delays a saga. */
-const SAGA_SLOTS_RATIO = 0.8
-
-/** Holds one of the edge's bulkhead slots for as long as the attempt is in flight. */
+/**
+ * Holds one of the edge's bulkhead slots for as long as the attempt is in flight. An attempt of a saga
+ * first takes one of its account's slots, so that a backlog leaves slots for others.
+ */
 export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
-  const { bulkhead: slots, sagaCalls } = runtime.upstream
+  const { upstream } = runtime
+  const { bulkhead: slots } = upstream
   const { clock } = runtime.caller.world
-  const sagaCallsMax = Math.ceil(
-    SAGA_SLOTS_RATIO * runtime.reference.policy.edge.bulkhead.inFlightMax,
-  )
-  const count = ({ sagaAttempt, account }: CallContext, change: 1 | -1): void => {
-    if (sagaAttempt === undefined) return
-    const calls = (sagaCalls.get(account) ?? 0) + change
-    if (calls === 0) sagaCalls.delete(account)
-    else sagaCalls.set(account, calls)
-  }
-  const waitOrReject = async (call: CallContext): Promise<CallResult | undefined> => {
-    const rejection = await enqueueOrReject(runtime, call)
-    if (rejection !== undefined) count(call, -1)
+  const enter = (call: CallContext): Promise<CallResult | undefined> | undefined =>
+    slots.tryEnter() ? undefined : enqueueOrReject(runtime, slots, call)
+  const enterAsSaga = async (call: CallContext): Promise<CallResult | undefined> => {
+    const own = upstream.sagaSlotsOf(call.account)
+    const ownRejection = own.tryEnter() ? undefined : await enqueueOrReject(runtime, own, call)
+    if (ownRejection !== undefined) return ownRejection
+    const rejection = await enter(call)
+    if (rejection !== undefined) upstream.leaveSagaSlot(call.account)
     return rejection
   }
   return {
-    onRequest: (call) => {
-      if (call.sagaAttempt !== undefined && sagaCalls.get(call.account) === sagaCallsMax) {
-        const detail = `the sagas of one tenant or user may have ${sagaCallsMax} calls in flight`
-        return createFailure(runtime, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
-      }
-      count(call, 1)
-      return slots.tryEnter() ? undefined : waitOrReject(call)
-    },
-    onResponse: (call, _result, nowMs) => {
-      const { running } = call
-      count(call, -1)
+    onRequest: (call) => (call.sagaAttempt === undefined ? enter(call) : enterAsSaga(call)),
+    onResponse: ({ running, sagaAttempt, account }, _result, nowMs) => {
       if (running === undefined) slots.leave(nowMs)?.wake()
       else void running.then(() => slots.leave(clock.monotonicMs())?.wake())
+      if (sagaAttempt !== undefined) upstream.leaveSagaSlot(account)
       return undefined
     },
   }
@@ -141,17 +130,23 @@ export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
 
 async function enqueueOrReject(
   runtime: EdgeRuntime,
+  slots: Bulkhead<Waiter>,
   call: CallContext,
 ): Promise<CallResult | undefined> {
-  if (await waitForSlot(runtime, call)) return undefined
-  const { inFlightMax, queueMax } = runtime.reference.policy.edge.bulkhead
-  const detail = `the limit of ${inFlightMax} calls in flight and ${queueMax} queued was reached`
+  if (await waitForSlot(runtime, slots, call)) return undefined
+  const { queueMax } = runtime.reference.policy.edge.bulkhead
+  const limit = `the limit of ${slots.inFlightMax} calls in flight and ${queueMax} queued`
+  const owner = slots === runtime.upstream.bulkhead ? '' : ' for the sagas of one tenant or user'
+  const detail = `${limit}${owner} was reached`
   return createFailure(runtime, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
 }
 
 /** Waits for a slot. Returns false if none became free in time or the attempt was canceled. */
-async function waitForSlot({ caller, upstream }: EdgeRuntime, call: CallContext): Promise<boolean> {
-  const { bulkhead: slots } = upstream
+async function waitForSlot(
+  { caller }: EdgeRuntime,
+  slots: Bulkhead<Waiter>,
+  call: CallContext,
+): Promise<boolean> {
   const { timers } = caller.world
   const { promise, resolve } = Promise.withResolvers<boolean>()
   const waiter: Waiter = { wake: () => resolve(true) }

@@ -29,6 +29,9 @@ export interface Waiter {
   wake(): void
 }
 
+/** The part of an edge's slots that the sagas of one account can hold. */
+const SAGA_SLOTS_RATIO = 0.8
+
 /** The callee of an edge, as seen by this process. */
 export class Upstream {
   readonly budget: RetryBudget
@@ -38,9 +41,10 @@ export class Upstream {
    */
   readonly shortDeadlineBudget: RetryBudget
   readonly bulkhead: Bulkhead<Waiter>
-  /** The number of attempts in the bulkhead or its queue that sagas make, by their account. */
-  readonly sagaCalls: Map<string | undefined, number> = new Map()
   readonly retryAfterHold: RetryAfterHold
+  /** Has an entry for each account whose sagas have a call in flight. */
+  readonly #sagaSlots = new Map<string | undefined, Bulkhead<Waiter>>()
+  readonly #bulkheadPolicy: EdgePolicy['bulkhead']
   readonly #balancer: LoadBalancer
   readonly #outlierDetector: OutlierDetector
   readonly #clock: Clock
@@ -60,6 +64,7 @@ export class Upstream {
     this.budget = new RetryBudget(policy.budget, clock.monotonicMs())
     this.shortDeadlineBudget = new RetryBudget(policy.budget, clock.monotonicMs())
     this.bulkhead = new Bulkhead(policy.bulkhead)
+    this.#bulkheadPolicy = policy.bulkhead
     this.retryAfterHold = new RetryAfterHold(policy.retryAfter)
     this.#balancer = new LoadBalancer({ decayMs, penaltyMs, slowStartMs })
     this.#outlierDetector = new OutlierDetector({
@@ -67,6 +72,22 @@ export class Upstream {
       consecutiveMax: failuresInARowMax,
       ejectedRatioMax,
     })
+  }
+
+  /** Returns the slots of an account's sagas. The caller must take one or queue for one at once. */
+  sagaSlotsOf(account: string | undefined): Bulkhead<Waiter> {
+    const inFlightMax = Math.ceil(SAGA_SLOTS_RATIO * this.bulkhead.inFlightMax)
+    const slots =
+      this.#sagaSlots.get(account) ?? new Bulkhead({ ...this.#bulkheadPolicy, inFlightMax })
+    this.#sagaSlots.set(account, slots)
+    return slots
+  }
+
+  /** Releases a slot from `sagaSlotsOf`. */
+  leaveSagaSlot(account: string | undefined): void {
+    const slots = this.sagaSlotsOf(account)
+    slots.leave(this.#clock.monotonicMs())?.wake()
+    if (slots.inFlight() === 0) this.#sagaSlots.delete(account)
   }
 
   /** True if there is more than one endpoint. */
