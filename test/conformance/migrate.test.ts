@@ -90,6 +90,7 @@ testOnEachEngine(
 
     assert.deepEqual(before, {
       applied: [],
+      newer: [],
       pending: [...HF, { scope: 'service', fileName: '0001_orders.sql' }],
     })
     assert.deepEqual(after.pending, [{ scope: 'service', fileName: '0002_cents.sql' }])
