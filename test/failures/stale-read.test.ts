@@ -5,14 +5,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkSessions, type SessionEntry } from '../../packages/dev/src/check/index.ts'
+import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import {
   catchUp,
   configure,
   disconnect,
   pause,
+  replayUntilCommit,
   startReplicatedCluster,
-  untilRow,
 } from '../support/replicas/cluster.ts'
 import { type Registers, type Session, startRegisters } from '../support/replicas/running.ts'
 import { STALENESS_MS } from '../support/replicas/system.ts'
@@ -96,18 +97,32 @@ test('a replica that has everything but the commit record does not serve the wri
     replicas: [replica],
   } = cluster
   await using registers = await startRegisters(primary, [replica])
-  await catchUp(replica, primary)
-  await configure(replica, 'recovery_min_apply_delay', '1h')
-  const [writer, retrier]: [Session, Session] = [{}, {}]
+  await queryOnce(primary.url, 'alter table register add xid xid8 default pg_current_xact_id()')
+  const [earlier, writer, retrier]: [Session, Session, Session] = [{}, {}, {}]
+  // A query with a position token can use a replica however long it has been behind.
+  await registers.call(earlier, 'store/write', 'other', 1)
+  await registers.untilReplicaServes(earlier, 'store/own')
+  await disconnect(replica)
 
   await registers.call(writer, 'store/write', 'name', 1)
   await registers.call(retrier, 'store/write', 'name', 1)
-  await untilRow(replica, `select from pg_stat_activity where wait_event = 'RecoveryApplyDelay'`)
-  await registers.untilReplicaServes({}, 'store/own')
+  const [row] = await queryOnce<{ xid: string }>(
+    primary.url,
+    `select xid::text from register where key = 'name'`,
+  )
+  await replayUntilCommit(replica, primary, row?.xid ?? '')
+  await registers.untilReplicaServes(earlier, 'store/own')
 
-  assert.equal((await registers.call({}, 'store/own', 'name')).version, 0)
-  assert.equal((await registers.call(writer, 'store/own', 'name')).version, 1)
-  assert.equal((await registers.call(retrier, 'store/own', 'name')).version, 1)
+  assert.deepEqual(await queryOnce(replica.url, 'select key from register'), [{ key: 'other' }])
+  for (const session of [writer, retrier]) {
+    // A probe that times out on a slow machine also sends a query to the primary.
+    await waitFor('the replica is available, but behind', async () => {
+      const { version, code } = await registers.call({ ...session }, 'store/own', 'name')
+      if (code === 'HF_OVERLOADED') return false
+      assert.equal(version, 1)
+      return registers.routes.at(-1)?.reason === 'behind'
+    })
+  }
 })
 
 test('a promotion that loses a write is reported to its writer, and only to it', async () => {

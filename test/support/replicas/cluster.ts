@@ -15,6 +15,7 @@ export interface Server {
   readonly conninfo: string
   crash(): Promise<void>
   promote(): Promise<void>
+  restart(): Promise<void>
 }
 
 /** All three servers, running. */
@@ -47,6 +48,24 @@ export async function disconnect(replica: Server): Promise<void> {
   await untilRow(replica, 'select where not exists (select from pg_stat_wal_receiver)')
 }
 
+/** Reconnects a disconnected replica, and returns when it has replayed everything before a commit record. */
+export async function replayUntilCommit(
+  replica: Server,
+  primary: Server,
+  xid: string,
+): Promise<void> {
+  const settings = {
+    primary_conninfo: primary.conninfo,
+    recovery_target_xid: xid,
+    recovery_target_inclusive: 'off',
+    recovery_target_action: 'pause',
+  }
+  for (const [name, value] of Object.entries(settings))
+    await queryOnce(replica.url, `alter system set ${name} = '${value}'`)
+  await replica.restart()
+  await untilRow(replica, `select where pg_get_wal_replay_pause_state() = 'paused'`)
+}
+
 /** Returns when the replica has replayed all commits so far. */
 export async function catchUp(replica: Server, { url }: Server): Promise<void> {
   const [row] = await queryOnce<{ lsn: string }>(url, 'select pg_current_wal_flush_lsn() as lsn')
@@ -71,6 +90,7 @@ export async function startReplicatedCluster(): Promise<ReplicatedCluster> {
       start: () => control('-l', `${name}.log`, '-o', `-p ${port}`, 'start'),
       crash: () => control('-m', 'immediate', 'stop'),
       promote: () => control('promote'),
+      restart: () => control('-l', `${name}.log`, '-m', 'fast', 'restart'),
     }
   }
   const primary = create('primary', firstPort)
