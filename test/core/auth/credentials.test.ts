@@ -114,6 +114,22 @@ test('a session is read from the database, and other origins cannot send command
   assert.equal(await save({ origin: 'null' }), 403)
 })
 
+test('a CORS origin can send commands with a session only if it is allowed credentials', async (t) => {
+  const world = new ManualWorld()
+  const database = await manualDatabase(world, 'select 1')
+  t.after(async () => database.close())
+  const origin = 'https://app.example'
+  const authenticate = sessionCookie({ name: 'sid', toPrincipal: () => ({ id: 'ada' }) })
+  const own = service(site, noDatabase, { authenticate, authorize, handlers })
+  const save = async (credentials: boolean): Promise<number> => {
+    const http = { cors: { origins: [origin], credentials } }
+    const { send } = await startHarness(world, [own], { database, http })
+    return (await send('POST /save', { cookie: 'sid=s1', host: 'api.example', origin })).status
+  }
+
+  assert.deepEqual([await save(true), await save(false)], [200, 403])
+})
+
 test('a credential reaches no log or response through an error or a principal', async () => {
   const throwing = await start(
     apiKey({

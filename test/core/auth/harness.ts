@@ -44,6 +44,7 @@ export async function startHarness(
   > & {
     readonly external?: readonly ExternalService[]
     readonly clients?: System['clients']
+    readonly http?: Parameters<typeof system>[1]['http']
   } = {},
 ): Promise<Harness> {
   const telemetry: TelemetryEvent[] = []
@@ -55,6 +56,7 @@ export async function startHarness(
         services,
         external: options.external ?? [],
         clients: options.clients ?? [],
+        http: options.http ?? {},
       }),
       world,
       database: noSql,

@@ -226,6 +226,18 @@ for (const engine of engines) {
     assert.match(running.transcript(), /a retry by another user would repeat it/)
   })
 
+  test(`${engine.name}: users without a tenant do not share the keys of a per-tenant command`, async (t) => {
+    const { sendInternal } = await start(t, engine)
+    const send = async (id: string): Promise<string> =>
+      (await sendInternal('POST /front/tenant', { 'holdfast-principal': encodePrincipal({ id }) }))
+        .text
+
+    assert.deepEqual(
+      [await send('ada'), await send('ben'), await send('ada')],
+      ['"ada 1"', '"ben 2"', '"ada 1"'],
+    )
+  })
+
   test(`${engine.name}: a compensation finds the original call in the same scope`, async (t) => {
     const running = await start(t, engine)
     const send = async (name: string, id: string): Promise<string> => {

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { Parking } from '../../../packages/holdfast/src/events/broker/parking.ts'
+import { encodePrincipal } from '../../../packages/holdfast/src/execution/auth/index.ts'
 import { engines } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import {
@@ -40,6 +41,18 @@ for (const engine of engines) {
       await park(1, 'orders.placed', 'k')
 
       assert.deepEqual(await parking.findBlockedKeys(['', 'k', 'other']), ['k'])
+    })
+
+    test('a parked event keeps its principal', async () => {
+      const principal = encodePrincipal({ id: 'ada', tenant: 'acme' })
+      const message = { id: 'e1', edge: EDGE, event: 'orders.placed', key: 'k', payload: 1 }
+
+      await parking.park({ ...message, time: '', traceparent: '', principal }, undefined)
+
+      const { rows } = await database.query(
+        `select headers->>'principal' as principal, headers->>'account' as account from hf.outbox`,
+      )
+      assert.deepEqual(rows, [{ principal, account: 'acme' }])
     })
 
     test('K1, K3: 10,000 parked events without a key stop the queue instead of hiding a blocked key', async () => {

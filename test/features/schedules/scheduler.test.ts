@@ -20,6 +20,7 @@ import {
   triggerSchedule,
 } from '../../../packages/holdfast/src/features/schedules/index.ts'
 import { createScheduler } from '../../../packages/holdfast/src/features/schedules/scheduler.ts'
+import { selectNextStep } from '../../../packages/holdfast/src/features/schedules/store.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
 import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
 import {
@@ -201,6 +202,22 @@ for (const engine of engines) {
       assert.deepEqual(await runs(), ['other 0'])
     })
 
+    test('R2: an attempt that fails after it has lost its claim does not bring its slot back', async () => {
+      const resume = Promise.withResolvers<void>()
+      const paused = start({ name: 'paused', prepare: () => resume.promise })
+      await miss(1)
+      await until(async () => (await status()).status === 'running')
+      start({ name: 'other' })
+      await database.query('update hf.schedule set next_at = now()')
+      await until(isCaughtUp)
+      const before = await status()
+
+      resume.reject(new Error('too late'))
+      await paused.worker.stop()
+
+      assert.deepEqual([await status(), await runs()], [before, ['other 0']])
+    })
+
     test('slow schedules do not delay each other', async () => {
       const gate = Promise.withResolvers<void>()
       const schedules = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
@@ -285,6 +302,34 @@ for (const engine of engines) {
       assert.equal(outcome, 'added')
       assert.deepEqual(await status(), { ...before, lastSlot: slot })
       assert.deepEqual(await runs(), ['only 0'])
+    })
+
+    test('a request during a run changes nothing', async () => {
+      const gate = Promise.withResolvers<void>()
+      start({ prepare: () => gate.promise })
+      await miss(1)
+      await until(async () => (await status()).status === 'running')
+      const before = await status()
+
+      const trigger = await triggerSchedule(database, 'tick')
+      const later = await status().finally(gate.resolve)
+
+      assert.deepEqual([trigger, later], [{ outcome: 'running', slot: before.slot }, before])
+    })
+
+    test('R4: a challenge is due work for an idle instance', async () => {
+      const { worker } = start()
+      await until(isStored)
+      await worker.stop()
+      const params: unknown[] = []
+      const dueAt = selectNextStep([await status()], (value) => `$${params.push(value)}`)
+      const isDue = async (): Promise<boolean> =>
+        (await database.query(`select where ${dueAt} <= now()`, params)).rowCount === 1
+      assert.equal(await isDue(), false)
+
+      await database.query('update hf.schedule set challenged_at = now()')
+
+      assert.equal(await isDue(), true)
     })
 
     const { url } = connections

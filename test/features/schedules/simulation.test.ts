@@ -17,6 +17,7 @@ import {
   withPrepare,
 } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { db, INSERT_RUN } from './jobs/system.ts'
 
@@ -103,6 +104,30 @@ test('each slot commits once, in order, with its call and its event, under all f
 
   assert.deepEqual(violations, [])
   assert.ok(coverage.some(({ target, faults }) => target.startsWith('jobs') && faults['crash']))
+})
+
+test('two schedules that make the same call in the same slot each take effect', async () => {
+  const jobsService = service(jobs, db, {
+    handlers: {},
+    uses: [toBank],
+    schedules: ['rent', 'wages'].map((name) =>
+      schedule(
+        name,
+        { cron: '0 1 * * *' },
+        withPrepare(
+          ({ call, slot }) => call(toBank.pay, { slot: slot.toISOString() }),
+          () => {},
+        ),
+      ),
+    ),
+  })
+  await using app = await startTestSystem(
+    system('scheduled', { services: [jobsService, bankService] }),
+  )
+
+  await app.advance('2h')
+
+  assert.equal((await app.sql('bank')`select from run`).length, 2)
 })
 
 test('a rolling deploy switches to the new expression once', async () => {

@@ -317,63 +317,70 @@ test('an erasure reaches every version, and a rebuild does not bring the data ba
   assert.deepEqual(owners, [null, undefined])
 })
 
-test('with tenancy and a query builder, each event is applied as its own tenant', async () => {
-  await using rig = await Rig.create()
-  await (await rig.start(release([]))).host.drain()
-  await rig.database.transaction({ timeoutMs: 60_000 }, (tx) =>
-    tx.script(`
-      create role ledger_tenant nologin; grant ledger_tenant to current_user;
-      alter table total_v1 add tenant text default current_setting('holdfast.tenant', true),
-        drop constraint total_v1_pkey, enable row level security;
-      create policy tenant on total_v1 using (tenant = current_setting('holdfast.tenant'));
-      grant select, insert on total_v1 to ledger_tenant`),
-  )
-  interface Tables {
-    total_v1: { id: string; cents: number; digest: string }
-  }
-  const paid = event({ payload: ledger.paid.payload, orderingKey: ({ id }) => id })
-  const principal = z.object({ id: z.string(), tenant: z.string() })
-  const tenanted = contract('ledger', { paid }, { principal })
-  const own = stream('account', { events: [tenanted.paid], initial: () => 0, evolve: () => 0 })
-  const migrations = new URL('./ledger/migrations/', import.meta.url)
-  const declared = service(tenanted, kysely<Tables>({ migrations }), {
-    handlers: {},
-    tenancy: { role: 'ledger_tenant' },
-    streams: [own],
-    projections: [
-      projection('totals', {
-        streams: [own],
-        tables: ['total_v1'],
-        apply: async ({ tx, events, tenant = '' }) => {
-          const rows = events.map(({ data }) => ({
-            id: data.id,
-            cents: data.cents,
-            digest: tenant,
-          }))
-          await tx.insertInto('total_v1').values(rows).execute()
-        },
-      }),
-    ],
-  })
-  const instance = await rig.start(system('books', { services: [declared] }))
-
-  for (const [cents, tenant] of ['acme', 'zenith', 'acme'].entries()) {
-    const paying = { type: 'paid', data: { id: 'a', cents, owner: null } } as const
-    await instance.run(
-      ({ streams }) => streams.append(own, 'a', paying, { expectedVersion: 'any' }),
-      { id: 'u', tenant },
+for (const mode of ['async', 'inline'] as const) {
+  test(`${mode}: with tenancy and a query builder, each event is applied as its own tenant`, async () => {
+    const role = `${mode}_tenant`
+    await using rig = await Rig.create()
+    await (await rig.start(release([]))).host.drain()
+    await rig.database.transaction({ timeoutMs: 60_000 }, (tx) =>
+      tx.script(`
+        create role ${role} nologin; grant ${role} to current_user;
+        alter table total_v1 add tenant text default current_setting('holdfast.tenant', true),
+          drop constraint total_v1_pkey, enable row level security;
+        create policy tenant on total_v1 using (tenant = current_setting('holdfast.tenant'));
+        grant select, insert on total_v1 to ${role}`),
     )
-  }
-  await instance.caughtUp(1)
-  await rebuildProjection(rig.database, { name: 'totals', version: 1 })
-  await instance.caughtUp(1)
+    interface Tables {
+      total_v1: { id: string; cents: number; digest: string }
+    }
+    const paid = event({ payload: ledger.paid.payload, orderingKey: ({ id }) => id })
+    const principal = z.object({ id: z.string(), tenant: z.string() })
+    const tenanted = contract('ledger', { paid }, { principal })
+    const own = stream('account', { events: [tenanted.paid], initial: () => 0, evolve: () => 0 })
+    const migrations = new URL('./ledger/migrations/', import.meta.url)
+    const declared = service(tenanted, kysely<Tables>({ migrations }), {
+      handlers: {},
+      tenancy: { role },
+      streams: [own],
+      projections: [
+        projection('totals', {
+          streams: [own],
+          tables: ['total_v1'],
+          mode,
+          apply: async ({ tx, events, tenant = '' }) => {
+            const rows = events.map(({ data }) => ({
+              id: data.id,
+              cents: data.cents,
+              digest: tenant,
+            }))
+            await tx.insertInto('total_v1').values(rows).execute()
+          },
+        }),
+      ],
+    })
+    const instance = await rig.start(system('books', { services: [declared] }))
 
-  const rows = await rig.rows('select tenant || digest as both from total_v1 order by cents')
-  assert.deepEqual(
-    rows.map(({ both }) => both),
-    ['acmeacme', 'zenithzenith', 'acmeacme'],
-  )
-})
+    const payAs = async (tenant: string, cents: number): Promise<void> => {
+      const paying = { type: 'paid', data: { id: 'a', cents, owner: null } } as const
+      await instance.run(
+        ({ streams }) => streams.append(own, 'a', paying, { expectedVersion: 'any' }),
+        { id: 'u', tenant },
+      )
+    }
+    for (const [cents, tenant] of ['acme', 'zenith', 'acme'].entries()) await payAs(tenant, cents)
+    await instance.caughtUp(1)
+    await rebuildProjection(rig.database, { name: 'totals', version: 1 })
+    await instance.caughtUp(1)
+    await payAs('zenith', 3)
+    await instance.caughtUp(1)
+
+    const rows = await rig.rows('select tenant || digest as both from total_v1 order by cents')
+    assert.deepEqual(
+      rows.map(({ both }) => both),
+      ['acmeacme', 'zenithzenith', 'acmeacme', 'zenithzenith'],
+    )
+  })
+}
 
 test('a checkpoint in the middle of a pass survives a restore into a cluster with lower transaction IDs', async () => {
   await using source = await Rig.create()

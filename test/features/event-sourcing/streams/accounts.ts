@@ -84,6 +84,11 @@ export const ownerDatabase = sql({ migrations: new URL('./', import.meta.url) })
 export const readerDatabase = sql({ migrations: new URL('./reader/', import.meta.url) })
 
 export const reports = contract('reports', {})
+export const tenantReports = contract(
+  'reports',
+  {},
+  { principal: z.object({ id: z.string(), tenant: z.string() }) },
+)
 export const toBank = edge(bank, { only: ['history'], deadline: '20s' })
 
 /** Declares a follower that records each event in the table `seen`. */

@@ -1,8 +1,9 @@
 /** Tests that a follower applies each event of the history and each later one once, in order. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { follow, type SqlExecutor } from 'holdfast'
 import { engines } from '../../../support/databases.ts'
-import { account, bank, createFollower, deposit, open } from './accounts.ts'
+import { account, bank, createFollower, deposit, open, toBank } from './accounts.ts'
 import { StreamRig } from './rig.ts'
 
 const append = (rig: StreamRig, id: string, length: number, sender = {}) =>
@@ -52,6 +53,37 @@ for (const engine of engines) {
     await assertSeenOnce(rig)
     const [progress] = (await rig.host('reports').inspect()).database?.followers ?? []
     assert.deepEqual([progress?.isComplete, progress?.lastError], [true, null])
+  })
+
+  test(`${engine.name}: a follower with tenancy applies the history and later events as each event's tenant`, async () => {
+    const seen = new Set<unknown>()
+    const options = { history: toBank.history, events: account.events }
+    const follower = follow<(typeof account.events)[number], SqlExecutor>(
+      'seen',
+      options,
+      async ({ tx, event }) => {
+        const text = `select concat_ws(' ', $1::text, current_user, current_setting('holdfast.tenant', true)) as line`
+        seen.add((await tx.query(text, [event.streamId])).rows[0]?.['line'])
+      },
+    )
+    const release = { hasTenancy: true, hasFollowerTenancy: true, follower }
+    await using rig = await StreamRig.open(engine, { hasTenancy: true })
+    for (const tenant of ['acme', 'zenith']) await append(rig, `old-${tenant}`, 1, { tenant })
+
+    await rig.deploy('bank', release)
+    await rig.deploy('reports', release)
+    await rig.settle()
+    await append(rig, 'new-acme', 1, { tenant: 'acme' })
+    await rig.settle()
+
+    assert.deepEqual(
+      [...seen],
+      [
+        'old-acme stream_tenant acme',
+        'old-zenith stream_tenant zenith',
+        'new-acme stream_tenant acme',
+      ],
+    )
   })
 
   test(`${engine.name}: F3: a follower reports an owner that issues a version again`, async () => {

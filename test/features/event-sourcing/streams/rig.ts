@@ -31,6 +31,7 @@ import {
   ownerDatabase,
   readerDatabase,
   reports,
+  tenantReports,
   toBank,
 } from './accounts.ts'
 
@@ -43,6 +44,7 @@ export interface Release {
   readonly stream?: Stream
   readonly isolation?: string
   readonly hasTenancy?: boolean
+  readonly hasFollowerTenancy?: boolean
   /** The owner then stores events for it, whether or not it runs. */
   readonly follower?: Follower<SqlExecutor>
 }
@@ -53,14 +55,24 @@ interface Sender {
   readonly caller?: string
 }
 
+const CREATE_ROLE = `
+  do $$ begin create role stream_tenant; exception when duplicate_object or unique_violation then null; end $$`
+
 const TABLES = {
-  bank: `create table note (line text);
-    do $$ begin create role stream_tenant; exception when duplicate_object or unique_violation then null; end $$`,
-  reports:
-    'create table seen (place serial, tenant text, account text, version int, payload jsonb)',
+  bank: `create table note (line text); ${CREATE_ROLE}`,
+  reports: `create table seen (place serial, tenant text, account text, version int, payload jsonb);
+    ${CREATE_ROLE}`,
 }
 
 type Name = keyof typeof TABLES
+
+function declareReader({ follower, hasFollowerTenancy }: Release): Service {
+  const followers = follower === undefined ? [] : [follower]
+  const options = { uses: [toBank], followers, handlers: {} }
+  return hasFollowerTenancy === true
+    ? service(tenantReports, readerDatabase, { ...options, tenancy: { role: 'stream_tenant' } })
+    : service(reports, readerDatabase, options)
+}
 
 /** The running services. Disposing of it stops them. */
 export class StreamRig implements AsyncDisposable {
@@ -95,10 +107,9 @@ export class StreamRig implements AsyncDisposable {
     await this.#hosts.get(name)?.drain()
     const pool = this.#pools.get(name) ?? (await this.#engine.fresh())
     this.#pools.set(name, pool)
-    const followers = release.follower === undefined ? [] : [release.follower]
     const services = {
       bank: this.#declareOwner(release),
-      reports: service(reports, readerDatabase, { uses: [toBank], followers, handlers: {} }),
+      reports: declareReader(release),
     }
     const host = assembleHost({
       service: services[name],

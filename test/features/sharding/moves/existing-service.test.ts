@@ -7,7 +7,11 @@ import {
   createMover,
   type MoveCheck,
 } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
-import { checkShards } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
+import {
+  checkShards,
+  publishRoutes,
+  writeOwnership,
+} from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { type Schedule, schedule } from '../../../../packages/holdfast/src/model/index.ts'
 import type { MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
@@ -61,6 +65,19 @@ test("the rows that an old migration inserts on a new shard are replaced by the 
     assert.deepEqual(await rig.column(to, 'select balance from wallets'), [101])
     assert.deepEqual(await rig.column(to, 'select count(*)::int from entries'), [2])
   }
+})
+
+test('a move keeps the seed rows of a bucket that the target owns', async () => {
+  await using rig = await openOnServers(2, { sql: `insert into wallets values ('house', 100)` })
+  const bucket = rig.bucketOf('house')
+  // A service that starts with two shards gives each of them buckets without a move.
+  await writeOwnership(rig.shard('a'), [{ bucket, state: 'moved', epoch: 1 }])
+  await writeOwnership(rig.shard('b'), [{ bucket, state: 'owned', epoch: 2 }])
+  await publishRoutes(rig.shard('a'), [{ bucket, shard: 'b', epoch: 2 }])
+
+  await rig.move({ buckets: [bucket === 1 ? 2 : 1], to: 'b', method: 'held' })
+
+  assert.equal(await rig.call('balance', { owner: 'house' }), 100)
 })
 
 test('a new shard with rows that no migration has written is refused', async () => {

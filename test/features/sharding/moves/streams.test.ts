@@ -42,6 +42,8 @@ const HELD_BUCKETS = `
 const BLOCKED_PROJECTORS = `
   select from pg_stat_activity where wait_event_type = 'Lock' and query like '%enter_bucket_to_project%'`
 
+const REPLICATION_WORKERS = 'select from pg_stat_subscription where pid is not null'
+
 function open(beforeDeferred?: () => Promise<void> | void): Promise<MoveRig> {
   return openOnServers(2, {
     sql: PROJECTION_TABLES,
@@ -200,6 +202,41 @@ test('P10: a projection that hangs during the pause does not prolong it', async 
 
   assert.deepEqual([status, state.batches, failed], ['reverted', 1, []])
   assert.match(error ?? '', /did not apply the last events in time|did not fit into a pause/)
+  await assertExact(rig)
+})
+
+test('V2: the target waits for the rows that a projection writes after the seal', async () => {
+  await using rig = await open()
+  const { id } = await rig.start({ buckets: [1], to: 'b', method: 'logical' })
+  const marker = async (shard: string): Promise<string> =>
+    String(await rig.column(shard, 'select number from hf.move_marker'))
+  const alterSubscription = async (action: string): Promise<void> => {
+    const [name] = await rig.column('b', 'select subname::text from pg_subscription')
+    await rig.script('b', `alter subscription ${String(name)} ${action}`)
+  }
+  const state = { isAppended: false, isSealed: false, polls: 0 }
+  const mover = rig.mover(async (sent) => {
+    if (!state.isAppended && sent.includes('projection_backlog')) {
+      state.isAppended = true
+      await suspendDeferred(rig)
+      await deposit(rig, [1])
+    } else if (!state.isSealed && sent.includes(`set phase = 'sealed'`)) {
+      state.isSealed = true
+      // Replication stalls after the seal has arrived, and before the projection writes.
+      await eventually(async () => (await marker('a')) === (await marker('b')))
+      await alterSubscription('disable')
+      await eventually(async () => (await rig.column('b', REPLICATION_WORKERS)).length === 0)
+      await resumeDeferred(rig)
+    } else if (state.isSealed && sent.includes('select 1 from hf.move_marker')) {
+      // A mover that does not wait reads the marker twice.
+      state.polls += 1
+      if (state.polls === 3) await alterSubscription('enable')
+    }
+  })
+
+  const { status, error } = await mover.run(id)
+
+  assert.deepEqual([status, error], ['completed', undefined])
   await assertExact(rig)
 })
 

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { BeatHistory } from './beat-history.ts'
 import {
   formatToken,
+  includes,
   parseToken,
   PositionSession,
   type PositionToken,
@@ -27,6 +28,15 @@ test('K1: a token keeps the 32 most recently changed services', () => {
     [32, false, true],
   )
   assert.equal(parseToken(`${formatToken(session.token)},more=latest`), undefined)
+})
+
+test('K2: a position does not include one of another timeline or cluster, whatever their LSNs', () => {
+  const required = [at(2, 20n), at(1, 20n), at(3, 20n), { ...at(2, 20n), cluster: '8' }]
+
+  assert.deepEqual(
+    required.map((each) => includes(at(2, 30n), each)),
+    [true, false, false, false],
+  )
 })
 
 test('N2: the slower response of a hedged call does not move the position back', () => {

@@ -117,6 +117,12 @@ test('R4: an expression is replaced only after an unconfirmed challenge, and not
   assert.deepEqual(run(next, [11, 14], replaceExpression(next, challenged, 11 * MINUTE)), [10, 14])
 })
 
+test('R4: a changed time zone is a changed expression', () => {
+  const moved = declare({ timeZone: 'Asia/Kathmandu' })
+
+  assert.equal(stepAt(moved, initialState(declare(), 0), 10), 'challenge')
+})
+
 test('a requested run adds one slot, even if it is requested twice or starts late', () => {
   const declared = declare({ missed: 'skip' })
   const requested = requestRun(requestRun(initialState(declared, 0), 3 * MINUTE), 4 * MINUTE)
