@@ -4,11 +4,16 @@
  * Tests that need two concurrent database connections run on PostgreSQL, which the simulator cannot
  * replace. Mutants that the simulator can detect are also listed in `framework-bugs.ts`.
  */
+import { authorizationMutants } from './authorization-mutants.ts'
 import type { Patch } from './bug.ts'
+import { cutOverMutants } from './cut-over-mutants.ts'
 import { leaseMutants } from './lease-mutants.ts'
 import { replicaMutants } from './replica-mutants.ts'
 import { moveMutants } from './move-mutants.ts'
+import { reconciliationMutants } from './reconciliation-mutants.ts'
 import { sagaMutants } from './saga-mutants.ts'
+import { scheduleMutants } from './schedule-mutants.ts'
+import { tenancyMutants } from './tenancy-mutants.ts'
 
 /** An incorrect implementation, and the test that detects it. */
 export interface Mutant {
@@ -376,6 +381,11 @@ function totalBytes(`,
   ...replicaMutants,
   ...sagaMutants,
   ...moveMutants,
+  ...tenancyMutants,
+  ...authorizationMutants,
+  ...scheduleMutants,
+  ...reconciliationMutants,
+  ...cutOverMutants,
 ]
 
 function removeKeyLock(): Patch {

@@ -2,7 +2,6 @@
  * Two common mistakes in position tokens, each with the test that detects it.
  */
 const FOLDER = 'packages/holdfast/src/features/replicas'
-const TESTS = 'test/failures/stale-read.test.ts'
 
 const SEND = 'const results = await send<Row>(connection, statements)'
 const RECORD =
@@ -21,7 +20,7 @@ export const replicaMutants = [
       },
     ],
     killedBy: {
-      file: TESTS,
+      file: 'test/failures/stale-read.test.ts',
       test: 'a replica that has everything but the commit record does not serve the writer',
     },
   },
@@ -36,8 +35,8 @@ export const replicaMutants = [
       },
     ],
     killedBy: {
-      file: TESTS,
-      test: 'a promotion that loses a write is reported to its writer, and only to it',
+      file: `${FOLDER}/positions.test.ts`,
+      test: 'K2: a position does not include one of another timeline or cluster, whatever their LSNs',
     },
   },
 ]

@@ -16,8 +16,20 @@ const TEST_MS_MAX = 60_000
 
 const PRELOAD = fileURLToPath(new URL('./inject-mutant.ts', import.meta.url))
 
-/** Returns true if the named test fails on at least one database engine. */
+/**
+ * Returns true if the named test fails on PostgreSQL, or on PGlite if it runs only there. One process
+ * with both engines can hang, because its final hooks can run while it is starting the second.
+ */
 async function isKilled(mutant: Mutant): Promise<boolean> {
+  for (const suite of ['integration', 'unit']) {
+    const results = await runTest(mutant, suite)
+    if (results.length > 0) return results.some((line) => line.startsWith('not ok'))
+  }
+  return false
+}
+
+/** Returns the TAP lines with the results of the named test. */
+async function runTest(mutant: Mutant, suite: string): Promise<readonly string[]> {
   const { file, test } = mutant.killedBy
   const child = spawn(
     execPath,
@@ -32,12 +44,13 @@ async function isKilled(mutant: Mutant): Promise<boolean> {
       file,
     ],
     {
-      env: { ...env, HOLDFAST_MUTANT: String(mutants.indexOf(mutant)) },
+      env: { ...env, TEST_SUITE: suite, HOLDFAST_MUTANT: String(mutants.indexOf(mutant)) },
       stdio: ['ignore', 'pipe', 'inherit'],
     },
   )
   const output = await text(child.stdout)
-  return output.split('\n').some((line) => /^\s*not ok/.test(line) && line.trimEnd().endsWith(test))
+  const lines = output.split('\n').map((line) => line.trim())
+  return lines.filter((line) => /^(not )?ok/.test(line) && line.endsWith(test))
 }
 
 const selected = argv.slice(2)

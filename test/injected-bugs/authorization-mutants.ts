@@ -1,0 +1,126 @@
+/**
+ * Mistakes in authorization, each with the test that detects it.
+ */
+import type { Patch } from './bug.ts'
+import type { Mutant } from './mutants.ts'
+
+function patch(file: string, original: string, replacement: string): Patch {
+  return { file: `packages/holdfast/src/${file}`, original, replacement }
+}
+
+const RULES = 'test/core/auth/rules.test.ts'
+const CREDENTIALS = 'test/core/auth/credentials.test.ts'
+
+/** The mutants of authorization, in the order of `docs/design/mutants.md`. */
+export const authorizationMutants: readonly Mutant[] = [
+  {
+    number: 'M50',
+    description: "a rule's `db` is not confined to the tenant",
+    patches: [patch('rpc/server/auth-stages.ts', 'service: { tenancy }', 'service: {}')],
+    killedBy: { file: RULES, test: "a rule reads only the rows of its principal's tenant" },
+  },
+  {
+    number: 'M51',
+    description: 'the `db` of a rule or an authenticator can write',
+    patches: [patch('rpc/server/auth-stages.ts', 'readOnly: true, ', '')],
+    killedBy: {
+      file: CREDENTIALS,
+      test: 'a session is read from the database, and other origins cannot send commands with it',
+    },
+  },
+  {
+    number: 'M52',
+    description: 'a rule allows a request with any truthy result',
+    patches: [patch('rpc/server/auth-stages.ts', 'verdict === true', 'verdict')],
+    killedBy: { file: RULES, test: 'a rule that returns anything but true denies the request' },
+  },
+  {
+    number: 'M53',
+    description: 'a rule reads the first shard instead of the shard of its request',
+    patches: [
+      patch(
+        'rpc/server/auth-stages.ts',
+        'routeRequest(server.serviceContext, incoming)',
+        'withoutShardKey(server)',
+      ),
+    ],
+    killedBy: {
+      file: 'test/features/sharding/routing/tenancy.test.ts',
+      test: "a rule reads its tenant's rows on the shard of its request",
+    },
+  },
+  {
+    number: 'M54',
+    description: "a simulated user's call skips the rule",
+    patches: [patch('rpc/server/auth-stages.ts', ' && !(isRequested && hasRule)', '')],
+    killedBy: {
+      file: 'test/core/auth/simulation.test.ts',
+      test: 'the principal reaches the subscriber over HTTP',
+    },
+  },
+  {
+    number: 'M55',
+    description: 'a CORS origin without `credentials` can send commands with a cookie',
+    patches: [
+      patch('rpc/server/auth-stages.ts', 'cors?.credentials === true &&', 'cors !== undefined &&'),
+    ],
+    killedBy: {
+      file: CREDENTIALS,
+      test: 'a CORS origin can send commands with a session only if it is allowed credentials',
+    },
+  },
+  {
+    number: 'M56',
+    description: 'an external producer can state a principal',
+    patches: [
+      patch(
+        'events/consumer/consumer.ts',
+        'system.external.some(({ name }) => name === producer)',
+        'false',
+      ),
+    ],
+    killedBy: {
+      file: 'test/core/auth/trust.test.ts',
+      test: 'an external producer cannot state a principal, directly or through a broker',
+    },
+  },
+  {
+    number: 'M57',
+    description: "starting another user's saga counts as a retry",
+    patches: [
+      patch(
+        'features/sagas/client.ts',
+        "context->'principal'->>'id' is not distinct from $4",
+        '($4::text is null or true)',
+      ),
+    ],
+    killedBy: {
+      file: 'test/core/auth/tenants.test.ts',
+      test: 'starting the same ID as another user is a conflict, with or without a tenant',
+    },
+  },
+  {
+    number: 'M58',
+    description: 'users without a tenant share the keys of a per-tenant command',
+    patches: [patch('rpc/server/idempotency-scope.ts', ' && tenant !== undefined', '')],
+    killedBy: {
+      file: 'test/core/auth/scoping.test.ts',
+      test: 'users without a tenant do not share the keys of a per-tenant command',
+    },
+  },
+  {
+    number: 'M59',
+    description: 'a read-only admin token receives the state of a stream',
+    patches: [
+      patch(
+        'features/event-sourcing/streams/admin-operations.ts',
+        "canReadPayloads ? view : { ...view, state: '[redacted]' }",
+        'view',
+      ),
+    ],
+    killedBy: {
+      file: 'test/features/event-sourcing/streams/guide.test.ts',
+      test: 'a read-only token receives no IDs, payloads or states',
+    },
+  },
+]

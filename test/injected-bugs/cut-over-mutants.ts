@@ -1,0 +1,125 @@
+/**
+ * Mistakes in the cut-over and clean-up of moves, each with the test that detects it.
+ */
+import type { Patch } from './bug.ts'
+import type { Mutant } from './mutants.ts'
+
+function patch(file: string, original: string, replacement: string): Patch {
+  return { file: `packages/holdfast/src/features/sharding/moves/${file}`, original, replacement }
+}
+
+const PENDING = 'test/features/sharding/moves/pending-work.test.ts'
+const COUNTERS = 'test/features/sharding/moves/counters.test.ts'
+const STREAMS = 'test/features/sharding/moves/streams.test.ts'
+
+/** The mutants of the cut-over and clean-up of moves, in the order of `docs/design/mutants.md`. */
+export const cutOverMutants: readonly Mutant[] = [
+  {
+    number: 'M80',
+    description: 'a cut-over stops the timers of sagas',
+    patches: [
+      patch(
+        'ownership-transfer.ts',
+        "await setState(tx, move, 'sealed', epochs)",
+        `await setState(tx, move, 'sealed', epochs)
+  await tx.query("update hf.saga set wake_at = 'infinity' where bucket = any($1::int[]) and not is_ready and owner is null", [move.buckets])`,
+      ),
+    ],
+    killedBy: {
+      file: PENDING,
+      test: 'a saga keeps its timer through a cut-over that fails and one that completes',
+    },
+  },
+  {
+    number: 'M81',
+    description: 'held events return to the outbox in any order',
+    patches: [patch('pending-events.ts', ' order by seq', '')],
+    killedBy: {
+      file: PENDING,
+      test: 'E1: events keep their order even if an earlier one was updated last',
+    },
+  },
+  {
+    number: 'M82',
+    description: "the target does not learn the source's fencing tokens",
+    patches: [patch('steps.ts', 'await raiseAcceptedTokens(tx, tokens)', '')],
+    killedBy: {
+      file: COUNTERS,
+      test: 'the target rejects a fencing token that the source would have rejected',
+    },
+  },
+  {
+    number: 'M83',
+    description: 'a sequence that belongs to no column is not advanced',
+    patches: [patch('sequences.ts', 'await readStandaloneSequences(tx)', '[]')],
+    killedBy: {
+      file: COUNTERS,
+      test: 'a sequence that handlers call themselves does not repeat its numbers',
+    },
+  },
+  {
+    number: 'M84',
+    description: 'a failed cut-over loses the keys that were bound during its pause',
+    patches: [
+      patch(
+        'ownership-transfer.ts',
+        'await addBindings(tx, await readHeldBindings(tx, move.buckets))',
+        '',
+      ),
+    ],
+    killedBy: {
+      file: 'test/features/sharding/regressions/move-stalls-other-buckets.test.ts',
+      test: 'keys are bound during the pause of a move that is reverted',
+    },
+  },
+  {
+    number: 'M85',
+    description: 'the positions of inline projections are not moved',
+    patches: [
+      patch('pending-events.ts', 'hasStreams ? [] :', "hasStreams ? ['hf.projection_position'] :"),
+    ],
+    killedBy: { file: STREAMS, test: 'streams from before sharding get their bucket, and move' },
+  },
+  {
+    number: 'M86',
+    description: 'the target confirms without what projections wrote after the seal',
+    patches: [
+      patch(
+        'steps.ts',
+        "await source.changeIn('sealed', (tx) => this.#copier.onSeal(tx), until(deadline))",
+        '',
+      ),
+    ],
+    killedBy: {
+      file: STREAMS,
+      test: 'V2: the target waits for the rows that a projection writes after the seal',
+    },
+  },
+  {
+    number: 'M87',
+    description: "a move deletes the seed rows of the target's own buckets",
+    patches: [patch('delete-seed-rows.ts', ' and ${inBuckets(table, move.buckets)}', '')],
+    killedBy: {
+      file: 'test/features/sharding/moves/existing-service.test.ts',
+      test: 'a move keeps the seed rows of a bucket that the target owns',
+    },
+  },
+  {
+    number: 'M88',
+    description: 'the clean-up fires the triggers of the rows that it deletes',
+    patches: [patch('delete-rows.ts', 'await skipTriggers(tx)', '')],
+    killedBy: {
+      file: 'test/features/sharding/moves/held.test.ts',
+      test: 'rows arrive byte for byte, and a revert brings them back',
+    },
+  },
+  {
+    number: 'M89',
+    description: 'a repeated clean-up deletes a bucket that has returned',
+    patches: [patch('delete-rows.ts', '[...moving, ...present]', 'moving')],
+    killedBy: {
+      file: 'test/features/sharding/regressions/clean-up-leaves-rows.test.ts',
+      test: 'resuming a finished move deletes leftovers, but no bucket that has returned',
+    },
+  },
+]

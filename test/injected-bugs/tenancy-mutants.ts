@@ -1,0 +1,132 @@
+/**
+ * Mistakes in tenancy, each with the test that detects it.
+ */
+import type { Patch } from './bug.ts'
+import type { Mutant } from './mutants.ts'
+
+function patch(file: string, original: string, replacement: string): Patch {
+  return { file: `packages/holdfast/src/${file}`, original, replacement }
+}
+
+const TENANTS = 'test/core/auth/tenants.test.ts'
+const PROJECTIONS = 'test/features/event-sourcing/projections/postgres.test.ts'
+
+/** The mutants of tenancy, in the order of `docs/design/mutants.md`. */
+export const tenancyMutants: readonly Mutant[] = [
+  {
+    number: 'M40',
+    description: 'a scatter-gather query is not confined to the tenant',
+    patches: [
+      patch(
+        'rpc/server/shard-routing.ts',
+        "openExecutor(serviceContext, tx, principal, 'read-only')",
+        "openExecutor({ hooks, service: {} }, tx, principal, 'read-only')",
+      ),
+    ],
+    killedBy: {
+      file: 'test/features/sharding/routing/tenancy.test.ts',
+      test: "a scatter-gather query returns only its tenant's rows of each shard",
+    },
+  },
+  {
+    number: 'M41',
+    description: '`read` in a prepare phase is not confined to the tenant',
+    patches: [
+      patch(
+        'rpc/server/prepare-read.ts',
+        "openExecutor(serviceContext, tx, principal, 'read-only')",
+        "openExecutor({ ...serviceContext, service: {} }, tx, principal, 'read-only')",
+      ),
+    ],
+    killedBy: {
+      file: TENANTS,
+      test: 'schedules and leaders see no rows, and reach each tenant by calling with a principal',
+    },
+  },
+  {
+    number: 'M42',
+    description: "a projection applies a whole batch as its first event's tenant",
+    patches: [
+      patch(
+        'features/event-sourcing/projections/apply.ts',
+        '(row) => row.tenant',
+        '() => rows[0].tenant',
+      ),
+    ],
+    killedBy: {
+      file: PROJECTIONS,
+      test: 'with tenancy and a query builder, each event is applied as its own tenant',
+    },
+  },
+  {
+    number: 'M43',
+    description: 'an inline projection identifies a stream without its tenant',
+    patches: [patch('features/event-sourcing/projections/positions.ts', '${tenant}', '')],
+    killedBy: {
+      file: PROJECTIONS,
+      test: 'with tenancy and a query builder, each event is applied as its own tenant',
+    },
+  },
+  {
+    number: 'M44',
+    description: "a follower is not confined to its event's tenant",
+    patches: [
+      patch(
+        'features/event-sourcing/followers/apply.ts',
+        'openExecutor(serviceContext, ',
+        'openExecutor({ ...serviceContext, service: {} }, ',
+      ),
+    ],
+    killedBy: {
+      file: 'test/features/event-sourcing/streams/followers.test.ts',
+      test: "a follower with tenancy applies the history and later events as each event's tenant",
+    },
+  },
+  {
+    number: 'M45',
+    description: "a request for a history receives other tenants' events",
+    patches: [
+      patch('features/event-sourcing/streams/feed.ts', "tenant === '' ? null : tenant", 'null'),
+    ],
+    killedBy: {
+      file: 'test/features/event-sourcing/streams/streams.test.ts',
+      test: "tenants with the same stream ID do not see or change each other's events",
+    },
+  },
+  {
+    number: 'M46',
+    description: "an event's payload chooses the tenant of the saga that it signals",
+    patches: [
+      patch(
+        'features/sagas/runtime.ts',
+        'ownTenant ?? signal.tenant?.(payload as never)',
+        'signal.tenant?.(payload as never) ?? ownTenant',
+      ),
+    ],
+    killedBy: {
+      file: TENANTS,
+      test: "C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's saga",
+    },
+  },
+  {
+    number: 'M47',
+    description: 'all tenants share their cancel IDs',
+    patches: [patch('execution/outbox/emit-buffer.ts', 'currentPrincipal()?.tenant', 'undefined')],
+    killedBy: { file: TENANTS, test: "a user cannot cancel another tenant's delayed event" },
+  },
+  {
+    number: 'M48',
+    description: "a slash in a tenant's name is not escaped in a stored ID",
+    patches: [patch('execution/auth/tenant-id.ts', '/[%/]/g', '/%/g')],
+    killedBy: { file: TENANTS, test: 'N1: no two pairs of a tenant and an ID are stored alike' },
+  },
+  {
+    number: 'M49',
+    description: 'a parked event loses its principal',
+    patches: [patch('events/broker/parking.ts', '{ principal: envelope.principal }', '{}')],
+    killedBy: {
+      file: 'test/core/events/parking.test.ts',
+      test: 'a parked event keeps its principal',
+    },
+  },
+]
