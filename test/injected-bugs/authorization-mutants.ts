@@ -55,7 +55,7 @@ export const authorizationMutants: readonly Mutant[] = [
     patches: [patch('rpc/server/auth-stages.ts', ' && !(isRequested && hasRule)', '')],
     killedBy: {
       file: 'test/core/auth/simulation.test.ts',
-      test: 'the principal reaches the subscriber over HTTP',
+      test: 'the principal reaches the subscriber',
     },
   },
   {

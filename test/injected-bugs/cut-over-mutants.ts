@@ -69,7 +69,7 @@ export const cutOverMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/features/sharding/regressions/move-stalls-other-buckets.test.ts',
-      test: 'keys are bound during the pause of a move that is reverted',
+      test: 'keys are bound during the pause of a move',
     },
   },
   {

@@ -35,7 +35,7 @@ const scenario: SimulateOptions = {
 }
 
 for (const options of [{}, { broker: 'reliable' }] as const)
-  test(`the principal reaches the subscriber ${'broker' in options ? 'through a broker' : 'over HTTP'}`, async () => {
+  test(`${'broker' in options ? 'through a broker' : 'over HTTP'}, the principal reaches the subscriber`, async () => {
     const { violations } = await simulate(notesSystem(), { ...scenario, ...options, seeds: 4 })
 
     assert.deepEqual(violations, [])

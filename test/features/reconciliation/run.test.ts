@@ -165,9 +165,11 @@ for (const engine of engines) {
     })
 
     test('a leader that has lost its lease stores no result', async () => {
-      const onRead = () => database.query(`update hf.lease set expires_at = 'epoch'`)
+      const round = runRound({
+        onRead: () => database.query(`update hf.lease set expires_at = 'epoch'`),
+      })
 
-      await assert.rejects(runRound({ onRead }), { code: 'HF_LEASE_LOST' })
+      await assert.rejects(round, { code: 'HF_LEASE_LOST' })
 
       assert.deepEqual(await column('select key from hf.difference'), [])
     })
