@@ -2,13 +2,14 @@
  * How a message names its event's place in a stream. Its ordering key identifies the stream. Its
  * position is the version, followed by a colon and the percent-encoded tenant if there is one.
  */
+import { qualifyId } from '../../../execution/auth/index.ts'
 
 /**
  * Returns the ordering key of a stream's events, such as `a1` or `@acme/a1`. It includes the tenant,
  * because a failing event would otherwise block every tenant's stream with the same ID.
  */
 export function orderingKeyOf(tenant: string, streamId: string): string {
-  return tenant === '' ? streamId : `@${encodeURIComponent(tenant)}/${streamId}`
+  return tenant === '' ? streamId : qualifyId(tenant, streamId)
 }
 
 /** The inverse of `orderingKeyOf`. */
