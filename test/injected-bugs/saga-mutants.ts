@@ -80,7 +80,7 @@ export const sagaMutants: readonly Mutant[] = [
       patch(
         'planner.ts',
         'const path = step.name + scope.suffix',
-        'const path = draft.progress.steps[index]?.path ?? step.name + scope.suffix',
+        'const path = draft.progress.steps[steps.indexOf(step)]?.path ?? step.name + scope.suffix',
       ),
     ],
     killedBy: {

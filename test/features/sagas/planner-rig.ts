@@ -18,6 +18,8 @@ import {
   type Progress,
   type StoredSignal,
 } from '../../../packages/holdfast/src/features/sagas/progress.ts'
+import { definitionOf } from '../../../packages/holdfast/src/features/sagas/releases.ts'
+import { adaptProgress } from '../../../packages/holdfast/src/features/sagas/takeover.ts'
 import { decodeState } from '../../../packages/holdfast/src/features/sagas/values.ts'
 
 export const HOUR_MS = 3_600_000
@@ -57,7 +59,6 @@ export class PlannedSaga {
   signals: readonly StoredSignal[] = []
   nowMs = 0
   cancelReason: string | undefined
-  addedSteps: ReadonlySet<string> = new Set()
 
   constructor(saga: Saga) {
     this.saga = saga
@@ -78,6 +79,20 @@ export class PlannedSaga {
   async claim(atMs = this.nowMs): Promise<readonly string[]> {
     this.nowMs = atMs
     return this.#checkpoint(recordInterruptions)
+  }
+
+  /** Continues on another release. Returns the reason if that release cannot run the saga. */
+  async deploy(next: Saga): Promise<string | undefined> {
+    const takeover = adaptProgress(this.progress, {
+      stored: definitionOf(this.saga).outline.steps,
+      current: definitionOf(next).outline.steps,
+      steps: next.steps,
+    })
+    if (takeover.problem !== undefined) return takeover.problem
+    this.progress = takeover.progress
+    this.saga = next
+    await this.claim()
+    return undefined
   }
 
   /** Ends the planned actions, and skips to the next wake time if it is within a minute. */
@@ -118,12 +133,12 @@ export class PlannedSaga {
   }
 
   async #checkpoint(change: (draft: Draft) => Promise<void> | void): Promise<readonly string[]> {
-    const { saga, progress, signals, nowMs, cancelReason, addedSteps } = this
+    const { saga, progress, signals, nowMs, cancelReason } = this
     const state = await decodeState(saga, progress)
     const now = { earliestMs: nowMs, latestMs: nowMs }
     const draft = new Draft({ saga, id: 't1', progress, state, signals, now, random: () => 1 })
     await change(draft)
-    this.plan = await plan(draft, { startedAtMs: 0, cancelReason, canAct: true, addedSteps })
+    this.plan = await plan(draft, { startedAtMs: 0, cancelReason, canAct: true })
     this.progress = JSON.parse(JSON.stringify({ ...draft.progress, state: draft.state.json }))
     this.signals = draft.signals
     const { isFinished, wakeAtMs } = this.plan

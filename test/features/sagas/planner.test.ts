@@ -454,6 +454,64 @@ test('P1: after steps are reordered, the remaining ones run in the new order', a
   assert.deepEqual(await run.succeed(), ['c', 'b'])
 })
 
+type Steps = Parameters<Options['steps']>[0]
+
+/**
+ * Declares local steps from a text such as `a? g( b c ) p!`. `?` marks a step whose condition is
+ * false, and `!` the pivot. `g(` begins a group, `loop(` two iterations, and `both(` two branches.
+ */
+function parse(text: string) {
+  const add = (steps: Steps, words: string[]): void => {
+    for (let word = words.shift(); word && word !== ')' && word !== '|'; word = words.shift()) {
+      const name = word.replace(/\W+$/, '')
+      const options = word.includes('?') ? { if: () => false } : {}
+      // The nested builders lack only the pivot.
+      const nested = (inner: unknown): void => add(inner as Steps, words)
+      if (name === 'loop') steps.each(name, { items: () => [1, 2], max: 2 }, nested)
+      else if (name === 'both') steps.parallel(name, [nested, nested])
+      else if (word.endsWith('(')) steps.group(name, { if: () => true, ...options }, nested)
+      else if (word.endsWith('!')) steps.localPivot(name, nothing)
+      else steps.local(name, nothing, options)
+    }
+  }
+  return declare((steps) => add(steps, text.split(' ')))
+}
+
+for (const [before, at, after, expected] of [
+  ['a w b', 'w', 'x a y w z b', 'w z b'],
+  ['a? w p! b', 'w', 'w q! a? b', 'w q b'],
+  ['a w p!', 'w', 'w x a p!', 'w x p'],
+  ['a? w p!', 'w', 'w a!', 'w a'],
+  ['a? w', 'w', 'w g( a )', 'w a'],
+  ['a? w', 'w', 'x a w', 'w'],
+  ['a w b', 'w', 'x b y a w', 'x b y w'],
+  ['a w b', 'w', 'g( b ) a w', 'b w'],
+  ['a w b', 'w', 'x a w c', 'w c'],
+  ['g?( a ) w', 'w', 'h( a ) w', 'w'],
+  ['g?( a ) w b', 'w', 'g( a b ) w', 'a b w'],
+  ['g( a w ) b', 'w', 'x g( y w z a ) b', 'w z b'],
+  ['both( a w | b? )', 'w', 'both( x w y a | b? )', 'w y'],
+  ['loop( a w )', 'w[0]', 'loop( x w y a )', 'w[0] y[0] x[1] w[1] y[1] a[1]'],
+  ['loop( a? w )', 'w[1]', 'loop( b? x w y )', 'w[1] y[1]'],
+  ['a w b', 'w', 'a c w', /'b' was removed, or renamed to 'c'/],
+  ['g( a ) w b', 'w', 'g( a c ) w', /'b' was removed, or renamed to 'c'/],
+  ['g( a ) w b', 'w', 'g( a b ) w', /'b' was moved into 'g'/],
+  ['g( a ) w', 'w', 'w g( a x )', /'x' was added to 'g'/],
+  ['loop( w ) b', 'w[1]', 'loop( w b )', /'b' was moved into 'loop'/],
+] as const) {
+  test(`a saga at ${at} of "${before}" continues on "${after}" with ${String(expected)}`, async () => {
+    const run = new PlannedSaga(parse(before))
+    await run.claim()
+    while (run.actions[0] !== at) await run.completeWith('ok')
+
+    const problem = await run.deploy(parse(after))
+
+    if (typeof expected === 'string')
+      assert.equal(problem ?? (await run.succeed()).join(' '), expected)
+    else assert.match(problem ?? '', expected)
+  })
+}
+
 const mixed = declare(
   (steps) =>
     steps

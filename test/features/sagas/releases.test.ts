@@ -81,12 +81,22 @@ describe('releases', { concurrency: 4 }, () => {
     assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
   })
 
+  test('an added step runs if it follows the wait, even if a finished step now follows it', async () => {
+    await using rig = await openWaiting()
+    const next = release('v2', ['wait', 'late', 'a', 'b'])
+    await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
+    await rig.until(next, 't1')
+
+    assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
+  })
+
   test('V2: a release that running sagas cannot continue on is refused, with the reason', async () => {
     await using rig = await openWaiting()
     const steps = ['a', 'wait', 'b']
     for (const [sagas, reason] of [
       [[release('v2', ['wait', 'b'])], /step 'a' was removed or renamed .*'t1'/],
       [[release('v2', steps, false)], /step 'a' was changed/],
+      [[release('v2', ['a', 'c', 'wait'])], /ID 't1'.*'b' was removed, or renamed to 'c'/],
       [[], /does not declare it/],
       [[{ ...first, version: 2 }], /no upcaster for state version 1/],
       [[{ ...first, state: renamedState.state }], /ID 't1'.*does not match its schema/],

@@ -64,8 +64,6 @@ export interface Circumstances {
   readonly cancelReason: string | undefined
   /** False if the worker is about to release the saga, so that no action is recorded as sent. */
   readonly canAct: boolean
-  /** The steps that the release which last ran this saga did not have. */
-  readonly addedSteps: ReadonlySet<string>
   /** The steps that must not begin, because the next release does not have them. */
   readonly retiredSteps?: ReadonlySet<string> | undefined
 }
@@ -195,22 +193,16 @@ class Planner {
   /** Advances steps in order, and returns true if all have finished. */
   async #sequence(steps: readonly SagaStep[], scope: Scope): Promise<boolean> {
     const draft = this.#draft
-    for (const [index, step] of steps.entries()) {
+    for (const step of steps) {
       if (draft.progress.failure !== undefined) return false
       const path = step.name + scope.suffix
-      const isAlreadyPassed =
-        this.#circumstances.addedSteps.has(step.name) &&
-        draft.find(path) === undefined &&
-        steps.slice(index + 1).some((later) => draft.find(later.name + scope.suffix))
       // A release can move a step ahead of a pivot whose outcome is unknown. P4 makes it wait.
-      const isBehindPivot = draft.progress.pivot === 'started' && step.phase === 'before-pivot'
-      if (isBehindPivot && !isAlreadyPassed) continue
+      if (draft.progress.pivot === 'started' && step.phase === 'before-pivot') continue
       if (this.#circumstances.retiredSteps?.has(step.name) === true && !draft.find(path)) {
         this.#isAtRetiredStep = true
         return false
       }
       const record = draft.reach(step.name, path)
-      if (isAlreadyPassed) draft.end(record, 'skipped', 'Added after the saga had passed it')
       if (record.status === 'running') await this.#step(step, record, scope)
       if (record.status === 'running') return false
     }

@@ -5,7 +5,8 @@
  * step. A saga's row names the outline that last ran it.
  *
  * Invariants:
- *   V1. A release never runs a saga that has started a step which the release lacks or has changed.
+ *   V1. A release never runs a saga that has started a step which the release lacks or has changed,
+ *       or that would miss a step (A3 in `takeover.ts`).
  *   V2. A release refuses to start if V1 would strand a saga that is not paused. The exceptions are
  *       a release that is live or ran more recently than the saga's own, and a rollback to the
  *       previous release.
@@ -26,13 +27,13 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { childrenOf, type EdgeOperation, type Saga, type SagaStep } from '../../model/index.ts'
 import { describeShape } from '../../model/serialization/index.ts'
 import type { Progress } from './progress.ts'
+import { adaptProgress, type Signatures, type Takeover } from './takeover.ts'
 import { loadState } from './values.ts'
 
 /** The parts of a saga's declaration that its stored progress depends on. */
 interface Outline {
   readonly version: number
-  /** The signature of each step, by name. */
-  readonly steps: Readonly<Record<string, string>>
+  readonly steps: Signatures
 }
 
 /** An outline and its hash. */
@@ -66,7 +67,7 @@ const SELECT_REGISTERED = `
     (extract(epoch from last_ran_at) * 1000)::float8 as "lastRanMs"
   from hf.saga_definition`
 
-/** The number of states per outdated definition that are validated at startup. */
+/** The number of sagas per outdated definition that are validated at startup. */
 const SAMPLE_SIZE = 1_000
 
 /** The check reads every unfinished saga of an outdated definition. */
@@ -168,21 +169,12 @@ export function findIncompatibilities(
   }))
 }
 
-/** Tells a worker how to continue a saga that another definition ran last. */
-export interface Takeover {
-  /** Why this release cannot run the saga (V1). */
-  readonly problem: string | undefined
-  readonly addedSteps: ReadonlySet<string>
-}
-
 /** The release that is replacing this one (V4). */
 export interface Successor {
   readonly hash: string
   /** The steps of this release that it lacks or has changed. */
   readonly retiredSteps: ReadonlySet<string>
 }
-
-const NO_CHANGE: Takeover = { problem: undefined, addedSteps: new Set() }
 
 /** The definitions of this release, and their relation to those of other releases. */
 export class Release {
@@ -296,18 +288,20 @@ export class Release {
   }
 
   /** Compares this release with the definition that last ran a saga. */
-  async takeOver(saga: Saga, hash: string, { steps }: Progress): Promise<Takeover> {
+  async takeOver(saga: Saga, hash: string, progress: Progress): Promise<Takeover> {
     const { outline, hash: ownHash } = definitionOf(saga)
-    if (hash === ownHash || steps.length === 0) return NO_CHANGE
+    if (hash === ownHash || progress.steps.length === 0) return { progress }
     const stored = (await this.#find(saga, hash))?.outline
     if (stored === undefined)
-      return { ...NO_CHANGE, problem: `its definition ${hash} is not in hf.saga_definition` }
-    const started = findChangedSteps(stored, outline).find((name) => hasStarted(steps, name))
-    const added = Object.keys(outline.steps).filter((name) => !Object.hasOwn(stored.steps, name))
-    return {
-      problem: started === undefined ? undefined : describeChange(started, stored, outline),
-      addedSteps: new Set(added),
-    }
+      return { problem: `its definition ${hash} is not in hf.saga_definition` }
+    const changed = findChangedSteps(stored, outline)
+    const started = changed.find((name) => hasStarted(progress.steps, name))
+    if (started !== undefined) return { problem: describeChange(started, stored, outline) }
+    return adaptProgress(progress, {
+      stored: stored.steps,
+      current: outline.steps,
+      steps: saga.steps,
+    })
   }
 
   /** Returns the definition `hash` if it is newer than this release and can continue the saga. */
@@ -384,22 +378,24 @@ export class Release {
       problems.push(...(await count(condition, values, problem)))
     }
     if (problems.length > 0 || saga === undefined) return problems
-    return this.#findUnreadableState(saga, other)
+    return this.#checkSample(saga, other)
   }
 
-  async #findUnreadableState(saga: Saga, other: Definition): Promise<readonly string[]> {
-    const { rows } = await this.#database.query<{ id: string; state: unknown; version: number }>(
-      `select id, progress->'state' as state, (progress->>'version')::int as version from hf.saga
+  async #checkSample(saga: Saga, other: Definition): Promise<readonly string[]> {
+    const { rows } = await this.#database.query<{ id: string; progress: Progress }>(
+      `select id, progress from hf.saga
        where ${UNFINISHED} and ${isOwnedSql()} and stuck_reason is null limit ${SAMPLE_SIZE}`,
       [other.name, other.hash],
       CHECK_TIMEOUT,
     )
-    for (const row of rows) {
+    for (const { id, progress } of rows) {
+      const { problem } = await this.takeOver(saga, other.hash, progress)
+      if (problem !== undefined) return [`saga '${saga.name}', ID '${id}': ${problem}`]
       try {
-        await loadState(saga, row)
+        await loadState(saga, progress)
       } catch (error) {
         if (!isHoldfastError(error)) throw error
-        return [`saga '${saga.name}', ID '${row.id}': ${error.detail}`]
+        return [`saga '${saga.name}', ID '${id}': ${error.detail}`]
       }
     }
     return []

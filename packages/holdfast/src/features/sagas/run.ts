@@ -148,7 +148,6 @@ class SagaRun {
   #progress: Progress
   #state: State | undefined
   #stuckReason: string | undefined
-  #addedSteps: ReadonlySet<string> = new Set()
   readonly #calls: PendingCalls
   #successor: Successor | undefined
   #rounds = 0
@@ -227,9 +226,9 @@ class SagaRun {
   async #load(): Promise<string | undefined> {
     const { saga, release } = this.#options
     const { definition, progress } = this.#claimed
-    const { problem, addedSteps } = await release.takeOver(saga, definition, progress)
-    if (problem !== undefined) return problem
-    this.#addedSteps = addedSteps
+    const takeover = await release.takeOver(saga, definition, progress)
+    if (takeover.problem !== undefined) return takeover.problem
+    this.#progress = takeover.progress
     try {
       this.#state = await loadState(saga, progress)
       return undefined
@@ -292,7 +291,6 @@ class SagaRun {
       startedAtMs: this.#claimed.startedAtMs,
       cancelReason: cancelReason ?? undefined,
       canAct: !isPaused && hasTurn && !shouldYield(),
-      addedSteps: this.#addedSteps,
       retiredSteps: this.#successor?.retiredSteps,
     })
     const isDue = !planned.isFinished && planned.wakeAtMs <= draft.now.earliestMs
