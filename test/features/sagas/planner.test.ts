@@ -512,6 +512,17 @@ for (const [before, at, after, expected] of [
   })
 }
 
+test('a longer timeout applies to a running saga, and outlasts a rollback', async () => {
+  const run = await begin(inOrder('a'), { timeout: '1h' })
+  const first = run.saga
+  await run.deploy(declare(inOrder('a'), { timeout: '3h' }))
+  await run.deploy(first)
+
+  assert.deepEqual(await run.claim(2 * HOUR_MS), ['a'])
+  await run.claim(3 * HOUR_MS)
+  assert.match(run.progress.failure?.message ?? '', /is 10800000 ms/)
+})
+
 const mixed = declare(
   (steps) =>
     steps

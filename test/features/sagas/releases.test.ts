@@ -90,6 +90,15 @@ describe('releases', { concurrency: 4 }, () => {
     assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
   })
 
+  test('a release with a shorter timeout does not compensate a saga that started before it', async () => {
+    await using rig = await SagaRig.openWithoutWorker(postgres)
+    await rig.insert(first, { id: 't1' })
+    await rig.trips.query(`update hf.saga set started_at = now() - interval '3 hours'`)
+    await rig.deliver('approved', 't1', await rig.addInstance([{ ...first, timeoutMs: 7_200_000 }]))
+
+    assert.equal((await rig.until(first, 't1')).status, 'completed')
+  })
+
   test('V2: a release that running sagas cannot continue on is refused, with the reason', async () => {
     await using rig = await openWaiting()
     const steps = ['a', 'wait', 'b']

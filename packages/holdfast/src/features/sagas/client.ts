@@ -83,7 +83,8 @@ export async function insertSaga<Input>(
   const passed = await toStoredJson(saga.state, state, 'the state')
   const hashInput = holdsSecret(saga.state, passed, value) ? slowFingerprint : fastFingerprint
   const fingerprint = await hashInput(passed, passed, `${saga.name}\0${id}\0`)
-  const progress: Progress = { state: json, version: saga.version, steps: [] }
+  const { version, timeoutMs } = saga
+  const progress: Progress = { state: json, version, timeoutMs, steps: [] }
   const { hash } = definitionOf(saga)
   const values = [
     key ?? principal?.tenant ?? '',

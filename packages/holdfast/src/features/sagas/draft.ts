@@ -20,6 +20,7 @@ import {
   type StepRecord,
   type StoredSignal,
   STUCK_AFTER_DELAYS,
+  timeoutMsOf,
 } from './progress.ts'
 import { describeError, invalidValue, type State, toStoredText, updateState } from './values.ts'
 
@@ -71,7 +72,7 @@ export function isAbort(value: unknown): value is SagaAbort {
 export class Draft {
   readonly saga: Saga
   readonly id: string
-  readonly progress: Progress
+  readonly progress: Progress & { readonly timeoutMs: number }
   readonly now: DraftSource['now']
   readonly notices: Notice[] = []
   /** The errors that the saga's own functions threw, for the service's log. */
@@ -90,7 +91,11 @@ export class Draft {
     this.state = source.state
     // The fields of a record are replaced and never modified, so a shallow copy of each is enough.
     const steps = source.progress.steps.map((record) => ({ ...record }))
-    this.progress = { ...source.progress, steps }
+    this.progress = {
+      ...source.progress,
+      steps,
+      timeoutMs: timeoutMsOf(source.saga, source.progress),
+    }
     this.#records = new Map(steps.map((record) => [record.path, record]))
   }
 
@@ -161,7 +166,7 @@ export class Draft {
 
   /** Decides to compensate because the saga's `timeout` has passed. */
   timeOut(): void {
-    const message = `The saga timed out: its \`timeout\` is ${this.saga.timeoutMs} ms`
+    const message = `The saga timed out: its \`timeout\` is ${this.progress.timeoutMs} ms`
     this.beginCompensation({ reason: 'timeout', message })
   }
 

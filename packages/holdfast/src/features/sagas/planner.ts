@@ -118,7 +118,7 @@ class Planner {
     this.#draft = draft
     this.#circumstances = circumstances
     const canTimeOut = (draft.progress.pivot ?? draft.progress.failure) === undefined
-    this.#timeoutAtMs = canTimeOut ? circumstances.startedAtMs + draft.saga.timeoutMs : Infinity
+    this.#timeoutAtMs = canTimeOut ? circumstances.startedAtMs + draft.progress.timeoutMs : Infinity
   }
 
   async plan(): Promise<Plan> {

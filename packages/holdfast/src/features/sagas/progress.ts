@@ -4,7 +4,7 @@
  *
  * Running sagas outlive releases of Holdfast, so fields can be added but never reinterpreted.
  */
-import type { SagaFailure } from '../../model/index.ts'
+import type { Saga, SagaFailure } from '../../model/index.ts'
 
 /** The progress of one step, or of one iteration of a step in a loop. */
 export interface StepRecord {
@@ -86,6 +86,8 @@ export interface Progress {
   state: unknown
   /** The version of the state's schema. */
   version: number
+  /** The longest `timeout` of the releases that have started or run the saga. */
+  timeoutMs?: number
   /** Steps that may have had an effect are in the order of their effects. */
   steps: StepRecord[]
   /** `'started'` while the pivot may have taken effect. */
@@ -110,6 +112,11 @@ export interface StoredSignal {
 
 /** The path and name under which `onCompensated` is recorded. No step can have this name. */
 export const ON_COMPENSATED = '(onCompensated)'
+
+/** Returns the timeout of a running saga, which a release can extend but not shorten. */
+export function timeoutMsOf(saga: Saga, { timeoutMs = 0 }: Progress): number {
+  return Math.max(timeoutMs, saga.timeoutMs)
+}
 
 /** Returns true if the step has not finished in its current direction. */
 export function isActive({ status }: StepRecord): boolean {

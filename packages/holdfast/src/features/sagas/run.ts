@@ -40,7 +40,7 @@ import { Draft, isAbort, type Notice } from './draft.ts'
 import { executeLocalStep } from './local-step.ts'
 import { recordCall, recordLocal, recordRollback, settle } from './outcomes.ts'
 import { type Action, type Plan, plan } from './planner.ts'
-import { findStuckReason, type Progress } from './progress.ts'
+import { findStuckReason, type Progress, timeoutMsOf } from './progress.ts'
 import { CANNOT_CONTINUE, definitionOf, type Release, type Successor } from './releases.ts'
 import {
   type Checkpoint,
@@ -209,7 +209,7 @@ class SagaRun {
     if (stuckReason !== undefined) {
       // A parked saga gets one more run if it is to be compensated.
       const canCompensate = crashes === CRASHES_PARKED && !progress.pivot && !progress.failure
-      const timeoutAtMs = canCompensate ? startedAtMs + saga.timeoutMs : Infinity
+      const timeoutAtMs = canCompensate ? startedAtMs + timeoutMsOf(saga, progress) : Infinity
       const isCanceled = canCompensate && this.#requests.cancelReason !== null
       if (crashes >= CRASHES_PARKED && !isCanceled && this.#now().earliestMs < timeoutAtMs)
         return { stuckReason, wakeAtMs: canCompensate ? timeoutAtMs : undefined }

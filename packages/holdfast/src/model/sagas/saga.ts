@@ -71,7 +71,8 @@ export interface SagaOptions<
     },
   ) => Promise<unknown> | void
   /**
-   * A saga that has neither passed its pivot nor finished after this time is compensated.
+   * A saga that has neither passed its pivot nor finished after this time is compensated. A deploy
+   * can extend the timeout of a running saga, but not shorten it.
    *
    * @defaultValue '24h'
    */
