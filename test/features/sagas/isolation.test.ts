@@ -216,6 +216,51 @@ describe('a saga that has crashed its process', { concurrency: 3 }, () => {
   })
 })
 
+/** Starts a worker on sagas with these crash counts. Each ID is a tenant's name and one digit. */
+async function openWithCrashes(crashesById: Record<string, number>, claimedByDeadProcess = '') {
+  const rig = await SagaRig.openWithoutWorker(postgres)
+  const declared = declare({ concurrency: { max: 2 } })
+  for (const [id, crashes] of Object.entries(crashesById)) {
+    await insertForTenant(rig, declared, id.slice(0, -1), [{ id }])
+    await rig.trips.query(`update hf.saga set crashes = $2 where id like '%' || $1`, [id, crashes])
+  }
+  await rig.trips.query(
+    `update hf.saga set owner = 'dead/1', is_ready = false, wake_at = now() + interval '1 hour'
+     where progress->'state'->>'id' = $1`,
+    [claimedByDeadProcess],
+  )
+  await rig.addInstance([declared])
+  return rig
+}
+
+describe('a tenant whose sagas crash the process', { concurrency: 3 }, () => {
+  test('K3: goes last, and the other tenants take turns', async () => {
+    await using rig = await openWithCrashes({ a1: 3, a2: 4, b1: 3, b2: 3, c1: 3, c2: 3 })
+    await eventually(() => rig.count('completed') === 6)
+
+    assert.deepEqual(await rig.lines('trips'), ['b1', 'c1', 'b2', 'c2', 'a2', 'a1'])
+  })
+
+  test('K4: runs nothing else until the claim of its last suspect has expired', async () => {
+    await using rig = await openWithCrashes({ a1: 3, a2: 2, a3: 0, b1: 4, b2: 0 }, 'a1')
+    await eventually(() => rig.count('completed') >= 2)
+    assert.deepEqual(await rig.lines('trips'), ['b1', 'b2'])
+
+    await rig.trips.query(`update hf.saga set wake_at = now() where owner = 'dead/1'`)
+    await eventually(() => rig.count('completed') === 5)
+  })
+
+  test('K5: is stopped while three of its sagas are parked', async () => {
+    await using rig = await openWithCrashes({ a1: 6, a2: 6, a3: 6, a4: 2, a5: 0, b1: 6, b2: 0 })
+    await eventually(() => rig.count('stuck') === 4 && rig.count('completed') > 0)
+    assert.deepEqual(await rig.lines('trips'), ['b2'])
+
+    const { rows } = await rig.trips.query<{ id: string }>('select min(id) as id from hf.saga')
+    await retrySaga(rig.trips, { name: 'trip', id: rows[0]?.id ?? '' }, { actor: 'ann' })
+    await eventually(() => rig.count('completed') === 4)
+  })
+})
+
 test('an event ends a wait while another branch has a call in flight', async () => {
   const declared = saga(trips, database, {
     ...defaults,

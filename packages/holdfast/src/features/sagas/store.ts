@@ -26,7 +26,7 @@ import {
   type Transaction,
 } from '../../db/index.ts'
 import type { Principal, Saga, SagaStatus } from '../../model/index.ts'
-import { IS_SUSPECT_SQL } from './crashes.ts'
+import { CRASHES_PARKED, IS_SUSPECT_SQL, type SuspectKey } from './crashes.ts'
 import type { Progress, StoredSignal } from './progress.ts'
 import { DEFINITION_LIVE_SQL } from './releases.ts'
 
@@ -130,7 +130,7 @@ export interface QueueState {
   readonly hasReady: boolean
   /** True if a ready saga has a concurrency key. */
   readonly hasKeys: boolean
-  /** True if a ready saga must run in isolation. */
+  /** True if a saga must run in isolation or is parked, even if it is not ready. */
   readonly hasSuspects: boolean
   readonly isPaused: boolean
   /** The limit that an operator has set. */
@@ -155,7 +155,7 @@ export async function poll(
      woken as (
        update hf.saga set is_ready = true, is_woken = true, owner = null,
          crashes = crashes + (owner is not null and not starts_with(owner, $2))::int from due
-       where saga.name = due.name and saga.id = due.id and ${isHeldSql()} returning saga.name, key, crashes)
+       where saga.name = due.name and saga.id = due.id and ${isHeldSql()} returning saga.name, key, crashes, expires_at)
      select name, coalesce(is_paused, false) as "isPaused", max_concurrency as "maxConcurrency",
        (select count(*)::int from woken) as woken,
        name in (select name from woken) or (
@@ -165,7 +165,7 @@ export async function poll(
          select true from hf.saga where saga.name = wanted.name and is_ready and key > ''
          order by key limit 1) is not null as "hasKeys",
        name in (select name from woken where ${IS_SUSPECT_SQL}) or (
-         select true from hf.saga where saga.name = wanted.name and is_ready and ${IS_SUSPECT_SQL}
+         select true from hf.saga where saga.name = wanted.name and ${IS_SUSPECT_SQL}
          order by key limit 1) is not null as "hasSuspects"
      from unnest($1::text[]) as wanted(name) left join hf.saga_control using (name)
      ${sqlTag('saga-poll')}`,
@@ -184,16 +184,16 @@ export function selectNextWake(names: readonly string[], bind: (value: unknown) 
      limit 1))`
 }
 
+const firstReadyKey = (condition: string): string =>
+  `(select saga.key from hf.saga where name = $1 and is_ready and ${condition} order by 1 limit 1)`
+
 /** Returns the next keys that have ready sagas, in order. It reads one index entry per key. */
 export async function findReadyKeys(
   database: Database,
   name: string,
-  range: { readonly after: string | undefined; readonly limit: number; readonly ofSuspects?: true },
+  range: { readonly after: string | undefined; readonly limit: number },
 ): Promise<readonly string[]> {
-  const { after, limit, ofSuspects } = range
-  const firstReadyKey = (condition: string): string =>
-    `(select saga.key from hf.saga where name = $1 and is_ready and ${condition}
-      ${ofSuspects ? `and ${IS_SUSPECT_SQL}` : ''} order by 1 limit 1)`
+  const { after, limit } = range
   const { rows } = await queryByIndex<{ key: string }>(database, {
     text: `with recursive keys(key, position) as (
        select ${firstReadyKey(after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
@@ -207,11 +207,28 @@ export async function findReadyKeys(
   return rows.map(({ key }) => key)
 }
 
+/** Summarizes the suspects of each key. Only sagas that were running during crashes are read. */
+export async function findSuspectKeys(
+  database: Database,
+  name: string,
+  worker: string,
+): Promise<readonly SuspectKey[]> {
+  const { rows } = await queryByIndex<SuspectKey>(database, {
+    text: `select key, max(crashes) as crashes, count(*) filter (where crashes >= $3)::int as parked,
+       bool_or(is_ready) as "hasReady", bool_or(is_ready and crashes >= $3) as "hasReadyParked",
+       bool_or(owner is not null) as "hasClaimed",
+       bool_or(owner is not null and not starts_with(owner, $2)) as "isClaimedElsewhere"
+     from hf.saga where name = $1 and ${IS_SUSPECT_SQL} and ${IS_OWNED} group by key ${sqlTag('saga-poll')}`,
+    params: [name, worker, CRASHES_PARKED],
+  })
+  return rows
+}
+
 /** Which of a key's ready sagas a claim takes, and in which order. */
 const LANES: Readonly<Record<Lane, string>> = {
   any: `not ${IS_SUSPECT_SQL} order by is_woken desc, wake_at`,
   woken: `is_woken = true and not ${IS_SUSPECT_SQL} order by wake_at`,
-  suspect: `${IS_SUSPECT_SQL} order by wake_at`,
+  suspect: `${IS_SUSPECT_SQL} order by case when key > '' then crashes end desc, wake_at`,
 }
 
 /** The name of a group of ready sagas. */

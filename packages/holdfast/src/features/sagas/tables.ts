@@ -39,7 +39,7 @@ create table hf.saga (
 ) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 -- Each row is in few of these indexes, so that sleeping and finished sagas do not slow down the others.
 create index saga_ready   on hf.saga (name, key, is_woken desc, wake_at) where is_ready;
-create index saga_suspect on hf.saga (name, key, wake_at) where is_ready and ${IS_SUSPECT_SQL};
+create index saga_suspect on hf.saga (name, key) where ${IS_SUSPECT_SQL};
 create index saga_timer   on hf.saga (wake_at) where not is_ready and wake_at is not null;
 create index saga_claimed on hf.saga (name, key) where owner is not null;
 create index saga_stuck   on hf.saga (name) where stuck_reason is not null;

@@ -19,7 +19,7 @@ import type { CallFactory } from '../../rpc/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { uuid } from '../../base/world/index.ts'
 import { CheckpointWriter } from './checkpoint-writer.ts'
-import { Isolation } from './crashes.ts'
+import { isHeldBack, Isolation, orderSuspectKeys } from './crashes.ts'
 import { recordInterruptions } from './outcomes.ts'
 import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
@@ -31,6 +31,7 @@ import {
   claim,
   type ClaimedSaga,
   findReadyKeys,
+  findSuspectKeys,
   poll,
   selectNextWake,
 } from './store.ts'
@@ -62,6 +63,9 @@ interface Queue {
   /** False if the reserved slots were last offered in vain. */
   mayNeedReserve: boolean
   mayHaveSuspects: boolean
+  /** The keys of which only suspects are claimed (K4 and K5 in `crashes.ts`). */
+  heldBackKeys: ReadonlySet<string>
+  lastSuspectKey: string
   isPaused: boolean
   operatorLimit: number | undefined
   lastKey: string | undefined
@@ -133,6 +137,8 @@ export class SagaWorker implements BackgroundWorker {
       isFull: false,
       mayNeedReserve: false,
       mayHaveSuspects: false,
+      heldBackKeys: new Set<string>(),
+      lastSuspectKey: '',
       isPaused: true,
       operatorLimit: undefined,
     }
@@ -211,11 +217,15 @@ export class SagaWorker implements BackgroundWorker {
     for (const state of await poll(database, [...this.#queues.keys()], this.#owner)) {
       const queue = this.#queues.get(state.name)
       if (queue === undefined) continue
+      const suspects = state.hasSuspects
+        ? await findSuspectKeys(database, state.name, this.#owner)
+        : []
+      queue.heldBackKeys = new Set(suspects.filter(isHeldBack).map(({ key }) => key))
       queue.mayHaveReady ||= state.hasReady
       queue.hadReady = state.hasReady
       queue.hasKeys ||= state.hasKeys
       queue.mayNeedReserve = state.hasReady
-      queue.mayHaveSuspects = state.hasSuspects
+      queue.mayHaveSuspects = suspects.some(({ hasReady }) => hasReady)
       queue.isPaused = state.isPaused
       queue.operatorLimit = state.maxConcurrency ?? undefined
       if (state.woken === BATCH_ROWS) this.#nextPoll = Deadline.in(world.clock, 0)
@@ -247,7 +257,8 @@ export class SagaWorker implements BackgroundWorker {
       const { database } = this.#serviceContext
       const range = { after: queue.lastKey, limit: SHARED_SLOTS }
       const keys = await findReadyKeys(database, queue.saga.name, range)
-      if (keys.length > 0 && (await this.#claimShared(queue, keys))) return
+      const allowed = keys.filter((key) => !queue.heldBackKeys.has(key))
+      if (allowed.length > 0 && (await this.#claimShared(queue, allowed))) return
       const isLastPage = keys.length < SHARED_SLOTS
       queue.lastKey = isLastPage ? undefined : keys.at(-1)
       hasSeenAllKeys = isLastPage && isFromStart
@@ -272,8 +283,9 @@ export class SagaWorker implements BackgroundWorker {
     const { database } = this.#serviceContext
     const range = { after: undefined, limit: SHARED_SLOTS }
     const keys = queue.hasKeys ? await findReadyKeys(database, queue.saga.name, range) : ['']
+    const allowed = keys.filter((key) => !queue.heldBackKeys.has(key))
     for (const lane of ['any', 'woken'] as const) {
-      const allotment = queue.slots.allotReserve(keys, lane)
+      const allotment = queue.slots.allotReserve(allowed, lane)
       if (allotment.limit > 0) await this.#claim(queue, allotment)
     }
   }
@@ -286,12 +298,13 @@ export class SagaWorker implements BackgroundWorker {
     if (isolation === undefined) return
     let run: Run | undefined
     try {
-      const range = { after: undefined, limit: SHARED_SLOTS, ofSuspects: true } as const
-      const keys = await findReadyKeys(database, queue.saga.name, range)
+      const suspects = await findSuspectKeys(database, queue.saga.name, this.#owner)
+      const keys = orderSuspectKeys(suspects, queue.lastSuspectKey).slice(0, SHARED_SLOTS)
       const isReserved = queue.slots.freeShared === 0
       if (keys.length > 0)
         [run] = await this.#claim(queue, { keys, limit: 1, lane: 'suspect', isReserved })
       queue.mayHaveSuspects = run !== undefined
+      queue.lastSuspectKey = run?.claimed.key ?? queue.lastSuspectKey
     } finally {
       if (run === undefined) isolation.leave()
       else isolation.holdFor(run.claimed.crashes, run.done)
