@@ -99,7 +99,7 @@ export const moveMutants: readonly Mutant[] = [
     patches: [
       patch(
         'steps.ts',
-        'await copySagaDefinitions(run)',
+        'await copySettings(run)',
         `await target.change((tx) => setState(tx, target.move, 'owned'))`,
       ),
     ],
@@ -111,7 +111,7 @@ export const moveMutants: readonly Mutant[] = [
     patches: [
       patch(
         'steps.ts',
-        'await copySagaDefinitions(run)',
+        'await copySettings(run)',
         `await run.directory.query('update hf.shard_route as route set shard = $1 where bucket = any($2)', [target.name, run.move.buckets])`,
       ),
     ],

@@ -15,10 +15,12 @@ import {
 import { HoldfastError } from '../base/errors/index.ts'
 import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { FEATURES } from '../features/index.ts'
+import { closeOutdatedCopies, compareOwners, ownerError } from '../features/sharding/moves/index.ts'
 import { readConfig } from '../host/index.ts'
+import type { Service, System } from '../model/index.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
-import { selectService, withEachDatabase } from './project/databases.ts'
+import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
 import { featureTablesOf } from './project/features.ts'
 
@@ -49,14 +51,40 @@ export async function runRestored(folder: string, options: Options): Promise<voi
     selectService(system, options.service),
   )
   if (services.some(({ state }) => state === 'incomplete')) process.exitCode = 1
-  if (options.json) return printJson({ services })
+  const shardProblems: string[] = []
+  for (const service of system.services) {
+    const own = services.filter((each) => each.service === service.name)
+    if (own[0]?.shard === undefined || own.some(({ state }) => state === 'incomplete')) continue
+    shardProblems.push(...(await checkOwners(system, service, options)))
+  }
+  if (options.json) return printJson({ services, shardProblems })
   for (const each of services) {
     const subject = each.shard === undefined ? each.service : `${each.service}/${each.shard}`
     print(`${paint('cyan', subject.padEnd(12))} ${describe(each)}`)
     for (const { name, lastValue } of each.sequences)
       print(`  ${name} continues after ${lastValue}`)
   }
+  for (const problem of shardProblems) print(problem)
   if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
+}
+
+/** Describes how the shards disagree about owners. The command fails if the service could not start. */
+async function checkOwners(
+  system: System,
+  service: Service,
+  { yes = false }: Options,
+): Promise<string[]> {
+  return withShardDatabases(system, service, async (shards) => {
+    for (const { database } of shards)
+      if (!(await listInstalledFeatures(database)).has('sharding')) return []
+    const readable = { shards, directory: shards[0], isComplete: true }
+    const findings = await compareOwners(readable)
+    if (yes) await closeOutdatedCopies(service, readable, findings)
+    const error = ownerError(service.name, findings, { isClosed: yes })
+    if (error === undefined) return []
+    if (!yes || findings.unowned.length > 0) process.exitCode = 1
+    return [`${error.detail}. ${error.fix}`]
+  })
 }
 
 async function repair(

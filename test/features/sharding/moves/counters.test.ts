@@ -1,5 +1,6 @@
 /**
- * Tests the values that belong to no bucket but must never go back for one: sequences and fencing tokens.
+ * Tests the values that belong to no bucket but must never go back for one: sequences, fencing tokens
+ * and the settings of a shard.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -52,5 +53,47 @@ test('the target rejects a fencing token that the source would have rejected', a
   for (const name of ['new', 'raised', 'kept']) {
     await assert.rejects(accept('b', name, '4'), { code: 'HF_LEASE_LOST' })
     await accept('b', name, '5')
+  }
+})
+
+test("a move does not exhaust the target's sequence", async () => {
+  await using rig = await openOnServers(2, { sql: 'create sequence invoice_number maxvalue 9999' })
+  const { id } = await rig.start(REQUEST)
+  await rig.script('a', 'alter sequence invoice_number maxvalue 19999 restart 10000')
+
+  const { status, error } = await rig.mover().run(id)
+
+  assert.match(`${status} ${error}`, /^reverted .*invoice_number .*MAXVALUE of 9999/)
+  await assert.rejects(rig.start(REQUEST), /invoice_number .*MAXVALUE of 9999/)
+  assert.equal(Number(await rig.column('b', `select nextval('invoice_number')`)), 1)
+})
+
+test('the target takes over the subscriptions and settings that it has missed', async () => {
+  await using rig = await openOnServers(2)
+  await rig.script(
+    'a',
+    `insert into hf.subscription values ('wallets>early', 'wallets.deposited');
+     insert into hf.idempotency_scope values ('wallets.removed', 'caller');
+     insert into hf.saga_control values ('bonus', true, 3)
+       on conflict (name) do update set is_paused = true, max_concurrency = 3`,
+  )
+  const late = `insert into hf.subscription values ('wallets>late', 'wallets.deposited')`
+  const { id } = await rig.start(REQUEST)
+  let subscribed: Promise<void> | undefined
+  const subscribeBeforeSeal = async (sent: string): Promise<void> => {
+    if (sent.includes('insert into hf.subscription')) subscribed ??= rig.script('a', late)
+    await subscribed
+  }
+
+  assert.equal((await rig.mover(subscribeBeforeSeal).run(id)).status, 'completed')
+  await rig.deposit(rig.ownerIn(1))
+
+  assert.deepEqual(
+    await rig.column('b', `select edge from hf.outbox where edge <> 'wallets>audit' order by 1`),
+    ['wallets>early', 'wallets>late'],
+  )
+  for (const table of ['idempotency_scope', 'saga_control']) {
+    const select = `select each::text from hf.${table} as each order by 1`
+    assert.deepEqual(await rig.column('b', select), await rig.column('a', select))
   }
 })

@@ -5,10 +5,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
-import type { MoveRig } from './rig.ts'
+import { eventually, type MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
 const REQUEST = { buckets: [1], to: 'b' }
+const SYNC_WORKERS = 'max_sync_workers_per_subscription'
 
 async function problemsOf(rig: MoveRig, options: object = {}): Promise<string> {
   return (await rig.mover().check({ ...REQUEST, ...options })).problems.join('; ')
@@ -125,4 +126,81 @@ test("a copy that fails after the check shows PostgreSQL's error", async () => {
     assert.match(`${status} ${error}`, /^reverted .*no wallets today/)
   }
   await rig.assertIntact()
+})
+
+test('rows for which the target has no partition are refused', async () => {
+  const sql = `
+    create table bills (owner text, year int, primary key (owner, year)) partition by range (year);
+    create table bills_new partition of bills for values from (2020) to (2030) partition by hash (owner);
+    create table bills_new_0 partition of bills_new for values with (modulus 1, remainder 0)`
+  await using rig = await openOnServers(2, { tables: ['bills'], sql })
+  await rig.script('a', 'create table bills_old partition of bills for values from (0) to (2020)')
+  await rig.column('a', 'insert into bills values ($1, 2019), ($1, 2021)', [rig.ownerIn(1)])
+
+  assert.match(await problemsOf(rig), /shard 'b' has no partition for rows of public.bills/)
+  assert.equal(await problemsOf(rig, { buckets: [2] }), '')
+
+  await rig.script('b', 'create table bills_rest partition of bills default')
+  await rig.move(REQUEST)
+})
+
+test('rows that reference another bucket are refused', async () => {
+  const sql = 'alter table wallets add referrer text references wallets'
+  await using rig = await openOnServers(2, { sql })
+  for (const bucket of [1, 2]) await rig.deposit(rig.ownerIn(bucket))
+  await rig.column('a', 'update wallets set referrer = $1', [rig.ownerIn(2)])
+
+  for (const buckets of [[1], [2]])
+    assert.match(await problemsOf(rig, { buckets }), /public.wallets in another bucket/)
+  assert.equal(await problemsOf(rig, { buckets: [1, 2] }), '')
+})
+
+test('a replication role that cannot read every row is refused, and explains a failed copy', async () => {
+  const sql = 'alter table wallets enable row level security'
+  await using rig = await openOnServers(2, { sql })
+  await rig.script('a', `create role reader login replication password 'secret'`)
+  const [a = assert.fail(), b = assert.fail()] = rig.moverShards()
+  const replicationUrl = a.replicationUrl?.replace('postgres:test', 'reader:secret')
+  const shards = [{ ...a, replicationUrl }, b]
+  const mover = createMover({ service: rig.declared.wallets, world: rig.world, shards })
+
+  await assert.rejects(mover.start(REQUEST), /"reader".* needs SELECT on .*public.entries/)
+  await rig.script('a', 'grant pg_read_all_data to reader')
+  await assert.rejects(mover.start(REQUEST), /"reader".* needs BYPASSRLS .*public.wallets/)
+  await rig.script('a', 'alter role reader bypassrls')
+  const { id } = await mover.start(REQUEST)
+  await rig.script('a', 'revoke pg_read_all_data from reader')
+
+  assert.match((await mover.run(id)).error ?? '', /replication stopped.*"reader".* needs SELECT/)
+})
+
+test('a target without a worker for the copy is refused, and does not make a move wait forever', async () => {
+  await using rig = await openOnServers(2)
+  const { id } = await rig.start(REQUEST)
+  const configure = async (change: string, expected: string): Promise<void> => {
+    await rig.shard('b').runStandalone?.(`alter system ${change}`, { timeoutMs: 60_000 })
+    await rig.column('b', 'select pg_reload_conf()')
+    await eventually(async () => (await rig.column('b', `show ${SYNC_WORKERS}`))[0] === expected)
+  }
+  await using stack = new AsyncDisposableStack()
+  stack.defer(() => configure(`reset ${SYNC_WORKERS}`, '2'))
+  await configure(`set ${SYNC_WORKERS} = 0`, '0')
+  let skippedMs = 0
+  const { clock } = rig.world
+  const world = {
+    ...rig.world,
+    clock: { wallMs: () => clock.wallMs(), monotonicMs: () => clock.monotonicMs() + skippedMs },
+  }
+  // Each poll of the subscription takes 5 seconds of the mover's time.
+  const shards = rig.moverShards((sent) => {
+    if (sent.includes('pg_subscription_rel')) skippedMs += 5_000
+  })
+
+  const { status, error } = await createMover({ service: rig.declared.wallets, world, shards }).run(
+    id,
+  )
+
+  assert.match(`${status} ${error}`, /^reverted .*max_sync_workers_per_subscription/)
+  assert.match(await problemsOf(rig, { method: 'logical' }), /max_sync_workers_per_subscription/)
+  assert.equal((await rig.mover().check(REQUEST)).method, 'held')
 })

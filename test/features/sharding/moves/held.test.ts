@@ -307,6 +307,7 @@ for (const engine of engines) {
     await using rig = await open(engine, { tables: ['items'], sql })
     const [owner, other] = [rig.ownerIn(1), rig.ownerIn(2)]
     for (const each of [owner, other]) await rig.deposit(each)
+    const { id } = await rig.start({ buckets: [1], to: 'b' })
     await rig.column('a', 'insert into items select $1, generate_series(1, 3000), $2', [
       owner,
       other,
@@ -314,7 +315,10 @@ for (const engine of engines) {
     const run = async (maxPauseMs: number, mover = rig.mover()): Promise<string | undefined> =>
       (await mover.run((await rig.start({ buckets: [1], to: 'b', maxPauseMs })).id)).error
 
-    assert.match((await run(40_000)) ?? '', /reference rows of public.wallets in another bucket/)
+    assert.match(
+      (await rig.mover().run(id)).error ?? '',
+      /reference rows of public.wallets in another bucket/,
+    )
     await rig.column('a', 'update items set wallet = owner')
     const slow = rig.mover((sent) => (SEALED.test(sent) ? sleep(rig.world.timers, 100) : undefined))
     assert.match((await run(50, slow)) ?? '', /did not fit into a pause of 50 ms/)

@@ -10,6 +10,7 @@ import { outbox, serve } from 'holdfast/node'
 import { diagnose } from '../../../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
 import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index.ts'
+import { waitUntil } from '../../../support/broker-rig.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { carts as contract, cartsEdge as carts, shop } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
@@ -100,5 +101,71 @@ describe('operating a sharded service', () => {
 
   test('a transaction outside a handler cannot emit events, because it has no fence', () => {
     assert.throws(() => outbox(contract, shop), /is sharded/)
+  })
+})
+
+describe('shards that were restored to different times', () => {
+  const customer = customerIn(0)
+  const restored = (rig: Rig, ...flags: string[]) =>
+    runCli(['restored', FOLDER, ...flags], {
+      DATABASE_URL_CARTS: rig.url('a'),
+      DATABASE_URL_CARTS__B: rig.url('b'),
+    })
+  const script = (rig: Rig, shard: string, text: string) =>
+    rig.database(shard).transaction({ timeoutMs: 60_000 }, (tx) => tx.script(text))
+  const REWIND_SOURCE = `update hf.shard_bucket set state = 'owned' where bucket = 0;
+    update hf.shard_route set shard = 'a', epoch = 1 where bucket = 0`
+
+  test('the start refuses an outdated owner until `restored` has closed its copy', async () => {
+    await using rig = await Rig.create()
+    await (await rig.start()).drain()
+    await rig.move(0, 'a', 'b')
+    await script(rig, 'a', REWIND_SOURCE)
+
+    await assert.rejects(rig.start(), /shard 'a' has an outdated copy of bucket 0/)
+    assert.equal((await restored(rig)).code, 1)
+    const { code, out } = await restored(rig, '--yes')
+
+    assert.equal(code, 0)
+    assert.match(out, /shard 'a' has an outdated copy of bucket 0/)
+    await (await rig.start()).call(carts.add, { customer, note: 'after' })
+    assert.deepEqual(await rig.stored('b', customer), ['after'])
+  })
+
+  test('a bucket without an owner is refused until an operator chooses one', async () => {
+    await using rig = await Rig.create()
+    await (await rig.start()).drain()
+    await rig.move(0, 'a', 'b')
+    await script(rig, 'b', 'delete from hf.shard_bucket where bucket = 0')
+
+    await assert.rejects(rig.start(), /no shard owns bucket 0 \(latest epoch 2\)/)
+    assert.equal((await restored(rig, '--yes')).code, 1)
+
+    await script(rig, 'b', `insert into hf.shard_bucket values (0, 'owned', 3)`)
+    await (await rig.start()).call(carts.add, { customer, note: 'after' })
+  })
+
+  test('a running service closes the outdated copy on a new server before its sagas run', async () => {
+    await using rig = await Rig.create()
+    const read = async (text: string) => (await rig.database('a').query(text)).rows
+    const has = async (text: string) => (await read(`select from ${text}`)).length > 0
+    await (await rig.start()).call(carts.checkout, { customer, note: 'order' })
+    await waitUntil('the saga waits', () =>
+      has(`hf.saga where wake_at > now() + interval '30 min'`),
+    )
+    await waitUntil('a is checked', () => has('hf.shard_identity where checked_server is not null'))
+    await rig.move(0, 'a', 'b')
+    const before = await read('select token, bucket from hf.saga')
+
+    // The saga has no bucket yet, as in a backup from before the service's first move.
+    await script(
+      rig,
+      'a',
+      `${REWIND_SOURCE}; update hf.saga set wake_at = now(), bucket = -1;
+       update hf.shard_identity set checked_server = 'another'`,
+    )
+
+    await waitUntil('the copy is closed', () => has(`hf.shard_bucket where state = 'moved'`))
+    assert.deepEqual(await read('select token, bucket from hf.saga'), before)
   })
 })

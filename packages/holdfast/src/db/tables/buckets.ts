@@ -68,11 +68,13 @@ begin
 end $$;
 comment on function hf.try_hold_bucket is 'The fence for statements on many buckets. It skips a bucket instead of waiting or failing';
 
--- The migration of features/sharding replaces these three, so that other features need none of its tables.
+-- The migration of features/sharding replaces these four, so that other features need none of its tables.
 create function hf.is_shard() returns boolean language sql stable as 'select false';
 create function hf.is_moving() returns boolean language sql stable as 'select false';
+create function hf.is_ownership_checked() returns boolean language sql stable as 'select true';
 create function hf.shard_origin() returns text language sql stable as $$ select '' $$;
 comment on function hf.is_shard     is 'True if this database has been initialized as a shard';
 comment on function hf.is_moving    is 'True if this shard is the source or the target of an unfinished move';
+comment on function hf.is_ownership_checked is 'False on a new server, until this shard''s buckets have been compared with the other shards';
 comment on function hf.shard_origin is 'The name of this shard. Empty on the first shard, as before the service was sharded';
 `

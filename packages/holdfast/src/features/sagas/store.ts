@@ -262,12 +262,14 @@ const CLAIM_TIMEOUT_MS = 3_000
 export async function claim(database: Database, request: ClaimRequest): Promise<Claims> {
   const { saga, owner, keys, max, definitions, lane = 'any' } = request
   const { maxPerKey } = saga.concurrency
+  // After a restore, a shard can have old copies of sagas that have continued on another one.
+  const gate = saga.shardBy === undefined ? '' : 'and hf.is_ownership_checked()'
   const paramsFor = (limit: number): readonly unknown[] => {
     const share = Math.ceil(limit / keys.length)
     return [saga.name, owner, keys, share, limit, definitions]
   }
   if (max === undefined && maxPerKey === undefined) {
-    const text = lane === 'any' ? CLAIM_SQL : claimSql(lane, '$4')
+    const text = lane === 'any' && gate === '' ? CLAIM_SQL : claimSql(lane, '$4', gate)
     const statement = { text, params: paramsFor(request.limit), isPlannedOnce: true }
     const { rows } = await queryByIndex<ClaimedSaga>(database, statement)
     return { claimed: rows, isFull: false }
@@ -282,13 +284,13 @@ export async function claim(database: Database, request: ClaimRequest): Promise<
     const free = (max ?? Infinity) - (rows[0]?.count ?? 0)
     if (free <= 0) return { claimed: [], isFull: true }
     const params = [...paramsFor(Math.min(free, request.limit)), maxPerKey ?? null]
-    const claimed = await tx.query<ClaimedSaga>(claimSql(lane, LIMIT_PER_KEY), params)
+    const claimed = await tx.query<ClaimedSaga>(claimSql(lane, LIMIT_PER_KEY, gate), params)
     return { claimed: claimed.rows, isFull: claimed.rowCount >= free }
   })
 }
 
 // The update finds the locked rows by ctid. By ID, PostgreSQL 15 scans all sagas with the name.
-const claimSql = (lane: Lane, limitPerKey: string): string => `
+const claimSql = (lane: Lane, limitPerKey: string, gate = ''): string => `
   with chosen as (
     select oldest.ctid as location from unnest($3::text[]) with ordinality as wanted(key, position), lateral (
       select ctid from hf.saga
@@ -299,7 +301,7 @@ const claimSql = (lane: Lane, limitPerKey: string): string => `
     order by position limit $5)
   update hf.saga set is_ready = false, is_woken = false, owner = $2, token = token + 1,
     wake_at = ${inMs(`${CLAIM_MS}`)}
-  where ctid = any(array(select location from chosen)) and ${isHeldSql()}
+  where ctid = any(array(select location from chosen)) and ${isHeldSql()} ${gate}
   returning ${CLAIMED_COLUMNS}`
 
 const CLAIM_SQL = claimSql('any', '$4')

@@ -5,6 +5,7 @@
  *   D1. A shard serves nothing before it has been migrated and verified (H1 in `host/host.ts`).
  *   D2. A service starts if at least one shard can be used. The unreachable ones are tried again in
  *       the background. Any other failure of a shard prevents the start.
+ *   D3. A service does not start while the reachable shards disagree about the owner of a bucket.
  */
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { MigrateResult } from '../../db/index.ts'
@@ -23,7 +24,8 @@ import { findShardNamesProblem, type Sharding } from '../../model/index.ts'
 import type { Server } from '../../rpc/index.ts'
 import { BackgroundLoop, type StepResult } from '../../execution/background/index.ts'
 import { combineShardSnapshots } from './combine-shards.ts'
-import { createCutOverRecovery } from './moves/index.ts'
+import { compareOwners, createCutOverRecovery, ownerError } from './moves/index.ts'
+import { findReadable, OwnerCheck } from './owner-check.ts'
 import { ShardOperator } from './rebalancing/index.ts'
 import {
   joinShards,
@@ -45,6 +47,7 @@ const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|NO_QUORUM|COMMIT_UNKNOWN)$/
 interface Member {
   readonly host: DatabaseHost
   readonly link: ShardLink
+  readonly ownerCheck: OwnerCheck
   migrated?: MigrateResult
 }
 
@@ -72,7 +75,8 @@ export class ShardedDatabases implements ServiceDatabases {
     this.router = shards
     this.#members = [...pools].map(([shard, pool]) => {
       const host = createHost(pool, { shards, shard })
-      return { host, link: shards.add(shard, host.context) }
+      const link = shards.add(shard, host.context)
+      return { host, link, ownerCheck: new OwnerCheck(link, shards.all) }
     })
     this.all = this.#members.map(({ host }) => host)
     assert(this.all[0] !== undefined, 'a service has a database')
@@ -113,18 +117,21 @@ export class ShardedDatabases implements ServiceDatabases {
     const outages = await this.#prepareShards()
     const migrated = this.#members.find(({ link }) => link.isReady)?.migrated
     if (migrated === undefined) throw outages[0]
+    await this.#verifyOwners()
     for (const error of outages) this.#retries.report(error)
     return migrated
   }
 
   start(): void {
-    for (const { host, link } of this.#members) if (link.isReady) host.start()
+    for (const member of this.#members) if (member.link.isReady) startMember(member)
     if (!this.#members.every(({ link }) => link.isReady)) this.#retries.start(RETRY_MS)
   }
 
   async stopWorkers(): Promise<void> {
     await Promise.all([this.#retries.stop(), this.operator.stop()])
-    await Promise.all(this.all.map((each) => each.stopWorkers()))
+    await Promise.all(
+      this.#members.flatMap(({ host, ownerCheck }) => [host.stopWorkers(), ownerCheck.stop()]),
+    )
   }
 
   async close(): Promise<void> {
@@ -143,13 +150,24 @@ export class ShardedDatabases implements ServiceDatabases {
     return combineShardSnapshots(await Promise.all(inspected))
   }
 
+  /** D3. If a shard fails meanwhile, `OwnerCheck` makes the comparison later (D2). */
+  async #verifyOwners(): Promise<void> {
+    try {
+      const findings = await compareOwners(await findReadable(this.router.all))
+      const mismatch = ownerError(this.#options.service.name, findings, { isClosed: false })
+      if (mismatch !== undefined) throw mismatch
+    } catch (error) {
+      if (!isHoldfastError(error) || !OUTAGE.test(error.code)) throw error
+    }
+  }
+
   async #retry(): Promise<StepResult> {
     const waiting = this.#members.filter(({ link }) => !link.isReady)
     try {
       await this.#prepareShards()
     } finally {
-      for (const { host, link } of waiting)
-        if (link.isReady && !this.#retries.isStopping) host.start()
+      for (const member of waiting)
+        if (member.link.isReady && !this.#retries.isStopping) startMember(member)
     }
     return waiting.every(({ link }) => link.isReady) ? 'done' : RETRY_MS
   }
@@ -190,6 +208,11 @@ export class ShardedDatabases implements ServiceDatabases {
     await shards.loadRoutes()
     return outages
   }
+}
+
+function startMember({ host, link, ownerCheck }: Member): void {
+  host.start()
+  if (link.database.isServer === true) ownerCheck.start()
 }
 
 function inShard(name: string, cause: HoldfastError): HoldfastError {

@@ -4,6 +4,9 @@
  */
 import type { Migration } from '../../db/index.ts'
 
+/** A SQL expression on `hf.shard_identity`. It changes with every restart, failover and restore. */
+export const SERVER_SQL = `extract(epoch from pg_postmaster_start_time())::text || '/' || tableoid::text`
+
 const INITIAL = `
 create table hf.shard_identity (
   is_only_row boolean primary key default true check (is_only_row),
@@ -12,11 +15,13 @@ create table hf.shard_identity (
   first_shard text not null,
   buckets     int  not null,
   key_type    text not null,
-  sharded_tables jsonb not null default '{}'
+  sharded_tables jsonb not null default '{}',
+  checked_server text
 );
 comment on table  hf.shard_identity        is 'Which shard this database is';
 comment on column hf.shard_identity.set_id is 'Random ID that all shards of one deployment of the service share';
 comment on column hf.shard_identity.sharded_tables is 'The key column of each sharded table, in the release that started last';
+comment on column hf.shard_identity.checked_server is 'The server on which this shard''s buckets were last compared with the other shards';
 
 create table hf.shard (
   name      text primary key,
@@ -130,6 +135,11 @@ end $$;
 create or replace function hf.shard_origin() returns text language plpgsql stable as $$
 begin
   return coalesce((select shard from hf.shard_identity where shard <> first_shard), '');
+end $$;
+
+create or replace function hf.is_ownership_checked() returns boolean language plpgsql stable as $$
+begin
+  return not exists (select from hf.shard_identity where checked_server <> ${SERVER_SQL});
 end $$;
 
 create or replace function hf.is_moving() returns boolean language plpgsql stable as $$

@@ -25,6 +25,8 @@ export interface Sequence {
   readonly name: string
   readonly increment: number
   readonly cache: number
+  /** Its MAXVALUE, or null if it cycles. */
+  readonly max: string | null
   readonly canUpdate: boolean
 }
 
@@ -63,6 +65,9 @@ export interface Server {
   readonly canSkipTriggers: boolean
   readonly hasLogicalWal: boolean
   readonly freeSlots: number
+  readonly freeSenders: number
+  /** How many more workers of subscriptions can run. It is 0 if none may copy a table. */
+  readonly freeWorkers: number
   readonly hasUnlimitedSlots: boolean
   readonly canPublish: boolean
   readonly canSubscribe: boolean
@@ -148,6 +153,10 @@ const SELECT_SERVER = `
     ${CAN_SKIP_TRIGGERS_SQL} as "canSkipTriggers",
     current_setting('wal_level') = 'logical' as "hasLogicalWal",
     (current_setting('max_replication_slots')::int - (select count(*) from pg_replication_slots))::int as "freeSlots",
+    (current_setting('max_wal_senders')::int - (select count(*) from pg_stat_replication))::int as "freeSenders",
+    case current_setting('max_sync_workers_per_subscription') when '0' then 0 else
+      least(current_setting('max_logical_replication_workers')::int, current_setting('max_worker_processes')::int - 1)
+        - (select count(pid) from pg_stat_subscription)::int end as "freeWorkers",
     current_setting('max_slot_wal_keep_size') = '-1' as "hasUnlimitedSlots",
     (rolsuper or rolreplication) and has_database_privilege(current_database(), 'create') as "canPublish",
     rolsuper or has_database_privilege(current_database(), 'create')
@@ -204,6 +213,7 @@ const FOREIGN_KEYS = `array(
     and (conrelid = any(tree.oids) or confrelid = any(tree.oids)) order by conname)`
 
 const SEQUENCE_FIELDS = `'increment', seqincrement, 'cache', seqcache,
+  'max', case when not seqcycle then seqmax::text end,
   'canUpdate', has_sequence_privilege(seqrelid, 'update') and has_sequence_privilege(seqrelid, 'select')`
 
 const SELECT_STANDALONE_SEQUENCES = `

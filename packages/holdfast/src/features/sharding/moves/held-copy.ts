@@ -16,6 +16,7 @@ import {
   clearSearchPath,
   markAsMove,
   pinSettings,
+  resumeTriggers,
   skipTriggers,
   whileOpen,
 } from './statement-options.ts'
@@ -59,6 +60,8 @@ async function transfer(
         run.report({ tablesCopied: index + 1 })
       }
       run.report({ rowsVerified: await verify(source, target, run.move.buckets) })
+      // The confirmation can add a subscription, which only a trigger makes active.
+      await resumeTriggers(tx)
       await confirm(tx)
     }
     await run.target.changeBetweenMigrations(write, until(deadline))

@@ -17,4 +17,10 @@ export type {
 } from './move.ts'
 export { listMoves } from './move-store.ts'
 export { createMover } from './mover.ts'
+export {
+  closeOutdatedCopies,
+  compareOwners,
+  ownerError,
+  type ReadableShards,
+} from './restored-owners.ts'
 export { createCutOverRecovery } from './stalled-cut-overs.ts'

@@ -31,6 +31,7 @@ import type { Copier, MoveRun } from './move-run.ts'
 import type { Part, Participant } from './participant.ts'
 import { until, withPause } from './pause.ts'
 import { holdProjections } from './projections.ts'
+import { findConnectionProblems } from './replication-check.ts'
 import {
   IS_OWN_SUBSCRIPTION,
   objectName,
@@ -38,6 +39,7 @@ import {
   stopReplication,
 } from './replication-objects.ts'
 import { pinSettings, SCAN_TIMEOUT_MS, whileOpen } from './statement-options.ts'
+import { WORKER_SETTINGS } from './table-problems.ts'
 import { verify } from './verification.ts'
 
 const POLL_MS_MAX = 200
@@ -45,18 +47,21 @@ const POLL_MS_MAX = 200
 /** A lag at which another round cannot shorten the pause noticeably. */
 const LAG_MS_NEGLIGIBLE = 10
 
-/** How long the target may have no worker for the subscription. It starts one within 5 s by default. */
+/** How long the target may lack a worker that the copy needs. It starts one within 5 s by default. */
 const WORKER_START_MS_MAX = 60_000
 
 interface SubscriptionState {
   readonly isEnabled: boolean
-  readonly hasWorker: boolean
+  /** True if the subscription's worker runs, and also one that copies if a table needs it. */
+  readonly hasWorkers: boolean
   readonly tablesLeft: number
 }
 
 const SELECT_SUBSCRIPTION = `
   select subenabled as "isEnabled",
-    exists (select from pg_stat_subscription where subid = s.oid and pid is not null) as "hasWorker",
+    exists (select from pg_stat_subscription where subid = s.oid and pid is not null)
+      and (exists (select from pg_stat_subscription where subid = s.oid and relid is not null)
+        or not exists (select from pg_subscription_rel where srsubid = s.oid and srsubstate not in ('s', 'r'))) as "hasWorkers",
     (select count(*)::int from pg_subscription_rel where srsubid = s.oid and srsubstate <> 'r') as "tablesLeft"
   from pg_subscription as s where ${IS_OWN_SUBSCRIPTION}`
 
@@ -76,15 +81,23 @@ export class LogicalCopier implements Copier {
     const { clock, timers } = run.world
     await startReplication(run)
     let workerDue = Deadline.in(clock, WORKER_START_MS_MAX)
-    for (let polls = 0; ; polls += 1) {
+    let tableDue = Deadline.in(clock, SCAN_TIMEOUT_MS)
+    for (let polls = 0, leftBefore = Infinity; ; polls += 1) {
       const delayMs = exponentialBackoffMs(10, polls, POLL_MS_MAX)
-      const { hasWorker, tablesLeft } = await this.#inspect()
+      const { hasWorkers, tablesLeft } = await this.#inspect()
       run.report({ tablesCopied: Math.max(0, run.tables.length - tablesLeft) })
       if (tablesLeft === 0) return
-      if (hasWorker) workerDue = Deadline.in(clock, WORKER_START_MS_MAX)
+      if (hasWorkers || tablesLeft < leftBefore) workerDue = Deadline.in(clock, WORKER_START_MS_MAX)
+      if (tablesLeft < leftBefore) tableDue = Deadline.in(clock, SCAN_TIMEOUT_MS)
+      leftBefore = tablesLeft
       if (workerDue.hasPassed()) {
         throw new MoveAborted(
-          `shard '${run.target.name}' has not started to replicate. Check its log, max_logical_replication_workers and max_worker_processes`,
+          `shard '${run.target.name}' has had no worker for the copy for ${WORKER_START_MS_MAX / 1_000} s. Check its log, ${WORKER_SETTINGS}`,
+        )
+      }
+      if (tableDue.hasPassed()) {
+        throw new MoveAborted(
+          `no table was copied in ${SCAN_TIMEOUT_MS / 3_600_000} hours. Look for locks and long transactions on both shards, or move fewer buckets at a time`,
         )
       }
       // The subscription's worker advances the state of tables when it receives a change.
@@ -181,12 +194,23 @@ export class LogicalCopier implements Copier {
       return (await tx.query<SubscriptionState>(SELECT_SUBSCRIPTION, [objectName(run)])).rows[0]
     })
     if (state?.isEnabled === true) return state
+    throw new MoveAborted(`replication stopped with an error, ${await this.#findCause()}`)
+  }
+
+  /** PostgreSQL reports the error of a subscription only in its log, so this looks for it again. */
+  async #findCause(): Promise<string> {
+    const run = this.#run
+    const { source, target, replicationUrl } = run
     const error = await reproduceCopyError(run)
-    throw new MoveAborted(
-      error === undefined
-        ? `replication stopped with an error, which is in the server log of shard '${target.name}'. Typical causes are a lost connection or slot, a timeout on the source, and a row that the target rejects`
-        : `replication stopped with an error, and copying the rows again failed with ${error}`,
+    if (error !== undefined) return `and copying the rows again failed with ${error}`
+    const tables = await source.changeIn('prepared', (tx) => readTables(tx, run.tables))
+    const { name, database } = source
+    const problems = await findConnectionProblems(
+      { name, database, replicationUrl, tables },
+      target,
     )
+    if (problems.length > 0) return `probably because ${problems.join('; ')}`
+    return `which is in the server log of shard '${target.name}'. Typical causes are a lost connection or slot, a timeout on the source, and a row that the target rejects`
   }
 
   /** Waits, during a pause, until the target has every commit up to a marker. */

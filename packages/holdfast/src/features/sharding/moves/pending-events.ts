@@ -13,7 +13,7 @@
  *   E3. To the source's relay, the seal looks like a cancellation (Z2 in `execution/outbox/cancellation.ts`).
  *       So an event that is still cancelable on the target was never sent.
  */
-import type { Statement } from '../../../db/index.ts'
+import type { Statement, Transaction } from '../../../db/index.ts'
 import type { Service, Sharding } from '../../../model/index.ts'
 import { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from '../routing/index.ts'
 import type { MoveScope } from './move-store.ts'
@@ -65,6 +65,21 @@ export function releaseEvents(buckets: readonly number[]): readonly Statement[] 
     `with held as (delete from hf.move_outbox where ${IN_BUCKETS} returning *)
      insert into hf.outbox (${OUTBOX_COLUMNS}) select ${OUTBOX_COLUMNS} from held order by seq`,
   ].map((text) => ({ text, params: [buckets] }))
+}
+
+/** Returns the tables in which events of the buckets wait outside a cut-over. */
+export async function findTablesWithEvents(
+  tx: Transaction,
+  buckets: readonly number[],
+): Promise<string[]> {
+  const tables = Object.keys(HOLDING_TABLES)
+  const results = await tx.queryAll(
+    tables.map((table) => ({
+      text: `select from ${table} where ${IN_BUCKETS} limit 1`,
+      params: [buckets],
+    })),
+  )
+  return tables.filter((_, index) => results[index]?.rows.length === 1)
 }
 
 /** Counts the undelivered events of the buckets in `$1`. */

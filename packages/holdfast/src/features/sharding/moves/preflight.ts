@@ -16,11 +16,22 @@ import { assertSameBuckets, findUnknownTables } from './declaration-check.ts'
 import { describeError, refusal } from './errors.ts'
 import { findConflicts } from './move-store.ts'
 import type { CopyMethod, MoveCheck, MoveRequest, MoverShard } from './move.ts'
-import { COUNT_EVENTS_SQL, copiedTablesOf, scopeOf } from './pending-events.ts'
+import {
+  COUNT_EVENTS_SQL,
+  copiedTablesOf,
+  findTablesWithEvents,
+  scopeOf,
+} from './pending-events.ts'
 import { findProjectionProblems } from './projections.ts'
 import { compareReferenceTables } from './reference-tables.ts'
 import { findConnectionProblems } from './replication-check.ts'
-import { findDuplicates, findInvalidRows, type ShardTables } from './row-problems.ts'
+import {
+  findBrokenReferences,
+  findDuplicates,
+  findInvalidRows,
+  findMissingPartitions,
+  type ShardTables,
+} from './row-problems.ts'
 import { listSequences, readSequences } from './sequences.ts'
 import { pinSettings, SCAN_TIMEOUT_MS, SHORT } from './statement-options.ts'
 import {
@@ -139,6 +150,8 @@ async function findCopyProblems(
   return [
     ...(method === 'logical' ? await findConnectionProblems(source, target) : []),
     ...(await findInvalidRows(source, buckets, method)),
+    ...(await findBrokenReferences(source, buckets)),
+    ...(await findMissingPartitions(source, target, buckets)),
     ...(await findDuplicates(source, target, buckets)),
   ]
 }
@@ -285,14 +298,14 @@ async function findStrayRows(
 ): Promise<readonly string[]> {
   return database.transaction({ timeoutMs: SCAN_TIMEOUT_MS, readOnly: true }, async (tx) => {
     await pinSettings(tx)
-    const problems: string[] = []
+    const found = await findTablesWithEvents(tx, buckets)
     for (const table of tables) {
       const text = `select 1 from ${table.name} where ${inBuckets(table, buckets)} and not ${isSeedRow(tx)} limit 1`
-      if ((await tx.application.query(text)).rows.length === 0) continue
-      problems.push(
-        `${table.name} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them. If an earlier move left them, \`holdfast shards resume\` with its ID deletes them`,
-      )
+      if ((await tx.application.query(text)).rows.length > 0) found.push(table.name)
     }
-    return problems
+    return found.map(
+      (table) =>
+        `${table} on shard '${name}' has rows of these buckets, which that shard does not own. Find out what wrote them, and delete them. If an earlier move left them, \`holdfast shards resume\` with its ID deletes them`,
+    )
   })
 }

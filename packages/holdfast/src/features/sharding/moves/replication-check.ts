@@ -5,6 +5,7 @@ import type { Transaction } from '../../../db/index.ts'
 import { MoveAborted } from './errors.ts'
 import type { MoverShard } from './move.ts'
 import { createSubscription } from './replication-objects.ts'
+import type { ShardTables } from './row-problems.ts'
 import { SHORT } from './statement-options.ts'
 
 const TIMEOUTS = ['statement_timeout', 'transaction_timeout']
@@ -22,12 +23,63 @@ const SELECT_ROLE_SETTINGS = `
     and setrole in (0, (select oid from pg_roles where rolname = $1))
   order by setrole = 0, setdatabase = 0`
 
-/** Returns why replication would fail to connect, or be canceled while it copies a table. */
+// A user name that is no role, as with some hosting providers, is not checked.
+const SELECT_ACCESS = `
+  select name, rolname::text as role,
+    has_schema_privilege(role.oid, relnamespace, 'usage') and has_table_privilege(role.oid, c.oid, 'select') as "canSelect",
+    relrowsecurity and not (rolsuper or rolbypassrls)
+      and (relforcerowsecurity or not pg_has_role(role.oid, relowner, 'usage')) as "hidesRows"
+  from unnest($1::text[]) as name join pg_class as c on c.oid = name::regclass
+    join pg_roles as role on rolname = coalesce(nullif($2, ''), session_user)
+  order by name`
+
+interface Access {
+  readonly name: string
+  readonly role: string
+  readonly canSelect: boolean
+  readonly hidesRows: boolean
+}
+
+/** Returns why replication would fail to connect, or to copy a table. */
 export async function findConnectionProblems(
-  source: MoverShard,
+  source: ShardTables,
   target: MoverShard,
 ): Promise<readonly string[]> {
-  return [...(await findTimeouts(source)), ...(await trySubscribing(source, target))]
+  return [
+    ...(await findTimeouts(source)),
+    ...(await findUnreadable(source)),
+    ...(await trySubscribing(source, target)),
+  ]
+}
+
+async function findUnreadable({
+  name,
+  database,
+  replicationUrl,
+  tables,
+}: ShardTables): Promise<string[]> {
+  const { rows } = await database.transaction({ ...SHORT, readOnly: true }, (tx) =>
+    tx.query<Access>(SELECT_ACCESS, [
+      [...tables.map((table) => table.name), `${tx.schema}.move_marker`],
+      userOf(replicationUrl ?? ''),
+    ]),
+  )
+  const describe = (need: string, lacking: readonly Access[]): string[] =>
+    lacking[0] === undefined
+      ? []
+      : [
+          `the role "${lacking[0].role}" of the replication URL of shard '${name}' needs ${need} ${lacking.map((table) => table.name).join(', ')}`,
+        ]
+  return [
+    ...describe(
+      'SELECT on',
+      rows.filter(({ canSelect }) => !canSelect),
+    ),
+    ...describe(
+      'BYPASSRLS to read all rows of',
+      rows.filter(({ hidesRows }) => hidesRows),
+    ),
+  ]
 }
 
 async function findTimeouts({ name, database, replicationUrl }: MoverShard): Promise<string[]> {

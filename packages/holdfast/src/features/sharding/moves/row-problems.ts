@@ -4,10 +4,11 @@
 import { isHoldfastError } from '../../../base/errors/index.ts'
 import type { Transaction } from '../../../db/index.ts'
 import { inBuckets, type Table } from './catalog.ts'
-import { describeError } from './errors.ts'
+import { describeError, MoveAborted } from './errors.ts'
 import { readBatches } from './held-copy.ts'
 import type { CopyMethod, MoverShard } from './move.ts'
-import { clearSearchPath, pinSettings, SCAN, whileOpen } from './statement-options.ts'
+import { clearSearchPath, literal, pinSettings, SCAN, whileOpen } from './statement-options.ts'
+import { verifyReferences } from './verification.ts'
 
 /** A shard and its copied tables. */
 export interface ShardTables extends MoverShard {
@@ -92,6 +93,92 @@ async function findViolation(
   ]
 }
 
+/** Looks for foreign keys between the moving rows and those that stay. */
+export async function findBrokenReferences(
+  { database, tables }: ShardTables,
+  buckets: readonly number[],
+): Promise<readonly string[]> {
+  try {
+    await database.transaction(SCAN, async (tx) => {
+      await pinSettings(tx)
+      await verifyReferences({ tx, tables }, buckets)
+    })
+    return []
+  } catch (error) {
+    if (error instanceof MoveAborted) return [error.message]
+    if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED')) throw error
+    return [`the foreign keys cannot be checked (${describeError(error)})`]
+  }
+}
+
+/** A partition, and the condition on its rows. A table without partitions accepts every row. */
+interface Partition {
+  readonly name: string
+  readonly accepts: string
+}
+
+const SELECT_PARTITIONS = `select name, coalesce(pg_get_partition_constraintdef(name::regclass), 'true') as accepts
+  from unnest($1::text[]) as name`
+
+/** Evaluates the target's partition bounds for the moving rows of partitions that it does not have. */
+export async function findMissingPartitions(
+  source: ShardTables,
+  target: ShardTables,
+  buckets: readonly number[],
+): Promise<readonly string[]> {
+  return readBoth(source, target, async (from, to) => {
+    const problems: string[] = []
+    for (const table of source.tables.filter(({ name, leaves }) => !leaves.includes(name))) {
+      const copy = target.tables.find(({ declared }) => declared === table.declared) ?? table
+      const own = (await from.query<Partition>(SELECT_PARTITIONS, [table.leaves])).rows
+      const other = (await to.query<Partition>(SELECT_PARTITIONS, [copy.leaves])).rows
+      const known = new Set(other.map(boundsOf))
+      const unmatched = own.filter((each) => !known.has(boundsOf(each)))
+      if (unmatched.length === 0) continue
+      const select = `select row(moved.*)::text as row from ${table.name} as moved where ${inBuckets(table, buckets)}
+        and tableoid in (${unmatched.map(({ name }) => `${literal(name)}::regclass`).join(', ')})`
+      const lookUp = `select 1 from (select (value::${copy.name}).* from json_array_elements_text($1::text::json)) as moved
+        where (${['false', ...other.map(({ accepts }) => accepts)].join(' or ')}) is not true limit 1`
+      if (!(await someBatch(from, select, to, lookUp))) continue
+      problems.push(
+        `shard '${target.name}' has no partition for rows of ${table.name}. Create the partitions that shard '${source.name}' has`,
+      )
+    }
+    return problems
+  })
+}
+
+/** The condition of a hash partition contains its parent's OID, which differs between shards. */
+function boundsOf({ accepts }: Partition): string {
+  return accepts.replaceAll(/satisfies_hash_partition\('\d+'/g, '')
+}
+
+async function readBoth<T>(
+  source: ShardTables,
+  target: ShardTables,
+  work: (from: Transaction, to: Transaction) => Promise<T>,
+): Promise<T> {
+  return whileOpen(source.database, SCAN, (from) =>
+    target.database.transaction(SCAN, async (to) => {
+      for (const tx of [from, to]) await pinSettings(tx)
+      return work(from, to)
+    }),
+  )
+}
+
+/** True if `lookUp` returns a row on the target for a JSON array of the source's values. */
+async function someBatch(
+  source: Transaction,
+  select: string,
+  target: Transaction,
+  lookUp: string,
+): Promise<boolean> {
+  for await (const batch of readBatches(source, select))
+    if ((await target.application.query(lookUp, [JSON.stringify(batch)])).rows.length > 0)
+      return true
+  return false
+}
+
 /** A unique index without the shard key. Each shard enforces it only among its own rows. */
 interface UniqueIndex {
   readonly name: string
@@ -120,23 +207,20 @@ export async function findDuplicates(
   target: ShardTables,
   buckets: readonly number[],
 ): Promise<readonly string[]> {
-  return whileOpen(source.database, SCAN, (from) =>
-    target.database.transaction(SCAN, async (to) => {
-      for (const tx of [from, to]) await pinSettings(tx)
-      const problems: string[] = []
-      for (const table of source.tables) {
-        const params = [[...new Set([table.name, ...table.leaves])], table.declared.column]
-        for (const index of (await to.query<UniqueIndex>(SELECT_UNIQUE_INDEXES, params)).rows) {
-          if (!(await hasDuplicate(from, to, index, inBuckets(table, buckets)))) continue
-          const keys = index.keys.map(({ expression }) => expression).join(', ')
-          problems.push(
-            `rows of ${index.table} have the same (${keys}) as rows on shard '${target.name}', so they would be duplicates in the unique index ${index.name}. Change or delete one row of each pair${table.declared.isFramework ? '' : ', or add the shard key to the index'}`,
-          )
-        }
+  return readBoth(source, target, async (from, to) => {
+    const problems: string[] = []
+    for (const table of source.tables) {
+      const params = [[...new Set([table.name, ...table.leaves])], table.declared.column]
+      for (const index of (await to.query<UniqueIndex>(SELECT_UNIQUE_INDEXES, params)).rows) {
+        if (!(await hasDuplicate(from, to, index, inBuckets(table, buckets)))) continue
+        const keys = index.keys.map(({ expression }) => expression).join(', ')
+        problems.push(
+          `rows of ${index.table} have the same (${keys}) as rows on shard '${target.name}', so they would be duplicates in the unique index ${index.name}. Change or delete one row of each pair${table.declared.isFramework ? '' : ', or add the shard key to the index'}`,
+        )
       }
-      return problems
-    }),
-  )
+    }
+    return problems
+  })
 }
 
 async function hasDuplicate(
@@ -148,17 +232,13 @@ async function hasDuplicate(
   const values = keys.map(({ expression }) => `(${expression})::text`).join(', ')
   const select = `select json_build_array(${values})::text as row from ${table} where ${isMoving} and ${predicate}`
   const matches = keys.map(({ expression, type }, position) => {
-    const given = `(holdfast_given.key->>${position})::${type}`
+    const given = `(holdfast_given.key::json->>${position})::${type}`
     const bothAreNull = nullsAreEqual ? ` or (${expression}) is null and ${given} is null` : ''
     return `((${expression}) = ${given}${bothAreNull})`
   })
   // The target's rows of these buckets are seed rows, which the move deletes first.
   // `limit` keeps the subquery an index lookup. A join could read the whole table for each batch.
-  const lookUp = `select 1 from json_array_elements($1::text::json) as holdfast_given(key),
+  const lookUp = `select 1 from json_array_elements_text($1::text::json) as holdfast_given(key),
     lateral (select from ${table} where not (${isMoving}) and ${predicate} and ${matches.join(' and ')} limit 1) as found limit 1`
-  for await (const batch of readBatches(source, select)) {
-    const { rows } = await target.application.query(lookUp, [`[${batch.join(',')}]`])
-    if (rows.length > 0) return true
-  }
-  return false
+  return someBatch(source, select, target, lookUp)
 }

@@ -4,6 +4,7 @@
  */
 import type { Transaction } from '../../../db/index.ts'
 import { readStandaloneSequences, type Sequence, type Table } from './catalog.ts'
+import { MoveAborted } from './errors.ts'
 
 /** `setval` is not atomic with the read before it, and other buckets draw numbers meanwhile. */
 const MARGIN = 1_000
@@ -50,19 +51,44 @@ export async function readSequences(
 }
 
 /** Advances by whole increments, which keeps the offsets of interleaved sequences. */
+function planAdvances(
+  sequences: Sequences,
+  own: SequenceValues,
+  passed: SequenceValues,
+): readonly (Sequence & { readonly wanted: bigint })[] {
+  return [...sequences].flatMap(([label, sequence]) => {
+    const value = own.get(label)
+    if (value === undefined) return []
+    const gap = (passed.get(label) ?? value) - value
+    if (gap <= 0n) return []
+    const increment = BigInt(sequence.increment)
+    return { ...sequence, wanted: value + (gap / increment + BigInt(MARGIN)) * increment }
+  })
+}
+
+/** Describes the target's sequences that would have almost no numbers left after they are advanced. */
+export function findExhausted(
+  sequences: Sequences,
+  own: SequenceValues,
+  passed: SequenceValues,
+): readonly string[] {
+  return planAdvances(sequences, own, passed).flatMap(({ name, increment, max, wanted }) =>
+    max === null || wanted + BigInt(MARGIN) * BigInt(increment) <= BigInt(max)
+      ? []
+      : `the target's sequence ${name} must be advanced past the source's, to ${wanted}, which would use up its MAXVALUE of ${max}. Raise that limit. To keep the shards' numbers apart, give them the same INCREMENT BY and different offsets instead of ranges`,
+  )
+}
+
+/** @throws MoveAborted if that would exhaust a sequence. It then changes none. */
 export async function advanceSequences(
   tx: Transaction,
   sequences: Sequences,
   passed: SequenceValues,
 ): Promise<void> {
   const own = await readSequences(tx, sequences)
-  const behind = [...sequences].flatMap(([label, { name, increment }]) => {
-    const value = own.get(label) ?? 0n
-    const gap = (passed.get(label) ?? value) - value
-    if (gap <= 0n) return []
-    const steps = gap / BigInt(increment) + BigInt(MARGIN)
-    return { name, wanted: String(value + steps * BigInt(increment)) }
-  })
+  const exhausted = findExhausted(sequences, own, passed)
+  if (exhausted.length > 0) throw new MoveAborted(exhausted.join('; '))
+  const behind = planAdvances(sequences, own, passed)
   if (behind.length === 0) return
   // The sequence may have passed the margin since it was read, and must never go back.
   await tx.query(
@@ -70,6 +96,6 @@ export async function advanceSequences(
      from unnest($1::text[], $2::numeric[]) as behind(name, wanted)
      join pg_sequence on seqrelid = name::regclass
      where coalesce(pg_sequence_last_value(seqrelid) + ${MARGIN / 2}::numeric * seqincrement < wanted, true)`,
-    [behind.map(({ name }) => name), behind.map(({ wanted }) => wanted)],
+    [behind.map(({ name }) => name), behind.map(({ wanted }) => String(wanted))],
   )
 }

@@ -43,6 +43,13 @@ export async function skipTriggers(tx: Transaction): Promise<void> {
   )
 }
 
+/** Undoes `skipTriggers`. */
+export async function resumeTriggers(tx: Transaction): Promise<void> {
+  await tx.query(
+    `select set_config('session_replication_role', 'origin', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
+  )
+}
+
 /**
  * Tells consumers of logical decoding that a transaction only copies or deletes moved rows. Call it
  * before the first change. A replication origin would need privileges that `'held'` does not.

@@ -29,6 +29,8 @@ import type { Participant } from './participant.ts'
 import { type Pause, until, withPause } from './pause.ts'
 import { catchUpProjections, drainProjections, findProjectionProblems } from './projections.ts'
 import { advanceSequences, listSequences, readSequences, type Sequences } from './sequences.ts'
+import { addSettings, readSettings } from './shard-settings.ts'
+import { SHORT } from './statement-options.ts'
 
 /** The steps of one run of a move. */
 export class MoveSteps {
@@ -139,7 +141,7 @@ export class MoveSteps {
         listSequences(tx, await readTables(tx, run.tables)),
       )
     const sequences = [await list(source), await list(target)] as const
-    await copySagaDefinitions(run)
+    await copySettings(run)
     await this.#copier.catchUp()
     await catchUpProjections(run)
     await withPause(run, (pause) => this.#switchOwner(pause, ...sequences))
@@ -155,7 +157,7 @@ export class MoveSteps {
     targetSequences: Sequences,
   ): Promise<void> {
     const { source, target } = this.#run
-    const { values, tokens } = await source.changeIn(
+    const { values, tokens, settings } = await source.changeIn(
       'prepared',
       async (tx) => {
         await seal(tx, source, deadline.remainingMs())
@@ -164,6 +166,7 @@ export class MoveSteps {
         return {
           values: await readSequences(tx, sourceSequences),
           tokens: await readAcceptedTokens(tx),
+          settings: await readSettings(tx),
         }
       },
       { ...until(deadline), lockTimeoutMs },
@@ -174,6 +177,7 @@ export class MoveSteps {
       await this.#copier.transfer(deadline, async (tx) => {
         await advanceSequences(tx, targetSequences, values)
         await raiseAcceptedTokens(tx, tokens)
+        await addSettings(tx, settings)
         target.enter(tx, 'confirmed')
       })
       await openTarget(this.#run, await handOver(source, until(deadline).timeoutMs))
@@ -251,18 +255,10 @@ async function assertAvailable(
   throw new MoveAborted(`bucket ${wrong} is '${states.get(wrong) ?? 'moved'}' on shard '${name}'`)
 }
 
-/** A saga names the definition that last ran it, which a shard that joined later has never seen. */
-async function copySagaDefinitions({ source, target }: MoveRun): Promise<void> {
-  const { rows } = await source.changeIn('prepared', (tx) =>
-    tx.query<{ json: string | null }>(
-      'select json_agg(known order by name, hash)::text as json from hf.saga_definition as known',
-    ),
-  )
-  await target.changeIn('prepared', (tx) =>
-    tx.query(
-      `insert into hf.saga_definition
-       select * from json_populate_recordset(null::hf.saga_definition, $1::text::json) on conflict do nothing`,
-      [rows[0]?.json ?? '[]'],
-    ),
+/** Copies the settings ahead of the pause, because a new subscription may have to wait for its lock. */
+async function copySettings(run: MoveRun): Promise<void> {
+  const settings = await run.source.changeIn('prepared', readSettings)
+  await withPause(run, ({ lockTimeoutMs }) =>
+    run.target.changeIn('prepared', (tx) => addSettings(tx, settings), { ...SHORT, lockTimeoutMs }),
   )
 }

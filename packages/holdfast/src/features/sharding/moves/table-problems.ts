@@ -3,7 +3,11 @@
  */
 import type { BucketTable } from '../routing/index.ts'
 import { orderByReferences, type Server, type Table } from './catalog.ts'
-import { labelOf, type Sequences, type SequenceValues } from './sequences.ts'
+import { findExhausted, labelOf, type Sequences, type SequenceValues } from './sequences.ts'
+
+/** The settings that limit the workers of a subscription. */
+export const WORKER_SETTINGS =
+  'max_logical_replication_workers, max_sync_workers_per_subscription and max_worker_processes'
 
 /** What the preflight has read from one shard. */
 export interface ShardCatalog {
@@ -39,6 +43,7 @@ export function findProblems(
     ...new Set([
       ...findDifferences(source, target),
       ...onEach,
+      ...findExhausted(target.sequences, target.sequenceValues, source.sequenceValues),
       ...target.tables.flatMap((table) => findCollisions(table, source, target)),
     ]),
   ]
@@ -52,6 +57,11 @@ export function findReplicationObstacles(
   return listFailed([
     [source.hasLogicalWal, `shard '${from}' needs wal_level = logical`],
     [source.freeSlots >= 2, `shard '${from}' needs 2 free replication slots`],
+    [source.freeSenders >= 2, `shard '${from}' needs 2 free WAL senders (max_wal_senders)`],
+    [
+      target.freeWorkers >= 2,
+      `shard '${to}' needs 2 free replication workers (${WORKER_SETTINGS})`,
+    ],
     [
       source.canPublish && ownsAll(published),
       `the role on shard '${from}' needs REPLICATION, CREATE on the database and ownership of the tables`,

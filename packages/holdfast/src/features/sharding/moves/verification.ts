@@ -57,8 +57,8 @@ async function checksum(
   return { rows: Number(rows[0]?.rows), sum: rows[0]?.sum ?? '' }
 }
 
-/** The copy and the clean-up may skip foreign key checks, so this makes them in advance. */
-async function verifyReferences(
+/** The copy and the clean-up may skip foreign key checks, so this makes them in advance. @throws MoveAborted */
+export async function verifyReferences(
   { tx, tables }: Snapshot,
   buckets: readonly number[],
 ): Promise<void> {

@@ -9,7 +9,7 @@
  */
 import type { Operator } from '../../../db/index.ts'
 import type { Move } from '../moves/index.ts'
-import { formatBuckets } from './bucket-ranges.ts'
+import { formatBuckets } from '../routing/index.ts'
 import type { CheckedPlan, MoveOptions, ShardOperations } from './operations.ts'
 import { isUnfinished } from './operator.ts'
 

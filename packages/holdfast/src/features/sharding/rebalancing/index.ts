@@ -2,7 +2,7 @@
  * Plans moves of buckets from the measured load, and offers them to operators.
  */
 export { applyPlan, followMove } from './apply-plan.ts'
-export { formatBuckets } from './bucket-ranges.ts'
+export { formatBuckets } from '../routing/index.ts'
 export type { Finding } from './findings.ts'
 export type {
   CheckedPlan,

@@ -36,13 +36,15 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   ...FRAMEWORK_BUCKET_TABLES,
   // The cut-over carries these to the target.
   'accepted_token',
+  'idempotency_scope',
   'move_cancelable_event',
   'move_key_binding',
   'move_outbox',
+  'saga_control',
   'saga_definition',
+  'subscription',
   // These describe one database, and each shard keeps its own.
   'heartbeat',
-  'idempotency_scope',
   'lease',
   'migration',
   'migration_progress',
@@ -51,10 +53,8 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'owner',
   'projection',
   'restore',
-  'saga_control',
   'shard_bucket',
   'shard_identity',
-  'subscription',
   'token_epoch',
   // These describe the whole service.
   'difference',

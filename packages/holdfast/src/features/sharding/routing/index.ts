@@ -2,6 +2,7 @@
  * Sharding: buckets, their owners, the directory and the router (docs/build/sharding.md).
  */
 export { type BucketScheme, bucketOf, bucketSql } from './bucket.ts'
+export { formatBuckets, parseBuckets } from './bucket-ranges.ts'
 export {
   type BucketTable,
   bucketTablesOf,
@@ -39,4 +40,9 @@ export {
   recordShardedTables,
   verifyShardTables,
 } from './table-check.ts'
-export { findUnassignedProblems, prepareUnassignedRows, syncUnassignedInbox } from './unassigned.ts'
+export {
+  assignBuckets,
+  findUnassignedProblems,
+  prepareUnassignedRows,
+  syncUnassignedInbox,
+} from './unassigned.ts'

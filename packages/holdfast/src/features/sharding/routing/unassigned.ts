@@ -45,7 +45,7 @@ const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
  * @throws HF_SHARD_MISMATCH if a row cannot be assigned (U1), HF_DB_*
  */
 export async function prepareUnassignedRows(source: Source, target: Database): Promise<void> {
-  await assignAll(source, 'assign')
+  await assignBuckets(source)
   await copyMissingInbox(source.database, target)
 }
 
@@ -58,6 +58,11 @@ export async function findUnassignedProblems(source: Source): Promise<readonly s
     if (!isHoldfastError(error, 'HF_SHARD_MISMATCH')) throw error
     return [`${error.detail}. ${error.fix}`]
   }
+}
+
+/** Assigns old sagas, events and streams to buckets. @throws the errors of `prepareUnassignedRows` */
+export async function assignBuckets(source: Source): Promise<void> {
+  await assignAll(source, 'assign')
 }
 
 async function assignAll(source: Source, mode: AssignMode): Promise<void> {
