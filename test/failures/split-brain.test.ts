@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { expire, grant } from '../support/leaders/grant.ts'
+import { expire, grant, grantPlain } from '../support/leaders/grant.ts'
 import { startCandidate, write } from '../support/leaders/rig.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
@@ -49,6 +49,7 @@ test('a standby that missed a grant does not issue its token again after a failo
   await queryOnce(primary.url, 'select pg_reload_conf()')
   await standby.crash()
   const missed = await grant(primary.url, 'b')
+  const missedPlain = await grantPlain(primary.url, 'b')
   await primary.crash()
   await standby.start()
   await standby.promote()
@@ -60,6 +61,7 @@ test('a standby that missed a grant does not issue its token again after a failo
   const next = await grant(standby.url, 'c')
 
   assert.ok(next.token > missed.token)
+  assert.ok((await grantPlain(standby.url, 'c')) > missedPlain)
   await assert.rejects(write(standby.url, missed, 'select 1'), { code: 'HF_LEASE_LOST' })
 })
 

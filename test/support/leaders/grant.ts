@@ -4,6 +4,7 @@ import type { LeaderLease } from 'holdfast'
 import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
 import { leaderStores } from '../../../packages/holdfast/src/features/leaders/leader-store.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { createLeaseStore } from '../../../packages/holdfast/src/db/leases/lease.ts'
 import { ALL_FEATURES } from '../all-features.ts'
 import { write } from './rig.ts'
 
@@ -26,6 +27,20 @@ export async function grant(url: string, holder: string): Promise<LeaderLease> {
     const [lease] = await leaderStores(options)(holder).acquire(['leader:job'])
     assert.ok(lease, `${holder} acquires the lease`)
     return { name: 'job', token: lease.token, holder, ttlMs: TTL_MS }
+  } finally {
+    await database.close()
+  }
+}
+
+/** Acquires a lease that is no leader's, as a relay does. Only the timeline separates its tokens. */
+export async function grantPlain(url: string, holder: string): Promise<bigint> {
+  const world = nodeWorld(httpNetwork())
+  const database = openDatabase(connectPostgres({ url }), world)
+  try {
+    const store = createLeaseStore({ database, clock: world.clock, holder, ttlMs: TTL_MS })
+    const [lease] = await store.acquire(['plain'])
+    assert.ok(lease, `${holder} acquires the lease`)
+    return lease.token
   } finally {
     await database.close()
   }
