@@ -104,15 +104,16 @@ describe('operating a sharded service', () => {
   })
 })
 
+const restored = (rig: Rig, ...flags: string[]) =>
+  runCli(['restored', FOLDER, ...flags], {
+    DATABASE_URL_CARTS: rig.url('a'),
+    DATABASE_URL_CARTS__B: rig.url('b'),
+  })
+const script = (rig: Rig, shard: string, text: string) =>
+  rig.database(shard).transaction({ timeoutMs: 60_000 }, (tx) => tx.script(text))
+
 describe('shards that were restored to different times', () => {
   const customer = customerIn(0)
-  const restored = (rig: Rig, ...flags: string[]) =>
-    runCli(['restored', FOLDER, ...flags], {
-      DATABASE_URL_CARTS: rig.url('a'),
-      DATABASE_URL_CARTS__B: rig.url('b'),
-    })
-  const script = (rig: Rig, shard: string, text: string) =>
-    rig.database(shard).transaction({ timeoutMs: 60_000 }, (tx) => tx.script(text))
   const REWIND_SOURCE = `update hf.shard_bucket set state = 'owned' where bucket = 0;
     update hf.shard_route set shard = 'a', epoch = 1 where bucket = 0`
 
