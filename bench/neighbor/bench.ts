@@ -17,6 +17,11 @@ export const neighbor: Benchmark = {
       unit: 'ms, 99th percentile from the request to the subscriber',
       better: 'lower',
     },
+    {
+      name: 'eventLoopP99Ms',
+      unit: "ms, 99th percentile of the event loop's delay",
+      better: 'lower',
+    },
     { name: 'nodeCpuPercent', unit: '% of a core that Node uses', better: 'lower' },
   ],
   samplesPerRound: 1,

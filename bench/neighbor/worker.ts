@@ -1,5 +1,6 @@
 /** The services of the `neighbor` benchmark, and the two tenants that call them. */
 import { randomUUID } from 'node:crypto'
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { apiKey, command, contract, event, saga, service, sql, subscribe, system } from 'holdfast'
 import { serve } from 'holdfast/node'
@@ -91,12 +92,15 @@ async function load(durationMs: number, send: () => Promise<number | undefined>)
 serveCommands({
   async measure(durationMs = 0, failingEvents = 0) {
     deliveriesMs = []
+    const loopDelay = monitorEventLoopDelay({ resolution: 1 })
+    loopDelay.enable()
     const [startMs, startCpuUs] = [performance.now(), cpuUs()]
     const [results] = await Promise.all([
       load(durationMs, () => add('acme', 1)),
       failingEvents > 0 && load(durationMs, () => add('evil', failingEvents)),
     ])
     const nodeCpuPercent = (cpuUs() - startCpuUs) / (10 * (performance.now() - startMs))
+    loopDelay.disable()
     const requestsMs = results.map((ms) => ms ?? Infinity)
     const accepted = results.filter((ms) => ms !== undefined).length
     for (let waits = 0; deliveriesMs.length < accepted; waits += 1) {
@@ -107,6 +111,7 @@ serveCommands({
     return {
       requestP99Ms: quantile(requestsMs, 0.99),
       deliveryP99Ms: quantile(deliveriesMs, 0.99),
+      eventLoopP99Ms: loopDelay.percentile(99) / 1e6,
       nodeCpuPercent,
     }
   },

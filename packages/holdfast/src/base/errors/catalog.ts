@@ -612,7 +612,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_USAGE: {
     effect: 'none',
     status: 400,
-    title: 'invalid command line',
+    title: 'invalid or refused command',
     fix: 'Run `holdfast --help` for usage.',
   },
 }
