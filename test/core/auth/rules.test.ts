@@ -6,6 +6,8 @@ import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { apiKey, contract, query, service } from 'holdfast'
 import { z } from 'zod'
+import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
+import { ConnectionShare } from '../../../packages/holdfast/src/db/connection-share.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import { bearer, startHarness } from './harness.ts'
@@ -52,4 +54,15 @@ test('a rule that returns anything but true denies the request', async () => {
 
     assert.equal(status, verdict === true ? 200 : 403, JSON.stringify(verdict))
   }
+})
+
+test('a rule that gets no connection is reported as overload, not as a bug', async () => {
+  const share = new ConnectionShare(2, nodeTimers)
+  const claim = { operation: 'notes.open', account: 'acme' }
+  // It keeps taking connections until the tenant's part of the pool is used up.
+  const open = async (): Promise<boolean> => share.run(claim, 0, open)
+  const own = service(notes, noDatabase, { authenticate, authorize: { open }, handlers })
+  const { send } = await startHarness(new ManualWorld(), [own])
+
+  assert.equal((await send('GET /open', bearer('acme'))).status, 503)
 })

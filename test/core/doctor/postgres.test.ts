@@ -76,6 +76,7 @@ test('a healthy deployment passes every check', async () => {
     'postgres-version pass',
     'privileges pass',
     'restore pass',
+    'sagas pass',
     'standbys pass',
   ])
   assert.deepEqual([code, report.ok], [0, true])

@@ -71,6 +71,9 @@ interface Waiter {
 /** The size of a pool that does not report one. It is also the default size of a PostgreSQL pool. */
 const POOL_SIZE_DEFAULT = 10
 
+/** A transaction got no connection. Unlike a callee's HF_OVERLOADED, this is a database error. */
+export class ConnectionWaitError extends HoldfastError {}
+
 /**
  * The places of one pool. Its queue is bounded by the limits on requests and deliveries in flight,
  * and by the slots of the workers.
@@ -171,7 +174,7 @@ export class ConnectionShare {
     assert(full !== undefined, 'S2: a transaction waits only while one of its groups is full')
     const limit = `${full.description} may use ${this.#limitOf(full)}`
     const isRequest = groups.every(({ name }) => name !== 'background')
-    return new HoldfastError(isRequest ? 'HF_OVERLOADED' : 'HF_DB_UNREACHABLE', {
+    return new ConnectionWaitError(isRequest ? 'HF_OVERLOADED' : 'HF_DB_UNREACHABLE', {
       detail: `no connection became free within ${Math.ceil(waitMs)} ms: ${limit} of the pool's ${this.#poolSize}`,
       fix: 'Make these transactions shorter, or raise HOLDFAST_DB_POOL_SIZE.',
     })

@@ -13,6 +13,7 @@
  * Source: PostgreSQL 18, appendix A (error codes).
  */
 import { type Code, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { ConnectionWaitError } from './connection-share.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
 import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
@@ -84,6 +85,8 @@ export function databaseError(error: unknown): HoldfastError {
   })
 }
 
+const DATABASE_CODES = /^HF_(DB_|LEASE_LOST|PROJECTION_NOT_READY)/
+
 /** Maximum depth to which a `cause` chain is followed. */
 const CAUSE_DEPTH_MAX = 8
 
@@ -98,8 +101,8 @@ export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
     if (isHoldfastError(error)) break
     error = error.cause
   }
-  if (!isHoldfastError(error) || !/^HF_(DB_|LEASE_LOST|PROJECTION_NOT_READY)/.test(error.code))
-    return undefined
+  if (!isHoldfastError(error)) return undefined
+  if (!DATABASE_CODES.test(error.code) && !(error instanceof ConnectionWaitError)) return undefined
   if (error === thrown) return error
   const { code, detail, effect, data } = error
   return new HoldfastError(code, { detail, effect, data, cause: thrown })

@@ -92,6 +92,17 @@ test('a new shard with rows that no migration has written is refused', async () 
   )
 })
 
+test('rows that a restore wrote together with the history of migrations are no seed rows', async () => {
+  await using rig = await openOnServers(2)
+  const buckets = [rig.bucketOf('ada')]
+  await rig.script(
+    'b',
+    `update hf.migration set name = name; insert into wallets values ('ada', 1)`,
+  )
+
+  await assert.rejects(rig.start({ buckets, to: 'b' }), /public.wallets on shard 'b' has rows/)
+})
+
 test('a move sends only the earlier idempotency records that the target lacks', async () => {
   await using rig = await openOnServers(2)
   const insert = (id: string, age: string): Promise<unknown> =>

@@ -110,7 +110,10 @@ test('no table of the application is read while requests are paused', async () =
 
   const paused = log.slice(log.indexOf(`set phase = 'sealed'`), log.indexOf('shard_route as route'))
   assert.match(paused, /handed-over/)
-  assert.doesNotMatch(paused, /\b(wallets|entries|sha256)\b/)
+  // A parameter can name the service, which is also called `wallets`.
+  const texts = paused.match(/"text":"(?:[^"\\]|\\.)*"/g) ?? []
+  assert.ok(texts.length > 10)
+  assert.doesNotMatch(texts.join(), /\b(wallets|entries|sha256)\b/)
   assert.equal(await rig.call('forget', { owner: rig.ownerIn(1) }), 1)
 })
 

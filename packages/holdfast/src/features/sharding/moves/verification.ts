@@ -71,7 +71,7 @@ export async function verifyReferences(
       throw new MoveAborted(
         parent === undefined
           ? `rows of ${child.name} reference rows of ${key.parent} that the target lacks (${key.name}). A table that is not sharded needs the same rows on every shard`
-          : `rows of ${child.name} reference rows of ${key.parent} in another bucket (${key.name})`,
+          : `rows of ${child.name} reference rows of ${key.parent} in another bucket (${key.name}). Move both buckets together, or remove the references`,
       )
     }
   }

@@ -7,9 +7,13 @@
 import { isHoldfastError } from '../../../base/errors/index.ts'
 import type { Database, Transaction } from '../../../db/index.ts'
 
-/** Returns the condition that a row was last written by a transaction that recorded a migration. */
+/**
+ * Returns the condition that a row was last written by the transaction of a migration. A transaction
+ * that recorded several migrations is not one: a restore can write them together with all other rows.
+ */
 export function isSeedRow({ schema }: Transaction): string {
-  return `xmin = any(array(select applied.xmin from ${schema}.migration as applied))`
+  return `xmin = any(array(select applied.xmin from ${schema}.migration as applied
+    group by applied.xmin having count(*) = 1))`
 }
 
 /** True if the tables have no other rows. False if the role cannot read all rows. */
