@@ -155,8 +155,12 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost|sharding\/moves
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
   'examples/homegrown/homegrown.test.ts',
+  'test/chaos/commands-during-dev.test.ts',
+  'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
   'test/chaos/nats.test.ts',
+  'test/chaos/shards-command.test.ts',
+  'test/chaos/sim-interrupt.test.ts',
   'test/dev/compatibility/database.test.ts',
   'test/dev/papers/papers.test.ts',
   'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',

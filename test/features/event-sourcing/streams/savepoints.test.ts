@@ -23,7 +23,7 @@ for (const sender of [{}, { tenant: 'acme' }]) {
       rig.column(
         'bank',
         `select count(*)::int from hf.stream_event where stream_id = '${id}'
-         union all select count(*)::int from hf.outbox where key = '${id}'`,
+         union all select count(*)::int from hf.outbox where key = '${hasTenancy ? '@acme/' : ''}${id}'`,
       )
 
     await t.test('a business error after a failed statement is returned', async () => {
