@@ -28,12 +28,16 @@ export async function createProgram(): Promise<Command> {
   return cli
 }
 
-/** Commander keeps only the last value of an option, unless its parser takes the earlier one too. */
+/**
+ * Commander keeps only the last value of an option, unless its parser takes the earlier one too. That
+ * is right for a count, so that `npm run ci -- --seeds 3` can override the one in the script.
+ */
 function rejectRepeatedOptions(command: Command): void {
   for (const option of command.options) {
     if (
       !option.required ||
       option.variadic ||
+      option.flags.endsWith('<count>') ||
       (option.parseArg?.length === 2 && option.argChoices === undefined)
     )
       continue
