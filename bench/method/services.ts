@@ -28,7 +28,10 @@ const noRows = async <Row>(): Promise<Rows<Row>> => ({ rows: [], rowCount: 0 })
 
 const noopTransaction: Transaction = {
   schema: 'hf',
-  application: { query: noRows },
+  application: { query: noRows, defer: () => {} },
+  deferAll: () => {},
+  sendDeferred: async () => {},
+  addCheck: () => {},
   query: noRows,
   queryAll: async () => [],
   script: async () => {},

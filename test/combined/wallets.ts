@@ -14,7 +14,7 @@ import {
   service,
   sharded,
   sql,
-  type SqlExecutor,
+  type HandlerExecutor,
   stream,
   subscribe,
 } from 'holdfast'
@@ -50,7 +50,7 @@ const wallet = stream('wallet', {
   shardBy: ({ tenant }) => tenant,
 })
 
-const balances = (version: number): Projection<SqlExecutor> =>
+const balances = (version: number): Projection<HandlerExecutor> =>
   projection('balances', {
     version,
     streams: [wallet],
@@ -100,7 +100,7 @@ const payout = saga(wallets, database, {
   },
 })
 
-async function countReminder(tx: SqlExecutor, id: string): Promise<void> {
+async function countReminder(tx: HandlerExecutor, id: string): Promise<void> {
   await tx.query(
     `insert into reminder as old (id, times) values ($1, 1)
      on conflict (tenant, id) do update set times = old.times + 1`,
@@ -108,7 +108,7 @@ async function countReminder(tx: SqlExecutor, id: string): Promise<void> {
   )
 }
 
-const tick = schedule<typeof wallets, SqlExecutor>(
+const tick = schedule<typeof wallets, HandlerExecutor>(
   'tick',
   { cron: '*/2 * * * * *', timeout: '3s' },
   async ({ tx, slot }) => {

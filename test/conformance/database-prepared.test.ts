@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
@@ -97,8 +98,89 @@ test('a statement name refers to the same SQL on every connection, as a pooler r
   const mismatched = second.filter(
     ({ name, statement }) => (texts.get(name) ?? statement) !== statement,
   )
-  assert.deepEqual([first.length, mismatched], [2, []])
+  assert.deepEqual(mismatched, [])
+  assert.ok(first.some(({ statement }) => statement === 'insert into t values (2)'))
   await Promise.all([one.close(), other.close()])
+})
+
+test('a plan that was made for a small table does not outlive it', async () => {
+  const [database, other] = await openTwoDatabases()
+  await other.query('alter table t set (autovacuum_enabled = false)')
+  await other.query('insert into t select generate_series(1, 20)')
+  await other.query('analyze t')
+  const SCANS = `select pg_stat_get_xact_numscans('t'::regclass)::int as n`
+  /** Returns how many of 10 lookups scan the table. */
+  const countScans = async (): Promise<number> =>
+    database.transaction(bounds, async ({ application: tx }) => {
+      const before = await tx.query<{ n: number }>(SCANS)
+      for (let a = 0; a < 10; a += 1) await tx.query('select * from t where a = $1', [a])
+      return Number((await tx.query<{ n: number }>(SCANS)).rows[0]?.n) - Number(before.rows[0]?.n)
+    })
+  assert.equal(await countScans(), 10)
+
+  await other.query('insert into t select generate_series(21, 20000)')
+  await sleep(1_100)
+
+  assert.equal(await countScans(), 0)
+  await Promise.all([database.close(), other.close()])
+})
+
+test('the number of prepared statements is bounded', async () => {
+  const [database, other] = await openTwoDatabases()
+
+  for (const first of [0, 300, 600]) {
+    const texts = Array.from({ length: 300 }, (_, n) => `select ${first + n}`)
+    const prepared = await runAndListPrepared(database, texts)
+    assert.ok(prepared.length <= 110, `${prepared.length} are prepared`)
+    if (first === 0) await sleep(1_100)
+  }
+  await Promise.all([database.close(), other.close()])
+})
+
+test('a handler does not notice that a migration has changed a prepared statement', async () => {
+  for (const [migration, value] of [
+    ['alter table t add b int', 1],
+    ['alter table t alter a type text', '1'],
+  ] as const) {
+    const [database, migrating] = await openTwoDatabases()
+    await database.query('insert into t values (1)')
+    // It treats every error as a missing row.
+    const find = async (): Promise<unknown> =>
+      database.transaction(bounds, async ({ application: tx }) => {
+        await tx.query('savepoint own')
+        const found = tx.query('select * from t where a = $1', [1])
+        return (await found.catch(() => tx.query('rollback to own'))).rows[0]?.['a']
+      })
+    await find()
+
+    await migrating.query(migration)
+
+    assert.equal(await find(), value)
+    await Promise.all([database.close(), migrating.close()])
+  }
+})
+
+test('a transaction can change a table between two executions of a statement', async () => {
+  const [database, other] = await openTwoDatabases()
+  await database.query('insert into t values (1)')
+
+  const { rows } = await database.transaction(bounds, async ({ application: tx }) => {
+    await tx.query('select * from t')
+    await tx.query('alter table t add b int')
+    return tx.query('select * from t')
+  })
+
+  assert.deepEqual(rows, [{ a: 1, b: null }])
+  await Promise.all([database.close(), other.close()])
+})
+
+test('COPY FROM STDIN fails, and leaves the connection usable', async () => {
+  const [database, other] = await openTwoDatabases()
+
+  await assert.rejects(database.query('copy t from stdin'), /57014/)
+
+  assert.deepEqual((await database.query('select 1 as a')).rows, [{ a: 1 }])
+  await Promise.all([database.close(), other.close()])
 })
 
 test('statements that are sent together are atomic', async () => {

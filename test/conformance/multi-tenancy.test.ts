@@ -119,7 +119,10 @@ test('T1, T2: savepoints, role changes and a missing tenant do not widen access'
     await confined.query('savepoint mine')
     await assert.rejects(confined.query('select from hf.inbox'))
     await confined.query('rollback to savepoint mine')
-    assert.deepEqual(await Promise.all([count(tx), count(), count(tx), count()]), [2, 1, 2, 1])
+    assert.deepEqual(
+      await Promise.all([count(tx.application), count(), count(tx.application), count()]),
+      [2, 1, 2, 1],
+    )
     await confined.query('set local role none')
     assert.equal(await count(), 1)
     await assert.rejects(count(confineToTenant(service, tx, undefined)), /without a tenant/)

@@ -106,7 +106,7 @@ for (const engine of engines) {
       await using fresh = await engine.fresh()
 
       const joined = await withTransaction(fresh, async (executor) => {
-        const tx = declaration.wrapExecutor(executor)
+        const tx = declaration.wrapExecutor(executor.application)
         await tx.insert(buyers).values({ name: 'Ada' })
         const [placed] = await tx.insert(orders).values(ORDER).returning()
         assert.deepEqual(placed, { id: 1, ...ORDER })
@@ -120,7 +120,7 @@ for (const engine of engines) {
       await using fresh = await engine.fresh()
 
       const [buyer, counted] = await withTransaction(fresh, async (executor) => {
-        const tx = declaration.wrapExecutor(executor)
+        const tx = declaration.wrapExecutor(executor.application)
         await tx.insert(buyers).values({ name: 'Ada' })
         await tx.insert(orders).values([ORDER, { ...ORDER, name: 'o2' }])
         return [
@@ -139,7 +139,7 @@ for (const engine of engines) {
       await using fresh = await engine.fresh()
 
       const [insertedCount, found, none] = await withTransaction(fresh, async (executor) => {
-        const tx = postgresJs({ migrations }).wrapExecutor(executor)
+        const tx = postgresJs({ migrations }).wrapExecutor(executor.application)
         const injection = "'); drop table buyers; --"
         const insertion = tx`insert into buyers (name) values (${injection}), (${'Ada'})`
         const { count } = await insertion
@@ -157,10 +157,10 @@ for (const engine of engines) {
 
       const attempts = withTransaction(fresh, async (executor) => {
         await assert.rejects(
-          declaration.wrapExecutor(executor).transaction(async () => {}),
+          declaration.wrapExecutor(executor.application).transaction(async () => {}),
           isOutsideTransaction,
         )
-        const inKysely = kysely<Tables>({ migrations }).wrapExecutor(executor)
+        const inKysely = kysely<Tables>({ migrations }).wrapExecutor(executor.application)
         await assert.rejects(
           inKysely.transaction().execute(async () => {}),
           isOutsideTransaction,

@@ -118,9 +118,8 @@ export const frameworkBugs: readonly Bug[] = [
     'M19: a commit that gets no response is treated as successful.',
     {
       file: 'packages/holdfast/src/db/transaction.ts',
-      original:
-        'throw isServerError(error) ? this.#recordFailure(error) : commitUnknownError(error)',
-      replacement: 'if (isServerError(error)) throw this.#recordFailure(error)',
+      original: 'throw queue.clientError === undefined ? error : commitUnknownError(error)',
+      replacement: 'if (queue.clientError === undefined) throw error',
     },
   ),
   frameworkBug('timeout-as-ack', 'A delivery that times out is treated as acknowledged.', {

@@ -28,7 +28,7 @@ export const moveMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'packages/holdfast/src/db/transaction.ts',
-        original: '[fenceStatement(schema, bucket)]',
+        original: '[fenceStatement(bucket)]',
         replacement: '[]',
       },
     ],

@@ -111,7 +111,10 @@ function unsupported(): never {
 
 const transaction: Transaction = {
   schema: 'hf',
-  application: { query: unsupported },
+  application: { query: unsupported, defer: unsupported },
+  deferAll: unsupported,
+  sendDeferred: async () => {},
+  addCheck: unsupported,
   query: unsupported,
   queryAll: unsupported,
   script: unsupported,

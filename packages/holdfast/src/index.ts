@@ -133,6 +133,7 @@ export {
   type OperationObjectives,
   type TimeObjective,
   type ServiceOptions,
+  type HandlerExecutor,
   type SqlExecutor,
   type Subscription,
   type SubscriptionObjectives,

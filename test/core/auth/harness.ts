@@ -116,7 +116,10 @@ const noSql: Database = {
   transaction: async (_options, work) =>
     work({
       schema: 'hf',
-      application: { query: unsupported },
+      application: { query: unsupported, defer: unsupported },
+      deferAll: unsupported,
+      sendDeferred: async () => {},
+      addCheck: unsupported,
       query: unsupported,
       queryAll: unsupported,
       script: unsupported,

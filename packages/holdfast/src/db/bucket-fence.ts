@@ -16,12 +16,15 @@
  * them can starve the seal (ADR 0060).
  */
 import { assert } from '../base/errors/index.ts'
+import type { Statement } from './connection.ts'
 import { sqlTag } from './statement-tags.ts'
 
+const ENTER_BUCKET = `select hf.enter_bucket($1) ${sqlTag('enter-bucket')}`
+
 /** Returns the first statement of a transaction on a bucket. */
-export function fenceStatement(schema: string, bucket: number): string {
-  assert(Number.isInteger(bucket) && bucket >= 0, 'a bucket is a number that is safe in SQL')
-  return `select ${schema}.enter_bucket(${bucket}) ${sqlTag('enter-bucket')}`
+export function fenceStatement(bucket: number): Statement {
+  assert(Number.isInteger(bucket) && bucket >= 0, 'a bucket is a natural number')
+  return { text: ENTER_BUCKET, params: [bucket], isPlannedOnce: true }
 }
 
 /** The first key of the advisory lock of a bucket. Services that share a database differ in it. */

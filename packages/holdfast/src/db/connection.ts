@@ -25,12 +25,13 @@ export interface Statement {
   /** @defaultValue 'object' */
   readonly rowMode?: RowMode | undefined
   /**
-   * True if the query plan can be cached indefinitely. A statement that reads a table could
-   * otherwise keep a plan that was chosen while the table was small.
+   * True if the plan does not depend on the size of a table, so that it never has to be made again.
    *
-   * @defaultValue false, except for an insert that reads no table
+   * @defaultValue false
    */
   readonly isPlannedOnce?: boolean
+  /** True for a script that an adapter may split at each `; ` into commands that return no rows. */
+  readonly isCommandList?: boolean
   /**
    * True if the statement only changes a transaction-local setting for the statements after it.
    * Without pipelining it is skipped, because those statements may run in separate transactions.
@@ -63,10 +64,13 @@ export interface Connection {
   script(text: string): Promise<void>
   /**
    * Sends several statements in one round trip and returns the rows of each. Rejects with the first
-   * error, although later statements may already have been sent. Adapters without a round-trip cost
-   * omit this method.
+   * error, and `results` then has the rows of the statements before it. If the server reported the
+   * error, it has skipped the later ones. Adapters without a round-trip cost omit this method.
    */
-  runPipelined?<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]>
+  runPipelined?<Row>(
+    statements: readonly Statement[],
+    results?: Rows<Row>[],
+  ): Promise<readonly Rows<Row>[]>
   /** Replaces PostgreSQL's WAL functions. Only a simulated server implements it. */
   readWal?(): Promise<WalState>
   /** Returns the connection to the pool. Call it exactly once. */

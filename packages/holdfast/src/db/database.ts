@@ -8,7 +8,7 @@
  *   B4. Every database error is a `HoldfastError` whose code is derived from the SQLSTATE
  *       (`sqlstate.ts`).
  */
-import type { Rows, SqlExecutor, TransactionIsolation } from '../model/index.ts'
+import type { HandlerExecutor, Rows, SqlExecutor, TransactionIsolation } from '../model/index.ts'
 import type { Statement } from './connection.ts'
 import type { ConnectionShare, ShareClaim } from './connection-share.ts'
 
@@ -19,7 +19,7 @@ export interface Transaction extends SqlExecutor {
   /** The schema of Holdfast's tables, which a script must name itself (`qualify`). */
   readonly schema: string
   /** Runs the application's statements, which are sent exactly as they are written. */
-  readonly application: SqlExecutor
+  readonly application: HandlerExecutor
   /**
    * Runs several statements in order and returns the rows of each. They share one round trip if the
    * connection supports pipelining.
@@ -27,6 +27,12 @@ export interface Transaction extends SqlExecutor {
   queryAll(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]>
   /** Runs a multi-statement script without parameters, such as a migration. */
   script(text: string): Promise<void>
+  /** Queues statements on behalf of the application, like `HandlerExecutor.defer`. */
+  deferAll(statements: readonly Statement[]): void
+  /** Sends the deferred statements now, for a caller that must know whether one of them fails. */
+  sendDeferred(): Promise<void>
+  /** Makes the commit wait for `check`, which may run statements. If it rejects, the transaction fails. */
+  addCheck(check: Promise<unknown>): void
   /**
    * Queues a statement to run last, in the same round trip as COMMIT. If it fails, the transaction
    * fails.

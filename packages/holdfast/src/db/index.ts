@@ -53,7 +53,7 @@ export {
 export { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 export type { PoolUsage } from './connection.ts'
 export type { WalState } from './wal-state.ts'
-export { PooledConnection, runSequentially } from './pooled-connection.ts'
+export { PooledConnection, runTogether } from './pooled-connection.ts'
 export { BUCKET_LOCK_SPACE, IN_CURRENT_BUCKET, isHeldSql, isOwnedSql } from './bucket-fence.ts'
 export { queryByIndex, queryWithRelaySettings } from './planner-settings.ts'
 export { readLinearizably, verifyLinearizable } from './quorum/linearizable.ts'
@@ -81,3 +81,4 @@ export {
   type Operator,
   readAudit,
 } from './audit.ts'
+export { copyParams } from './deferred-statement.ts'

@@ -1,5 +1,5 @@
 /**
- * A checked-out connection that runs statements sequentially and enforces a deadline.
+ * A checked-out connection that enforces a deadline. It runs one round trip at a time.
  *
  * PostgreSQL cancels an overdue statement, but PGlite does not, and a network that drops packets
  * delivers no response at all. The caller therefore times out on the local clock. The connection
@@ -21,12 +21,6 @@ import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
 import { traceStatements } from './statement-span.ts'
 
 /**
- * Maximum number of queued statements. Exceeding it usually means that a loop is missing an
- * `await`.
- */
-const QUEUED_STATEMENTS_MAX = 1_000
-
-/**
  * How long a statement may run past the deadline before its connection is discarded. This is long
  * enough for the server to apply `statement_timeout`, and short enough for requests that are
  * waiting for a connection.
@@ -40,10 +34,10 @@ export class PooledConnection {
   readonly #connection: Connection
   readonly #deadline: Deadline
   readonly #timers: Timers
-  #queueTail: Promise<unknown> = Promise.resolve()
-  #queuedCount = 0
-  #expired: Promise<never> | undefined
-  #cancelTimer = (): void => {}
+  #running: Promise<unknown> = Promise.resolve()
+  /** Rejects the promises of `untilDeadline`. It is `undefined` after the deadline. */
+  #onExpiry: Set<(error: HoldfastError) => void> | undefined = new Set()
+  #cancelTimer: (() => void) | undefined
 
   constructor(connection: Connection, deadline: Deadline, timers: Timers) {
     this.schema = connection.schema ?? DEFAULT_SCHEMA
@@ -53,53 +47,48 @@ export class PooledConnection {
   }
 
   /**
-   * Calls `send` after all earlier statements have finished.
+   * Calls `send`. The previous call must have settled.
    *
    * @throws HF_DB_TIMEOUT at the deadline
    */
-  async run<T>(send: (connection: Connection) => Promise<T>): Promise<T> {
-    if (this.#queuedCount >= QUEUED_STATEMENTS_MAX) throw queueFullError()
-    this.#queuedCount += 1
-    const result = this.#queueTail.then(() => {
-      this.#queuedCount -= 1
-      if (this.#deadline.hasPassed()) throw timeoutError()
-      return send(this.#connection)
-    })
-    this.#queueTail = waitUntilSettled(result)
+  run<T>(send: (connection: Connection) => Promise<T>): Promise<T> {
+    if (this.#onExpiry === undefined || this.#deadline.hasPassed())
+      return Promise.reject(timeoutError())
+    const result = send(this.#connection)
+    this.#running = result
     return this.untilDeadline(result)
   }
 
-  /**
-   * Sends several statements, pipelined if possible, and returns the rows of each. Rejects with the
-   * first error.
-   */
-  async runAll<Row>(written: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+  /** Runs statements like `Connection.runPipelined`, in one round trip if that is possible. */
+  runAll<Row>(written: readonly Statement[], results?: Rows<Row>[]): Promise<readonly Rows<Row>[]> {
     const { schema } = this
     const statements =
       schema === DEFAULT_SCHEMA ? written : written.map((each) => inSchema(each, schema))
-    const results = this.run((connection) =>
-      connection.runPipelined === undefined
-        ? runSequentially<Row>(connection, statements)
-        : connection.runPipelined<Row>(statements),
+    return traceStatements(
+      statements,
+      this.run((connection) => runTogether(connection, statements, results)),
     )
-    return traceStatements(statements, results)
   }
 
-  /** Resolves when all submitted statements have finished. */
-  async waitUntilIdle(): Promise<void> {
-    await this.untilDeadline(this.#queueTail)
-  }
-
-  /** Settles like `promise`, or rejects with HF_DB_TIMEOUT at the deadline. */
-  async untilDeadline<T>(promise: Promise<T>): Promise<T> {
-    return Promise.race([promise, this.#expiry()])
+  /** Settles like `promise`, or rejects with HF_DB_TIMEOUT at the deadline. All share one timer. */
+  untilDeadline<T>(promise: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const onValue = (value: T): void => {
+        this.#onExpiry?.delete(reject)
+        resolve(value)
+      }
+      promise.then(onValue, reject)
+      if (this.#onExpiry === undefined) return reject(timeoutError())
+      this.#onExpiry.add(reject)
+      this.#cancelTimer ??= this.#timers.after(this.#deadline.remainingMs(), () => this.#expire())
+    })
   }
 
   /**
    * Returns the connection to the pool. No statement may be running and no transaction may be open.
    */
   release(): void {
-    this.#cancelTimer()
+    this.#cancelTimer?.()
     this.#connection.release({ broken: false })
   }
 
@@ -114,26 +103,19 @@ export class PooledConnection {
     } catch {
       return false
     } finally {
-      this.#cancelTimer()
+      this.#cancelTimer?.()
     }
   }
 
-  /** Returns a promise that rejects at the deadline. All statements share its timer. */
-  #expiry(): Promise<never> {
-    if (this.#expired !== undefined) return this.#expired
-    const { promise, reject } = Promise.withResolvers<never>()
-    this.#cancelTimer = this.#timers.after(this.#deadline.remainingMs(), () =>
-      reject(timeoutError()),
-    )
-    // Prevents an unhandled rejection if no statement is waiting at the deadline.
-    promise.catch(() => {})
-    this.#expired = promise
-    return promise
+  #expire(): void {
+    const error = timeoutError()
+    for (const reject of this.#onExpiry ?? []) reject(error)
+    this.#onExpiry = undefined
   }
 
   async #rollbackAndRelease(discard: boolean): Promise<boolean> {
     try {
-      await withTimeout(this.#timers, OVERDUE_MS_MAX, this.#queueTail)
+      await withTimeout(this.#timers, OVERDUE_MS_MAX, waitUntilSettled(this.#running))
       await withTimeout(this.#timers, OVERDUE_MS_MAX, this.#connection.script('rollback'))
       this.#connection.release({ broken: discard })
       return true
@@ -150,12 +132,23 @@ function inSchema(statement: Statement, schema: string): Statement {
   return { ...statement, text: qualify(statement.text, schema) }
 }
 
-/** Runs statements on a connection that does not support pipelining. Stops at the first error. */
-export async function runSequentially<Row>(
+/** Runs statements like `Connection.runPipelined`, also on a connection that lacks that method. */
+export function runTogether<Row>(
   connection: Connection,
   statements: readonly Statement[],
+  results: Rows<Row>[] = [],
 ): Promise<readonly Rows<Row>[]> {
-  const results: Rows<Row>[] = []
+  return (
+    connection.runPipelined?.(statements, results) ??
+    runSequentially(connection, statements, results)
+  )
+}
+
+async function runSequentially<Row>(
+  connection: Connection,
+  statements: readonly Statement[],
+  results: Rows<Row>[],
+): Promise<readonly Rows<Row>[]> {
   for (const { text, params, rowMode, isApplication, isSetting = false } of statements) {
     if (isSetting) results.push(NO_ROWS)
     else if (params === undefined) results.push(await connection.script(text).then(() => NO_ROWS))
@@ -172,13 +165,6 @@ const NO_ROWS = { rows: [], rowCount: 0 }
 export function timeoutError(): HoldfastError {
   return new HoldfastError('HF_DB_TIMEOUT', {
     detail: 'the deadline expired before the database responded; the transaction is rolled back',
-  })
-}
-
-function queueFullError(): HoldfastError {
-  return new HoldfastError('HF_DB_STATEMENT_FAILED', {
-    detail: `more than ${QUEUED_STATEMENTS_MAX} statements are queued in one transaction`,
-    fix: 'Await each statement, or write multiple rows with a single statement.',
   })
 }
 

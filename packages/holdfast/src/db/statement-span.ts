@@ -29,7 +29,7 @@ export function traceStatements<T>(statements: readonly Statement[], work: Promi
 }
 
 /** The commands that the transaction adds before a statement. They only obscure it. */
-const PREAMBLE = /^(begin isolation level|(release )?savepoint hf_)/
+const PREAMBLE = /^(begin isolation level|(release )?savepoint hf_|select \w+\.enter_bucket\()/
 
 function startStatementSpan(parent: Span, statements: readonly Statement[]): Span | undefined {
   const texts = statements

@@ -13,16 +13,20 @@
  *   A4. COMMIT is not sent if a statement failed before it reached the server. The server is
  *       unaware of that failure and would commit the other statements.
  *   A5. A confirmed commit is reported as committed, whatever its callbacks do.
+ *   A6. If a deferred statement fails, the transaction fails with that error, whatever `work` catches,
+ *       throws or returns.
  */
 import type { Deadline } from '../base/time/index.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
-import type { Rows, RowMode, SqlExecutor } from '../model/index.ts'
+import type { HandlerExecutor, Rows, RowMode } from '../model/index.ts'
 import { fenceStatement } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'
 import type { Transaction, TransactionOptions } from './database.ts'
+import { captureOrigin, copyParams } from './deferred-statement.ts'
 import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { type PooledConnection, timeoutError, waitUntilSettled } from './pooled-connection.ts'
 import { databaseError, isServerError } from './sqlstate.ts'
+import { type Entry, StatementQueue } from './statement-queue.ts'
 
 /**
  * Describes the outcome of an attempt. `isRetryable` means that it had no effect and the cause may
@@ -39,16 +43,20 @@ export async function attemptTransaction<T>(
   options: TransactionOptions,
   work: (tx: Transaction) => Promise<T>,
 ): Promise<AttemptResult<T>> {
-  const tx = new OpenTransaction(pooled, () => buildBeginScript(deadline, options, pooled.schema))
+  const queue = new StatementQueue(pooled, () => buildBegin(deadline, options))
+  const tx = new OpenTransaction(queue, pooled.schema)
   let value: T
   try {
     value = await pooled.untilDeadline(work(tx))
+    if (tx.checks.length > 0) await pooled.untilDeadline(Promise.all(tx.checks))
     tx.end()
     await tx.commit(deadline)
-  } catch (error) {
+  } catch (thrown) {
     tx.end()
-    const failure = tx.failure ?? error
-    if (!tx.hasBegun) {
+    await queue.whenIdle()
+    const error = queue.deferredFailure ?? thrown
+    const failure = queue.fatalError ?? queue.failure ?? error
+    if (!queue.hasBegun) {
       pooled.release()
       return { outcome: 'failed', error, isRetryable: false }
     }
@@ -57,7 +65,7 @@ export async function attemptTransaction<T>(
     const isRolledBack = await pooled.rollback({
       discard: hasCode(failure, 'HF_DB_READ_ONLY') && options.readOnly !== true,
     })
-    if (tx.isCommitRejected && !isRolledBack) {
+    if (tx.isCommitSent && queue.clientError === undefined && !isRolledBack) {
       return { outcome: 'failed', error: commitUnknownError(error), isRetryable: false }
     }
     // `work` may have replaced the fence's error, which the router must see.
@@ -128,8 +136,8 @@ const LOCK_MS_DEFAULT = 5_000
 /** The server terminates an abandoned transaction this long after the local deadline. */
 const IDLE_MARGIN_MS = 1_000
 
-/** Builds one script for BEGIN and the timeouts, so that setting them needs no extra round trip. */
-function buildBeginScript(
+/** Builds the statements that begin a transaction. They travel with its first statement. */
+function buildBegin(
   deadline: Deadline,
   {
     lockTimeoutMs = LOCK_MS_DEFAULT,
@@ -138,28 +146,28 @@ function buildBeginScript(
     bucket,
     hasOneSnapshot = readOnly && bucket !== undefined,
   }: TransactionOptions,
-  schema: string,
-): string {
+): readonly Statement[] {
   const remainingMs = Math.min(
     Math.max(Math.ceil(deadline.remainingMs()), 1),
     2 ** 31 - 1 - IDLE_MARGIN_MS,
   )
   const lockMs = Math.max(Math.ceil(Math.min(lockTimeoutMs, remainingMs)), 1)
   const level = hasOneSnapshot && isolation === 'read committed' ? 'repeatable read' : isolation
-  return [
+  const text = [
     `begin isolation level ${level}${readOnly ? ' read only' : ''}`,
     `set local statement_timeout = ${remainingMs}`,
     `set local lock_timeout = ${lockMs}`,
     `set local idle_in_transaction_session_timeout = ${remainingMs + IDLE_MARGIN_MS}`,
-    ...(bucket === undefined ? [] : [fenceStatement(schema, bucket)]),
   ].join('; ')
+  const fence = bucket === undefined ? [] : [fenceStatement(bucket)]
+  return [{ text, isCommandList: true }, ...fence]
 }
 
 /** Matches statements that begin or end a transaction. `rollback to` a savepoint is allowed. */
 const TRANSACTION_CONTROL =
   /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!\s+(work\s+|transaction\s+)?to\b)|prepare\s+transaction)\b/i
 
-const COMMIT: Statement = { text: 'commit', params: [] }
+const COMMIT: Statement = { text: 'commit', params: [], isPlannedOnce: true }
 
 /**
  * Matches statements that may change the current role. A false match only costs two cheap
@@ -185,49 +193,28 @@ const NO_ROWS = { rows: [], rowCount: 0 }
 class OpenTransaction implements Transaction {
   readonly '~schema' = DEFAULT_SCHEMA
   readonly schema: string
-  readonly application: SqlExecutor
+  readonly application: HandlerExecutor
   readonly commitCallbacks: (() => void)[] = []
-  readonly #pooled: PooledConnection
-  readonly #buildBeginScript: () => string
+  readonly checks: Promise<unknown>[] = []
+  isCommitSent = false
+  readonly #queue: StatementQueue
   readonly #beforeCommit: Statement[] = []
-  /** Savepoint commands to send before the next statement, in the same round trip. */
-  #pendingCommands: string[] = []
-  #hasBegun = false
   #isOpen = true
-  #isCommitRejected = false
   #savepoints = 0
   #mayHaveSetRole = false
-  #failure: HoldfastError | undefined
-  /**
-   * The first error that did not come from the server. Only a rollback in `savepoint` clears it
-   * (A4).
-   */
-  #clientError: HoldfastError | undefined
 
-  constructor(pooled: PooledConnection, begin: () => string) {
-    this.#pooled = pooled
-    this.#buildBeginScript = begin
-    this.schema = pooled.schema
+  constructor(queue: StatementQueue, schema: string) {
+    this.#queue = queue
+    this.schema = schema
     this.application = {
-      '~schema': pooled.schema,
+      '~schema': schema,
       query: (text, params, rowMode) =>
-        this.#start({ text, params: params ?? [], rowMode, isApplication: true }),
+        this.#query({ text, params: params ?? [], rowMode, isApplication: true }),
+      defer: (text, params = []) => {
+        this.#noteRole(text, params)
+        this.deferAll([{ text, params, isApplication: true }])
+      },
     }
-  }
-
-  /** True once a statement has been sent. */
-  get hasBegun(): boolean {
-    return this.#hasBegun
-  }
-
-  /** True if the server responded to COMMIT with an error. */
-  get isCommitRejected(): boolean {
-    return this.#isCommitRejected
-  }
-
-  /** The statement error that aborted the transaction, if any. */
-  get failure(): HoldfastError | undefined {
-    return this.#failure
   }
 
   end(): void {
@@ -239,34 +226,47 @@ class OpenTransaction implements Transaction {
     params?: readonly unknown[],
     rowMode?: RowMode,
   ): Promise<Rows<Row>> {
-    return this.#start({ text, params: params ?? [], rowMode })
+    return this.#query({ text, params: params ?? [], rowMode })
   }
 
-  // Not `async`, because that would return a second promise, whose rejection would be unhandled.
-  #start<Row>(statement: Statement): Promise<Rows<Row>> {
-    const result = this.#query<Row>(statement)
+  #query<Row>(statement: Statement): Promise<Rows<Row>> {
+    const result = new Promise<Rows<Row>>((resolve, reject) => {
+      this.#assertUsable(statement.text)
+      this.#noteRole(statement.text, statement.params)
+      // The caller wrote the statement and specifies its row type.
+      const resolveFirst = ([rows]: readonly Rows<unknown>[]): void => resolve(rows as Rows<Row>)
+      this.#queue.request([statement], { resolve: resolveFirst, reject })
+    })
     // `commit` reports a failed statement that was not awaited, so it must not also cause an
     // unhandled rejection.
     if (this.#isOpen) result.catch(() => undefined)
     return result
   }
 
-  async #query<Row>(statement: Statement): Promise<Rows<Row>> {
-    this.#assertUsable(statement.text)
-    this.#mayHaveSetRole ||=
-      MENTIONS_ROLE.test(statement.text) || statement.params?.includes('role') === true
-    const [rows = NO_ROWS] = await this.#send<Row>([statement])
-    return rows
-  }
-
   async queryAll(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]> {
     for (const { text } of statements) this.#assertUsable(text)
-    return this.#send(statements)
+    return this.#queue.send(statements)
   }
 
   async script(text: string): Promise<void> {
-    this.#assertUsable(text)
-    await this.#send([{ text }])
+    await this.queryAll([{ text }])
+  }
+
+  deferAll(statements: readonly Statement[]): void {
+    for (const { text } of statements) this.#assertUsable(text)
+    const copies = statements.map((each) => ({ ...each, params: copyParams(each.params ?? []) }))
+    this.#queue.add(copies, captureOrigin())
+  }
+
+  async sendDeferred(): Promise<void> {
+    await this.#queue.whenIdle()
+    if (this.#queue.hasEntries) await this.#queue.send([])
+    if (this.#queue.fatalError !== undefined) throw this.#queue.fatalError
+  }
+
+  addCheck(check: Promise<unknown>): void {
+    check.catch(() => undefined)
+    this.checks.push(check)
   }
 
   beforeCommit(statement: Statement): void {
@@ -284,35 +284,36 @@ class OpenTransaction implements Transaction {
   }
 
   async frameworkQueryAll<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    for (const { text } of statements) this.#assertUsable(text)
-    if (!this.#mayHaveSetRole) return this.#send<Row>(statements)
-    return (await this.#send<Row>(withConnectionRole(statements))).slice(1, -1)
+    const results = this.#mayHaveSetRole
+      ? (await this.queryAll(withConnectionRole(statements))).slice(1, -1)
+      : await this.queryAll(statements)
+    // The caller wrote the statements and specifies their row type.
+    return results as readonly Rows<Row>[]
   }
 
   async savepoint<T>(
     work: () => Promise<{ readonly keep: boolean; readonly value: T }>,
   ): Promise<T> {
+    const queue = this.#queue
     this.#savepoints += 1
     const name = `hf_${this.#savepoints}`
-    const [failure, clientError, beforeCommitCount, callbackCount] = [
-      this.#failure,
-      this.#clientError,
-      this.#beforeCommit.length,
-      this.commitCallbacks.length,
-    ]
-    this.#pendingCommands.push(`savepoint ${name}`)
+    const { failure, clientError } = queue
+    const counts = [this.#beforeCommit.length, this.commitCallbacks.length] as const
+    const savepoint = queue.add([command(`savepoint ${name}`)])
     const rollback = async (): Promise<void> => {
-      this.#beforeCommit.length = beforeCommitCount
-      this.commitCallbacks.length = callbackCount
-      if (this.#cancelUnusedSavepoint(name)) return
-      this.#pendingCommands = []
-      await this.script(`rollback to savepoint ${name}; release savepoint ${name}`)
-      this.#failure = failure
-      this.#clientError = clientError
+      ;[this.#beforeCommit.length, this.commitCallbacks.length] = counts
+      await queue.whenIdle()
+      if (queue.discardFrom(savepoint)) return
+      await this.queryAll([
+        command(`rollback to savepoint ${name}`),
+        command(`release savepoint ${name}`),
+      ])
+      queue.failure = failure
+      queue.clientError = clientError
     }
     try {
       const { keep, value } = await work()
-      await (keep ? this.#releaseSavepoint(name) : rollback())
+      await (keep ? this.#release(savepoint, name) : rollback())
       return value
     } catch (error) {
       // If the rollback also fails, the error stays recorded and COMMIT is not sent.
@@ -323,50 +324,36 @@ class OpenTransaction implements Transaction {
 
   /** @throws the error of a failed statement that `work` ignored, or HF_DB_COMMIT_UNKNOWN */
   async commit(deadline: Deadline): Promise<void> {
+    const queue = this.#queue
     // A statement that `work` did not await is part of the transaction and may have failed.
-    await this.#pooled.waitUntilIdle()
-    if (this.#failure !== undefined)
-      await this.#assertNotAborted(this.#clientError ?? this.#failure)
+    await queue.whenIdle()
+    if (queue.failure !== undefined)
+      await this.#assertNotAborted(queue.clientError ?? queue.failure)
     if (deadline.hasPassed()) throw timeoutError()
-    if (!this.#hasBegun && this.#beforeCommit.length === 0) return
-    // Any pending commands only release savepoints, which COMMIT does anyway.
-    const prefix = this.#hasBegun ? [] : [{ text: this.#buildBeginScript() }]
-    this.#hasBegun = true
+    // COMMIT releases all savepoints anyway.
+    queue.discardTrailingCommands()
+    if (!queue.hasBegun && !queue.hasEntries && this.#beforeCommit.length === 0) return
+    const last = this.#mayHaveSetRole ? withConnectionRole(this.#beforeCommit) : this.#beforeCommit
+    this.isCommitSent = true
     try {
-      const last = this.#mayHaveSetRole
-        ? withConnectionRole(this.#beforeCommit)
-        : this.#beforeCommit
-      await this.#pooled.runAll([...prefix, ...last, COMMIT])
+      await queue.send([...last, COMMIT])
     } catch (error) {
-      this.#isCommitRejected = isServerError(error)
-      throw isServerError(error) ? this.#recordFailure(error) : commitUnknownError(error)
+      throw queue.clientError === undefined ? error : commitUnknownError(error)
     }
   }
 
-  async #releaseSavepoint(name: string): Promise<void> {
-    if (this.#cancelUnusedSavepoint(name)) return
-    await this.#pooled.waitUntilIdle()
-    const release = `release savepoint ${name}`
-    if (this.#failure === undefined) {
-      this.#pendingCommands.push(release)
-      return
-    }
+  async #release(savepoint: Entry, name: string): Promise<void> {
+    const queue = this.#queue
+    await queue.whenIdle()
+    if (queue.endsWith(savepoint)) return void queue.discardFrom(savepoint)
+    const release = [command(`release savepoint ${name}`)]
+    if (queue.failure === undefined) return void queue.add(release)
     try {
-      await this.script(release)
-    } catch (error) {
+      await this.queryAll(release)
+    } catch {
       // Report the original error. The release failed only because `work` ignored that error.
-      throw this.#failure ?? error
+      throw queue.failure
     }
-  }
-
-  /**
-   * Cancels a savepoint that was never sent because no statement ran in it. Returns false if it was
-   * sent.
-   */
-  #cancelUnusedSavepoint(name: string): boolean {
-    const index = this.#pendingCommands.indexOf(`savepoint ${name}`)
-    if (index >= 0) this.#pendingCommands.length = index
-    return index >= 0
   }
 
   /**
@@ -374,10 +361,11 @@ class OpenTransaction implements Transaction {
    * may have recovered by rolling back to its own savepoint.
    */
   async #assertNotAborted(failure: HoldfastError): Promise<void> {
+    const queue = this.#queue
     try {
-      if (failure === this.#clientError) throw failure
-      await this.#pooled.run((connection) => connection.script('select 1'))
-      this.#failure = undefined
+      if (failure === queue.clientError) throw failure
+      await queue.send([command('select 1')])
+      queue.failure = undefined
     } catch {
       throw new HoldfastError(failure.code, {
         detail: `${failure.detail}; the error was ignored, but the transaction could not be committed`,
@@ -387,25 +375,8 @@ class OpenTransaction implements Transaction {
     }
   }
 
-  async #send<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    const prefix = [...(this.#hasBegun ? [] : [this.#buildBeginScript()]), ...this.#pendingCommands]
-    this.#hasBegun = true
-    this.#pendingCommands = []
-    try {
-      if (prefix.length === 0) return await this.#pooled.runAll<Row>(statements)
-      const first = { text: prefix.join('; ') }
-      const [, ...results] = await this.#pooled.runAll<Row>([first, ...statements])
-      return results
-    } catch (error) {
-      throw this.#recordFailure(error)
-    }
-  }
-
-  #recordFailure(error: unknown): HoldfastError {
-    const failure = databaseError(error)
-    this.#failure ??= failure
-    if (!isServerError(error)) this.#clientError ??= failure
-    return failure
+  #noteRole(text: string, params: readonly unknown[] | undefined): void {
+    this.#mayHaveSetRole ||= MENTIONS_ROLE.test(text) || params?.includes('role') === true
   }
 
   #assertUsable(text: string): void {
@@ -413,6 +384,10 @@ class OpenTransaction implements Transaction {
       throw outsideTransactionError('the transaction has ended and cannot run more statements')
     assertNotTransactionControl(text)
   }
+}
+
+function command(text: string): Statement {
+  return { text, params: [] }
 }
 
 function assertNotTransactionControl(text: string): void {

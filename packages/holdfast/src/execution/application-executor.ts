@@ -2,7 +2,7 @@
  * The executor through which the application's code runs statements in one of Holdfast's transactions.
  */
 import type { Transaction } from '../db/index.ts'
-import type { Principal, Service, SqlExecutor } from '../model/index.ts'
+import type { Principal, Service, HandlerExecutor } from '../model/index.ts'
 import { confineToTenant } from './auth/index.ts'
 import type { Access, ServiceContext } from './context/index.ts'
 
@@ -14,7 +14,7 @@ export function openExecutor(
   tx: Transaction,
   principal: Principal | undefined,
   access: Access,
-): SqlExecutor {
+): HandlerExecutor {
   return hooks.reduce(
     (inner, each) => each.guardExecutor?.(inner, tx, access) ?? inner,
     confineToTenant(service, tx, principal),

@@ -38,6 +38,24 @@ export interface SqlExecutor {
 }
 
 /**
+ * The `tx` of a handler. Statements that are started together, as in `Promise.all`, share one round
+ * trip and run in the order in which they were started.
+ */
+export interface HandlerExecutor extends SqlExecutor {
+  /**
+   * Queues a write whose result the handler does not need. It is sent in order with the next
+   * statement, or with COMMIT, so it costs no round trip. Its parameters are copied at once.
+   *
+   * Its error cannot be caught: it fails the transaction, and names the line that called `defer`.
+   * It may never run if the handler throws or returns a business error.
+   *
+   * @throws HF_DB_STATEMENT_FAILED if 10,000 statements are queued, or HF_DB_OUTSIDE_TRANSACTION if
+   *   the transaction has ended (effect none).
+   */
+  defer(text: string, params?: readonly unknown[]): void
+}
+
+/**
  * The isolation level of a service's transactions.
  *
  * With `read committed`, another transaction can commit between a handler's read and its write. A
@@ -111,11 +129,11 @@ export interface DatabaseDeclaration<Tx = unknown> {
   /** Present if the database is declared with `sharded`. */
   readonly sharding?: Sharding
   /** Wraps a transaction in the SQL client that handlers receive as `tx`. */
-  readonly wrapExecutor: (executor: SqlExecutor) => Tx
+  readonly wrapExecutor: (executor: HandlerExecutor) => Tx
 }
 
-/** Declares a database that handlers access with plain SQL. Their `tx` is a `SqlExecutor`. */
-export function sql(options: DatabaseOptions): DatabaseDeclaration<SqlExecutor> {
+/** Declares a database that handlers access with plain SQL. Their `tx` is a `HandlerExecutor`. */
+export function sql(options: DatabaseOptions): DatabaseDeclaration<HandlerExecutor> {
   assertKnownOptions('sql', options, DATABASE_OPTIONS)
   return { ...options, wrapExecutor: (executor) => executor }
 }

@@ -89,6 +89,7 @@ export {
   type Rows,
   type RowMode,
   sql,
+  type HandlerExecutor,
   type SqlExecutor,
   type TransactionIsolation,
 } from './executor.ts'

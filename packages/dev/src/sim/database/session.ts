@@ -11,7 +11,6 @@ import { never } from '../kernel/current-process.ts'
 import type { Incarnation } from '../kernel/process.ts'
 import type { Notification } from './postgres.ts'
 import { withDefaultIsolation } from './session-settings.ts'
-import { splitFence } from './split-fence.ts'
 import type { Statement } from './statement.ts'
 import { toWireResult, TransactionState, type Query } from './transaction-state.ts'
 import {
@@ -68,9 +67,10 @@ export class Session implements Connection, WireSession {
     this.client = client
     this.isUserManaged = isUserManaged
     this.#onOpen = onOpen
-    const sendPipeline: Session['runPipelined'] = async (statements) =>
+    const sendPipeline: Session['runPipelined'] = async (statements, results) =>
       this.#sendPipeline(
         statements.map(({ text, params, rowMode }) => ({ text, params, shape: rowMode })),
+        results,
       )
     if (server.isPipelined) this.runPipelined = sendPipeline
   }
@@ -214,14 +214,8 @@ export class Session implements Connection, WireSession {
       results.push(result as Rows<Row>)
       if (results.length === queries.length) resolve(results)
     }
-    // Only the last part of a split script has a result.
-    const parts = queries.flatMap((query) =>
-      splitFence(query).map((part, index, { length }) =>
-        Object.assign({ resolve: index === length - 1 ? onResult : () => {} }, part),
-      ),
-    )
-    const first = parts.reduceRight<Statement | undefined>(
-      (next, part) => ({ ...part, next, reject }),
+    const first = queries.reduceRight<Statement | undefined>(
+      (next, query) => ({ ...query, next, resolve: onResult, reject }),
       undefined,
     )
     if (first === undefined) resolve(results)

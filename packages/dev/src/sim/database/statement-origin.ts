@@ -8,7 +8,8 @@ import {
   type Rows,
   type RowMode,
   type Service,
-  type SqlExecutor,
+  type HandlerExecutor,
+  copyParams,
   findUserLocation,
   currentContext,
   currentTransaction,
@@ -79,9 +80,14 @@ export function withStatementStacks(service: Service): Service {
   }
 }
 
-function withStackCapture(executor: SqlExecutor): SqlExecutor {
+function withStackCapture(executor: HandlerExecutor): HandlerExecutor {
   return {
     '~schema': executor['~schema'],
+    defer: (text, original = []) => {
+      const params = copyParams(original)
+      senders.set(params, { text, stack: captureStack(), context: currentContext() })
+      executor.defer(text, params)
+    },
     // Returns the original promise, so that tracing does not change the order of execution.
     query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
       const stack = captureStack()

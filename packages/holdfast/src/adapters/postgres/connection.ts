@@ -10,23 +10,27 @@
  *       process.
  *   C2. Every error from a dead client carries either a SQLSTATE of class 08 or the server's own
  *       code.
- *   C3. A prepared statement name is never reused, by any connection or process, because a pooler
- *       may hand one process's connection to another. Behind a known pooler, nothing is prepared.
+ *   C3. Behind a known pooler, nothing is prepared.
  *   C4. A commit whose wait for a synchronous standby was canceled does not count as a success.
  *   C5. Statements that are sent together are atomic, and COMMIT succeeds only if the server's
  *       command tag is COMMIT.
+ *   C6. A failure is reported only when the server is ready again or the connection is lost, so that
+ *       the transaction's status is current.
  *
- * Only the public API of `pg` is used (ADR 0036), and the client's `processID`.
+ * Only the public API of `pg` is used (ADR 0083), and the client's `processID`.
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { type Client, type ClientConfig, DatabaseError, type QueryResult } from 'pg'
+import { type Client, type ClientConfig, DatabaseError } from 'pg'
 import type { Rows, RowMode } from '../../model/index.ts'
 import { type Connection, isStalePreparedStatement, type Statement } from '../../db/index.ts'
-import { afterUnref, nodeRandom, randomHex } from '../../base/world/index.ts'
+import { assert } from '../../base/errors/index.ts'
+import { afterUnref } from '../../base/world/index.ts'
 import { getArrayRowParser } from '../sql-clients/array-row-parsers.ts'
+import { Batch, type Execution, type Result, toWireValues, type WireValue } from './batch.ts'
 import { createClient, DEFAULT_TYPES } from './driver-isolation.ts'
-import { type Session, startTransaction } from './session.ts'
+import { type PreparedStatements, unnamedStatement } from './prepared-statements.ts'
+import { type Command, type Session, toCommands } from './session.ts'
 
 /** The error for a connection that was lost without an error code from the server or the socket. */
 export class ConnectionLost extends Error {
@@ -35,27 +39,20 @@ export class ConnectionLost extends Error {
   readonly code = '08006'
 }
 
-/** The maximum number of prepared statements per connection. */
-const PREPARED_MAX = 50
+/** A prepared statement keeps the types of its parameters, which a migration can make wrong. */
+class OutdatedParameters extends Error {
+  override readonly name: string = 'OutdatedParameters'
+  /** SQLSTATE invalid_sql_statement_name, as for any statement that must be prepared again. */
+  readonly code = '26000'
+}
 
-/**
- * The maximum number of statements that a connection ever prepares. Statements that a migration
- * made stale stay on the server, so their number needs a bound too.
- */
-const PREPARED_TOTAL_MAX = 500
-
-/**
- * Matches an insert that reads no table. Its plan never changes, so it is safe to prepare. A
- * statement that reads a table could keep a plan that was chosen while the table was still small.
- */
-const PLAIN_INSERT = /^\s*insert\s(?!.*\b(?:from|join|using)\s+(?!unnest\b|\())/is
+/** SQLSTATEs undefined_function and datatype_mismatch. */
+const TYPE_ERRORS = new Set<unknown>(['42883', '42804'])
 
 /** How long a graceful close may take before the stream is destroyed. */
 const END_MS_MAX = 5_000
 
-const COMMIT: Statement = { text: 'commit' }
-
-const ARRAY_ROWS = { rowMode: 'array', types: { getTypeParser: getArrayRowParser } }
+const ARRAY_TYPES = { getTypeParser: getArrayRowParser }
 
 /** An open connection to PostgreSQL or PGlite. */
 export class PgConnection {
@@ -63,21 +60,20 @@ export class PgConnection {
   onNotification = (): void => {}
   /** Set once after the connection is opened. PGlite has none. */
   session: Session | undefined
+  /** Set once on a direct connection to PostgreSQL (C3). */
+  prepared: PreparedStatements | undefined
   readonly #client: Client
   readonly #stream: Duplex
   #closeReason: Error | undefined
   #replicationError: Error | undefined
-  /** The names of the prepared statements, by their text. */
-  readonly #names = new Map<string, string>()
-  #preparedTotal = 0
-  readonly #canPipeline: boolean
+  /** Called when the server is ready for the next statement, or the connection is closed (C6). */
+  #onReady: (() => void) | undefined
   #rowsWritten = 0
   #running = 0
 
-  private constructor(client: Client, stream: Duplex, canPipeline: boolean) {
+  private constructor(client: Client, stream: Duplex) {
     this.#client = client
     this.#stream = stream
-    this.#canPipeline = canPipeline
     client.on('error', (error) => this.#markClosed(error))
     client.on('end', () => this.#markClosed(undefined))
     client.on('notice', ({ routine }) => {
@@ -90,6 +86,7 @@ export class PgConnection {
       )
       this.#markClosed(this.#replicationError)
     })
+    client.on('drain', () => this.#onReady?.())
     client.on('notification', () => this.onNotification())
   }
 
@@ -103,7 +100,7 @@ export class PgConnection {
   ): Promise<PgConnection> {
     const stream = makeStream()
     const client = createClient({ ...config, stream: () => stream })
-    const connection = new PgConnection(client, stream, config.pipeline === true)
+    const connection = new PgConnection(client, stream)
     try {
       await connection.#client.connect()
       return connection
@@ -146,52 +143,23 @@ export class PgConnection {
     rowMode?: RowMode,
     isApplication?: boolean,
   ): Promise<Rows<Row>> {
-    return this.#send<Row>({ text, params, rowMode, isApplication })
+    const statement = { text, params, rowMode, isApplication }
+    const results: Rows<Row>[] = []
+    await this.#run([{ statement, isReported: true }], results)
+    return results[0] ?? NO_ROWS
   }
 
   async script(text: string): Promise<void> {
-    await this.#send({ text })
+    await this.#run([{ statement: { text }, isReported: false }], [])
   }
 
-  /**
-   * Sends several statements in one write and returns the rows of each. A script returns no rows.
-   * Rejects with the first error.
-   */
-  async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    const { all, isWrapped } =
-      this.#client.getTransactionStatus() === 'I'
-        ? startTransaction(statements, this.session?.settings)
-        : { all: statements, isWrapped: false }
-    // `pg` converts parameters one statement at a time, and a failure would not stop the COMMIT.
-    for (const { params = [] } of all.slice(0, -1)) params.forEach(assertConvertible)
-    this.#stream.cork()
-    const pending = all.map((statement) => this.#send<Row>(statement))
-    this.#stream.uncork()
-    const results = (await Promise.allSettled(pending)).map((result) => {
-      if (result.status === 'rejected') throw result.reason
-      return result.value
-    })
-    return isWrapped ? results.slice(1, -1) : results
-  }
-
-  /** True if several statements can be in flight at once. */
-  get canPipeline(): boolean {
-    return this.#canPipeline
-  }
-
-  /**
-   * Returns the name to prepare a statement under, or `undefined` to plan it on every execution.
-   */
-  #getPreparedName({ text, isPlannedOnce = false }: Statement): string | undefined {
-    const known = this.#names.get(text)
-    const isFull = this.#names.size >= PREPARED_MAX || this.#preparedTotal >= PREPARED_TOTAL_MAX
-    if (this.session?.isPooled !== false) return undefined
-    if (known !== undefined || !this.#canPipeline || isFull) return known
-    if (!isPlannedOnce && !PLAIN_INSERT.test(text)) return undefined
-    const name = `hf_${randomHex(nodeRandom, 12)}`
-    this.#names.set(text, name)
-    this.#preparedTotal += 1
-    return name
+  /** See `Connection.runPipelined`. Only a script takes a round trip of its own. */
+  runPipelined<Row>(
+    statements: readonly Statement[],
+    results: Rows<Row>[] = [],
+  ): Promise<readonly Rows<Row>[]> {
+    const isInTransaction = this.#client.getTransactionStatus() !== 'I'
+    return this.#run(toCommands(statements, isInTransaction, this.session?.settings), results)
   }
 
   /** Closes the connection gracefully. */
@@ -211,22 +179,19 @@ export class PgConnection {
     this.#stream.destroy()
   }
 
-  async #send<Row>(statement: Statement): Promise<Rows<Row>> {
+  async #run<Row>(commands: readonly Command[], results: Rows<Row>[]): Promise<Rows<Row>[]> {
     this.#running += 1
     try {
-      const { command, rows, rowCount } = await this.#submit(statement)
-      if (this.#replicationError !== undefined) throw this.#replicationError
-      if (statement.text === COMMIT.text && command !== 'COMMIT')
-        throw new Error(`the server responded to COMMIT with ${command}`)
-      if (statement.params === undefined) return NO_ROWS
-      if (command !== 'SELECT') this.#rowsWritten += rowCount ?? 0
-      return { rows, rowCount: rowCount ?? 0 }
+      for (let start = 0; start < commands.length;) {
+        const script = commands.findIndex((each, index) => index >= start && isScript(each))
+        const end = script < 0 ? commands.length : Math.max(script, start + 1)
+        const part = commands.slice(start, end)
+        await (script === start ? this.#runScript(part, results) : this.#runBatch(part, results))
+        if (this.#replicationError !== undefined) throw this.#replicationError
+        start = end
+      }
+      return results
     } catch (error) {
-      // Forget all prepared statements, not only this one. A migration often changes several
-      // tables, and each stale statement would otherwise fail once.
-      if (isStalePreparedStatement(error)) this.#names.clear()
-      // If a parameter cannot be converted, `pg` closes the statement but still counts it as prepared.
-      if (!(error instanceof DatabaseError)) this.#names.delete(statement.text)
       if (this.isAlive || hasCode(error)) throw error
       throw new ConnectionLost('the connection was lost', { cause: this.#closeReason ?? error })
     } finally {
@@ -234,24 +199,102 @@ export class PgConnection {
     }
   }
 
-  #submit(statement: Statement): Promise<QueryResult> {
-    const { text, params, rowMode, isApplication } = statement
-    if (params === undefined || text === COMMIT.text) return this.#client.query(text)
-    const name = this.#getPreparedName(statement)
-    const config = {
-      text,
-      values: [...params],
-      // The extended protocol allows only one statement, even without parameters.
-      queryMode: 'extended',
-      ...(name === undefined ? {} : { name }),
-      ...(isApplication === true ? {} : { types: DEFAULT_TYPES }),
-      ...(rowMode === 'array' ? ARRAY_ROWS : {}),
+  async #runScript([command]: readonly Command[], results: Rows<unknown>[]): Promise<void> {
+    await new Promise<void>((resolve, reject) => {
+      this.#client.query(command?.statement.text ?? '', (error: unknown) =>
+        error === null ? resolve() : this.#afterError(error, () => reject(error)),
+      )
+    })
+    if (command?.isReported === true) results.push(NO_ROWS)
+  }
+
+  #runBatch(commands: readonly Command[], results: Rows<unknown>[]): Promise<void> {
+    const { values, conversionError } = this.#convertParams(commands)
+    const closed = this.prepared?.expire() ?? []
+    const executions = values.map((each, index) => this.#toExecution(commands[index], each))
+    const added = executions.filter(({ statement }) => !statement.isParsed)
+    return new Promise((resolve, reject) => {
+      const batch = new Batch(executions, closed, (error) => {
+        const failure = this.#collect(commands, batch.results, results) ?? error ?? conversionError
+        if (failure === undefined) return resolve()
+        const failed = executions[batch.results.length]
+        const reported = this.#forgetPrepared(failure, failed, added)
+        this.#afterError(error, () => reject(reported))
+      })
+      this.#client.query(batch)
+    })
+  }
+
+  /**
+   * Converts the parameters, up to the first statement for which that fails. The statements before it
+   * are still sent, unless the server would commit them (C5).
+   */
+  #convertParams(commands: readonly Command[]) {
+    const values: WireValue[][] = []
+    try {
+      for (const { statement } of commands) values.push(toWireValues(statement.params ?? []))
+      return { values, conversionError: undefined }
+    } catch (conversionError) {
+      const isIdle = this.#client.getTransactionStatus() === 'I'
+      if (isIdle && commands[0]?.statement.text.startsWith('begin') !== true) throw conversionError
+      return { values, conversionError }
     }
-    return this.#client.query(config)
+  }
+
+  #toExecution(command: Command | undefined, values: WireValue[]): Execution {
+    assert(command !== undefined, 'each list of values belongs to a command')
+    const { text, rowMode, isApplication } = command.statement
+    const isArrayMode = rowMode === 'array'
+    const types = isArrayMode ? ARRAY_TYPES : isApplication === true ? this.#client : DEFAULT_TYPES
+    const statement = this.prepared?.get(command.statement) ?? unnamedStatement()
+    return { text, values, statement, isArrayMode, types }
+  }
+
+  /** Adds the rows that the caller asked for to `results`. Returns an error if COMMIT rolled back. */
+  #collect(
+    commands: readonly Command[],
+    completed: readonly Result[],
+    results: Rows<unknown>[],
+  ): Error | undefined {
+    for (const [index, { command, rows, rowCount }] of completed.entries()) {
+      if (commands[index]?.statement.text === 'commit' && command !== 'COMMIT')
+        return new Error(`the server responded to COMMIT with ${command}`)
+      if (command !== 'SELECT') this.#rowsWritten += rowCount
+      if (commands[index]?.isReported === true) results.push({ rows, rowCount })
+    }
+    return undefined
+  }
+
+  /** Forgets the statements that a failure has made doubtful, and returns the error to report. */
+  #forgetPrepared(
+    failure: unknown,
+    failed: Execution | undefined,
+    added: readonly Execution[],
+  ): unknown {
+    if (this.prepared === undefined) return failure
+    for (const { text } of added) this.prepared.forget(text)
+    if (failed !== undefined) this.prepared.forget(failed.text)
+    const wasReused = failed !== undefined && !added.includes(failed)
+    const error =
+      wasReused && failure instanceof DatabaseError && TYPE_ERRORS.has(failure.code)
+        ? new OutdatedParameters('the types of a prepared statement changed', { cause: failure })
+        : failure
+    if (isStalePreparedStatement(error)) this.prepared.pause()
+    return error
+  }
+
+  /** C6. The server sends its error before it says that it is ready. */
+  #afterError(error: unknown, report: () => void): void {
+    if (!(error instanceof DatabaseError) || !this.isAlive) return report()
+    this.#onReady = () => {
+      this.#onReady = undefined
+      report()
+    }
   }
 
   #markClosed(error: Error | undefined): void {
     this.#closeReason ??= error ?? new ConnectionLost('the connection ended')
+    this.#onReady?.()
   }
 }
 
@@ -269,7 +312,9 @@ export function checkout(
     query: (text, params, rowMode, isApplication) =>
       connection.query(text, params, rowMode, isApplication),
     script: (text) => connection.script(text),
-    ...(connection.canPipeline ? { runPipelined: (all) => connection.runPipelined(all) } : {}),
+    ...(connection.session && {
+      runPipelined: (statements, results) => connection.runPipelined(statements, results),
+    }),
     release: (options) => {
       if (!isCheckedOut) return
       isCheckedOut = false
@@ -280,10 +325,8 @@ export function checkout(
 
 const NO_ROWS = { rows: [], rowCount: 0 }
 
-/** Throws what `pg` would throw for an object that JSON cannot represent. */
-function assertConvertible(param: unknown): void {
-  if (Array.isArray(param)) param.forEach(assertConvertible)
-  else if (typeof param === 'object' && !ArrayBuffer.isView(param)) JSON.stringify(param)
+function isScript({ statement }: Command): boolean {
+  return statement.params === undefined
 }
 
 function hasCode(error: unknown): boolean {

@@ -22,6 +22,7 @@ import {
   toLocalSettings,
 } from './session.ts'
 import { describeServer, isAmbiguous, parseUrl } from './url.ts'
+import { PreparedStatements } from './prepared-statements.ts'
 
 /** The timeout for a connection that no caller's deadline limits. */
 export const CONNECT_MS_MAX = 10_000
@@ -50,6 +51,7 @@ export class Connector {
   readonly #isHidden: boolean
   #rejectsSettings = false
   #schema: string | undefined
+  readonly #preparingPause = { untilMs: 0 }
 
   /**
    * @param isHidden - True if errors must not name the server.
@@ -121,8 +123,6 @@ export class Connector {
       keepAlive: true,
       // NAT gateways and firewalls silently drop connections that are idle for a few minutes.
       keepAliveInitialDelayMillis: KEEP_ALIVE_DELAY_MS,
-      // Several statements of one transaction may be in flight. The layer above decides which ones.
-      pipeline: true,
     }
     return config
   }
@@ -133,7 +133,7 @@ export class Connector {
     const requested = isPooled || !isSent ? settingsOf(config) : []
     if (requested.length > 0 && config.options) {
       const statements = [
-        { text: toLocalSettings(requested) },
+        { text: toLocalSettings(requested).join('; ') },
         { text: INSPECT_SESSION, params: [] },
       ]
       row = (await connection.runPipelined<SessionRow>(statements))[1]?.rows[0]
@@ -141,6 +141,7 @@ export class Connector {
     const session = describeSession(row, isPooled, requested)
     this.#schema ??= session.schema
     connection.session = { ...session, schema: this.#schema }
+    if (!isPooled) connection.prepared = new PreparedStatements(this.#preparingPause)
   }
 
   #unreachableError(error: unknown): HoldfastError {

@@ -20,7 +20,7 @@ export interface Session {
   /** The schema of Holdfast's tables. */
   readonly schema: string
   /** The statements that every transaction begins with. If set, no statement runs outside one. */
-  readonly settings: string | undefined
+  readonly settings: readonly string[] | undefined
 }
 
 /** Settings by name, in the order in which they are applied. */
@@ -46,13 +46,13 @@ const OUTPUT_SETTINGS: Settings = [
 ]
 
 /** Returns the statements that apply settings until the transaction ends. */
-export function toLocalSettings(settings: Settings): string {
+export function toLocalSettings(settings: Settings): readonly string[] {
   // Unlike `set_config`, SET takes no snapshot. SET would quote a list or a schema in upper case.
   const toStatement = ([name, value]: Settings[number]): string =>
     /^\w+$/.test(name) && /^\w+$/.test(value) && !(name === 'search_path' && /[A-Z]/.test(value))
       ? `set local ${name} = '${value}'`
       : `select set_config(${escapeLiteral(name)}, ${escapeLiteral(value)}, true)`
-  return settings.map(toStatement).join('; ')
+  return settings.map(toStatement)
 }
 
 /**
@@ -101,27 +101,45 @@ function roleOptionError(): HoldfastError {
   })
 }
 
-const BEGIN = /^begin\b[^;]*/
+/** A statement as it is sent. */
+export interface Command {
+  readonly statement: Statement
+  /** True if its rows are the result of one of the caller's statements. */
+  readonly isReported: boolean
+}
+
+const BEGIN = toCommand('begin isolation level read committed')
+const COMMIT = toCommand('commit')
 
 /**
- * Returns the statements to send on a connection that has no open transaction, and whether BEGIN and
- * COMMIT were added around them. `pg` ends each statement with a Sync message, which would commit it.
+ * Returns what to send for the statements of a round trip. If that begins a transaction, `settings`
+ * apply to it. Statements outside a transaction are atomic because they share one Sync message. They
+ * get BEGIN and COMMIT only if they need settings or include a script.
  */
-export function startTransaction(
+export function toCommands(
   statements: readonly Statement[],
-  settings: string | undefined,
-): { readonly all: readonly Statement[]; readonly isWrapped: boolean } {
-  const [first, ...rest] = statements
-  if (first === undefined) return { all: statements, isWrapped: false }
-  if (BEGIN.test(first.text)) {
-    if (settings === undefined) return { all: statements, isWrapped: false }
-    // The transaction's own timeouts follow, and replace these.
-    const text = first.text.replace(BEGIN, (begin) => `${begin}; ${settings}`)
-    return { all: [{ text }, ...rest], isWrapped: false }
-  }
-  if (rest.length === 0 && (settings === undefined || first.isStandalone === true))
-    return { all: statements, isWrapped: false }
-  const text =
-    settings === undefined ? 'begin' : `begin isolation level read committed; ${settings}`
-  return { all: [{ text }, ...statements, { text: 'commit' }], isWrapped: true }
+  isInTransaction: boolean,
+  settings: readonly string[] = [],
+): readonly Command[] {
+  const commands = statements.flatMap(splitCommands)
+  const [first] = statements
+  if (isInTransaction || first === undefined) return commands
+  const applySettings = settings.map((text) => toCommand(text))
+  // The transaction's own timeouts follow, and replace these.
+  if (first.text.startsWith('begin')) return commands.toSpliced(1, 0, ...applySettings)
+  const needsTransaction =
+    statements.length === 1
+      ? settings.length > 0 && first.isStandalone !== true
+      : settings.length > 0 || statements.some(({ params }) => params === undefined)
+  return needsTransaction ? [BEGIN, ...applySettings, ...commands, COMMIT] : commands
+}
+
+function splitCommands(statement: Statement): Command | readonly Command[] {
+  if (statement.isCommandList !== true) return { statement, isReported: true }
+  const texts = statement.text.split('; ')
+  return texts.map((text, index) => toCommand(text, index === texts.length - 1))
+}
+
+function toCommand(text: string, isReported = false): Command {
+  return { statement: { text, params: [], isPlannedOnce: !text.startsWith('se') }, isReported }
 }

@@ -16,9 +16,11 @@ import {
   DATABASE_OPTIONS,
   type DatabaseDeclaration,
   type DatabaseOptions,
+  type HandlerExecutor,
   type Rows,
   type SqlExecutor,
 } from '../../model/index.ts'
+import { assertDeferrable } from './deferrable.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
 /** Options for a service database whose handlers use Drizzle. */
@@ -30,20 +32,37 @@ export interface DrizzleOptions<Schema extends Record<string, unknown>> extends 
   readonly schema?: Schema
 }
 
+/** A query of Drizzle's builder that has not been awaited. */
+export interface DrizzleQuery {
+  toSQL(): { readonly sql: string; readonly params: readonly unknown[] }
+}
+
+/** The `tx` of a handler that uses Drizzle. */
+export type DrizzleTransaction<Schema extends Record<string, unknown>> =
+  PgRemoteDatabase<Schema> & {
+    /** Queues a query that has not been awaited. See `HandlerExecutor.defer`. */
+    defer(query: DrizzleQuery): void
+  }
+
 /** Declares a service database whose handlers use Drizzle. */
 export function drizzle<Schema extends Record<string, unknown> = Record<string, never>>({
   schema,
   ...options
-}: DrizzleOptions<Schema>): DatabaseDeclaration<PgRemoteDatabase<Schema>> {
+}: DrizzleOptions<Schema>): DatabaseDeclaration<DrizzleTransaction<Schema>> {
   assertKnownOptions('drizzle', options, [...DATABASE_OPTIONS, 'schema'])
   const config = schema === undefined ? {} : { schema }
-  const wrapExecutor = (executor: SqlExecutor): PgRemoteDatabase<Schema> => {
+  const wrapExecutor = (executor: HandlerExecutor): DrizzleTransaction<Schema> => {
     const builder = remote<Schema>(
       // `all` expects array-mode rows, and `execute` expects rows keyed by column name.
       (text, params, method) => executor.query(text, params, method === 'all' ? 'array' : 'object'),
       config,
     )
-    return Object.assign(builder, { transaction: rejectNestedTransaction })
+    const defer = (query: DrizzleQuery): void => {
+      assertDeferrable(query, 'toSQL', 'tx.defer(tx.delete(carts))')
+      const compiled = query.toSQL()
+      executor.defer(compiled.sql, compiled.params)
+    }
+    return Object.assign(builder, { transaction: rejectNestedTransaction, defer })
   }
   return { ...options, wrapExecutor }
 }

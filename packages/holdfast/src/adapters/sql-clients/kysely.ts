@@ -7,6 +7,7 @@
  *   K2. The builder's `transaction()` throws, because the handler already runs in a transaction.
  */
 import {
+  type Compilable,
   CompiledQuery,
   type DatabaseConnection,
   type Driver,
@@ -22,17 +23,33 @@ import {
   DATABASE_OPTIONS,
   type DatabaseDeclaration,
   type DatabaseOptions,
+  type HandlerExecutor,
   type SqlExecutor,
 } from '../../model/index.ts'
+import { assertDeferrable } from './deferrable.ts'
 import { createExternalExecutor, assertNotClient } from './external-transaction.ts'
+
+/** The `tx` of a handler that uses Kysely. */
+export type KyselyTransaction<DB> = Kysely<DB> & {
+  /** Queues a query that has not been executed. See `HandlerExecutor.defer`. */
+  defer(query: Compilable): void
+}
 
 /**
  * Declares a service database whose handlers use Kysely. `DB` is the type that describes its
  * tables.
  */
-export function kysely<DB>(options: DatabaseOptions): DatabaseDeclaration<Kysely<DB>> {
+export function kysely<DB>(options: DatabaseOptions): DatabaseDeclaration<KyselyTransaction<DB>> {
   assertKnownOptions('kysely', options, DATABASE_OPTIONS)
-  return { ...options, wrapExecutor: (executor) => kyselyOver<DB>(executor) }
+  const wrapExecutor = (executor: HandlerExecutor): KyselyTransaction<DB> =>
+    Object.assign(kyselyOver<DB>(executor), {
+      defer(query: Compilable): void {
+        assertDeferrable(query, 'compile', "tx.defer(tx.deleteFrom('cart'))")
+        const { sql, parameters } = query.compile()
+        executor.defer(sql, parameters)
+      },
+    })
+  return { ...options, wrapExecutor }
 }
 
 /** Creates a Kysely instance that runs its statements on `executor`. */

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SqlExecutor } from '../../model/index.ts'
+import type { HandlerExecutor } from '../../model/index.ts'
 import { createTemplateTag } from './template-sql.ts'
 
 const sent: { text: string; params: readonly unknown[] | undefined }[] = []
-const executor: SqlExecutor = {
+const executor: HandlerExecutor = {
+  defer: (text, params) => void sent.push({ text, params }),
   async query(text: string, params?: readonly unknown[]) {
     sent.push({ text, params })
     return { rows: [], rowCount: 0 }

@@ -8,7 +8,7 @@
  *       have any shape.
  *   Q2. A template is sent once, when it is first awaited.
  */
-import type { SqlExecutor } from '../../model/index.ts'
+import type { HandlerExecutor, SqlExecutor } from '../../model/index.ts'
 
 /** The rows that a template returned. `count` is the number of affected rows. */
 export type TemplateRows<Row> = readonly Row[] & { readonly count: number }
@@ -31,11 +31,13 @@ export interface TemplateTag {
     parts: TemplateStringsArray,
     ...values: readonly unknown[]
   ): Template<Row>
+  /** Queues a statement: `` tx.defer`delete from cart` ``. See `HandlerExecutor.defer`. */
+  defer(parts: TemplateStringsArray, ...values: readonly unknown[]): void
 }
 
 /** Creates a template tag that runs its statements on `executor`. */
-export function createTemplateTag(executor: SqlExecutor): TemplateTag {
-  return <Row>(parts: TemplateStringsArray, ...values: readonly unknown[]): Template<Row> => {
+export function createTemplateTag(executor: HandlerExecutor): TemplateTag {
+  const tag = <Row>(parts: TemplateStringsArray, ...values: readonly unknown[]): Template<Row> => {
     let sent: Promise<TemplateRows<Row>> | undefined
     const source = { parts, values }
     const template: Template<Row> = {
@@ -48,6 +50,11 @@ export function createTemplateTag(executor: SqlExecutor): TemplateTag {
     sources.set(template, source)
     return template
   }
+  const defer = (parts: TemplateStringsArray, ...values: readonly unknown[]): void => {
+    const params: unknown[] = []
+    executor.defer(render({ parts, values }, params), params)
+  }
+  return Object.assign(tag, { defer })
 }
 
 async function send<Row>(executor: SqlExecutor, source: Source): Promise<TemplateRows<Row>> {

@@ -9,13 +9,14 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Rows, RowMode } from '../../model/index.ts'
 import type { Connection, Statement } from '../connection.ts'
-import { runSequentially } from '../pooled-connection.ts'
+import { runTogether } from '../pooled-connection.ts'
 import { NOT_CONFIGURED, noQuorumError, type QuorumGate } from './quorum-gate.ts'
 import { CONFIRM_QUORUM, REQUIRE_QUORUM } from './quorum-sql.ts'
 import { databaseError } from '../sqlstate.ts'
 
-const BEGIN: Statement = { text: 'begin isolation level read committed' }
-const COMMIT: Statement = { text: 'commit', params: [] }
+const BEGIN: Statement = { text: 'begin isolation level read committed', isCommandList: true }
+const REQUIRE: Statement = { text: REQUIRE_QUORUM, params: [], isPlannedOnce: true }
+const COMMIT: Statement = { text: 'commit', params: [], isPlannedOnce: true }
 
 /** Wraps a connection from `acquire` until `release`. */
 export class QuorumConnection implements Connection {
@@ -49,11 +50,15 @@ export class QuorumConnection implements Connection {
     await this.#unlessAbandoned(() => this.#connection.script(text))
   }
 
-  async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+  async runPipelined<Row>(
+    statements: readonly Statement[],
+    results?: Rows<Row>[],
+  ): Promise<readonly Rows<Row>[]> {
     this.#hasBegun ||= /^begin\b/.test(statements[0]?.text ?? '')
     if (!this.#hasBegun) return (await this.#commit<Row>([BEGIN, ...statements])).slice(1, -1)
-    if (statements.at(-1)?.text === COMMIT.text) return this.#commit(statements.slice(0, -1))
-    return this.#send(statements)
+    if (statements.at(-1)?.text === COMMIT.text)
+      return this.#commit(statements.slice(0, -1), results)
+    return this.#send(statements, results)
   }
 
   release(options: { readonly broken: boolean }): void {
@@ -62,11 +67,14 @@ export class QuorumConnection implements Connection {
   }
 
   /** Runs the statements and commits. Returns their rows, followed by one empty result. */
-  async #commit<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+  async #commit<Row>(
+    statements: readonly Statement[],
+    completed?: Rows<Row>[],
+  ): Promise<readonly Rows<Row>[]> {
     const stopWatching = this.#gate.watchCommit()
     this.#isCommitSent = true
     try {
-      const results = await this.#send<Row>([...statements, { text: REQUIRE_QUORUM }, COMMIT])
+      const results = await this.#send<Row>([...statements, REQUIRE, COMMIT], completed)
       await this.#confirm()
       return results.slice(0, -1)
     } catch (error) {
@@ -97,11 +105,11 @@ export class QuorumConnection implements Connection {
     throw noQuorumError(NOT_CONFIGURED, 'unknown')
   }
 
-  #send<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    const connection = this.#connection
-    return this.#unlessAbandoned(
-      () => connection.runPipelined?.<Row>(statements) ?? runSequentially(connection, statements),
-    )
+  #send<Row>(
+    statements: readonly Statement[],
+    results?: Rows<Row>[],
+  ): Promise<readonly Rows<Row>[]> {
+    return this.#unlessAbandoned(() => runTogether(this.#connection, statements, results))
   }
 
   #unlessAbandoned<T>(send: () => Promise<T>): Promise<T> {

@@ -22,13 +22,17 @@ import {
   type RowMode,
   type Rows,
   type Service,
-  type SqlExecutor,
+  type HandlerExecutor,
 } from '../../model/index.ts'
 import { currentContext } from '../../telemetry/index.ts'
 import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
 
 const ENTER = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
-const LEAVE: Statement = { text: `select set_config('role', null, true)`, params: [] }
+const LEAVE: Statement = {
+  text: `select set_config('role', null, true)`,
+  params: [],
+  isPlannedOnce: true,
+}
 
 /** An aborted transaction accepts only this statement, so nothing can be sent before it. */
 const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\s[^;]*;?\s*$/i
@@ -38,21 +42,30 @@ export function confineToTenant(
   { tenancy }: Pick<Service, 'tenancy'>,
   tx: Transaction,
   principal: Principal | undefined,
-): SqlExecutor {
+): HandlerExecutor {
   if (tenancy === undefined) return tx.application
   if (principal?.tenant === undefined) {
     const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown')
     if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
   }
-  const enter = { text: ENTER, params: [tenancy.role, principal?.tenant ?? ''] }
+  const enter = {
+    text: ENTER,
+    params: [tenancy.role, principal?.tenant ?? ''],
+    isPlannedOnce: true,
+  }
+  const confine = (text: string, params: readonly unknown[] = [], rowMode?: RowMode) => [
+    ...(ROLLBACK_TO.test(text) ? [] : [enter]),
+    { text, params, rowMode, isApplication: true },
+    LEAVE,
+  ]
   return {
     '~schema': tx.schema,
-    query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
-      const before = ROLLBACK_TO.test(text) ? [] : [enter]
+    defer: (text, params) => tx.deferAll(confine(text, params)),
+    query: <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
       const result = tx
-        .queryAll([...before, { text, params, rowMode, isApplication: true }, LEAVE])
+        .queryAll(confine(text, params, rowMode))
         // The caller wrote the statement and specifies its row type.
-        .then((results) => results[before.length] as Rows<Row>)
+        .then((results) => results.at(-2) as Rows<Row>)
       // The commit reports a failed statement that was not awaited.
       result.catch(() => undefined)
       return result
@@ -61,15 +74,14 @@ export function confineToTenant(
 }
 
 /** Throws synchronously, so that a statement that is not awaited also fails its handler (T4). */
-function refuseStatements(entryPoint: string): SqlExecutor {
-  return {
-    query: () => {
-      throw new HoldfastError('HF_HANDLER_FAILED', {
-        detail: `'${entryPoint}' ran a statement without a tenant, which would match no rows`,
-        fix: `Start the work on behalf of a principal that has a tenant. If it needs no tenant's rows, add '${entryPoint}' to tenancy.withoutTenant.`,
-      })
-    },
+function refuseStatements(entryPoint: string): HandlerExecutor {
+  const refuse = (): never => {
+    throw new HoldfastError('HF_HANDLER_FAILED', {
+      detail: `'${entryPoint}' ran a statement without a tenant, which would match no rows`,
+      fix: `Start the work on behalf of a principal that has a tenant. If it needs no tenant's rows, add '${entryPoint}' to tenancy.withoutTenant.`,
+    })
   }
+  return { query: refuse, defer: refuse }
 }
 
 const INSPECT_ROLE = `

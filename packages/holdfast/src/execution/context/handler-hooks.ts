@@ -6,7 +6,7 @@
  */
 import type { Transaction } from '../../db/index.ts'
 import type { Deadline } from '../../base/time/index.ts'
-import type { Call, Principal, SqlExecutor, Subscription } from '../../model/index.ts'
+import type { Call, Principal, HandlerExecutor, Subscription } from '../../model/index.ts'
 import type { BufferedEvent } from './pending-event.ts'
 
 /**
@@ -22,7 +22,7 @@ export interface HandlerHooks<Context> {
   /** Returns the members that it adds to the context of a prepare phase. */
   openPrepareScope?(context: Context, scope: PrepareScope): object
   /** Wraps the executor of the application's statements, in every context that has one. */
-  guardExecutor?(executor: SqlExecutor, tx: Transaction, access: Access): SqlExecutor
+  guardExecutor?(executor: HandlerExecutor, tx: Transaction, access: Access): HandlerExecutor
   /** Wraps the transaction of a delivery. It may call `transact` again after a failure. */
   aroundDelivery?<T>(delivery: Delivery, transact: () => Promise<T>): Promise<T>
   /** Runs in the transaction of a subscription, before its handler. */
@@ -47,7 +47,7 @@ export interface WriteScope {
 export interface WriteScopePart {
   readonly members: object
   /** Wraps the executor of the handler's own statements. */
-  wrapExecutor?(executor: SqlExecutor): SqlExecutor
+  wrapExecutor?(executor: HandlerExecutor): HandlerExecutor
   /** Runs after the handler has returned, and before its events are collected. */
   close?(options: { readonly isDiscarded: boolean }): Promise<void>
 }

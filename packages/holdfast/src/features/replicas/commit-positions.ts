@@ -9,9 +9,15 @@
  *   C3. It is a round trip of its own, so that its failure is not taken for a failed commit.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Connection, ConnectionPool, Statement, WalState } from '../../db/index.ts'
+import {
+  type Connection,
+  type ConnectionPool,
+  runTogether,
+  type Statement,
+  type WalState,
+} from '../../db/index.ts'
 import type { Rows } from '../../model/index.ts'
-import { readStateBetween, send } from './server-state.ts'
+import { readStateBetween } from './server-state.ts'
 
 /** What the commits of one request have reported. */
 export interface Commits {
@@ -62,8 +68,11 @@ function recordingConnection(connection: Connection, recording: Recording): Conn
     query: (...args) => connection.query(...args),
     script: (text) => connection.script(text),
     release: (options) => connection.release(options),
-    async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-      const results = await send<Row>(connection, statements)
+    async runPipelined<Row>(
+      statements: readonly Statement[],
+      completed?: Rows<Row>[],
+    ): Promise<readonly Rows<Row>[]> {
+      const results = await runTogether(connection, statements, completed)
       if (statements.at(-1)?.text === 'commit') await recordPosition(connection, recording)
       return results
     },

@@ -7,12 +7,18 @@
  *   P3. Beats from before a restart of the primary prove nothing after it. It may have been restored
  *       from a snapshot, and then reuses the timeline, LSNs and beats that a replica already has.
  */
-import { type Connection, type ConnectionPool, qualify, type WalState } from '../../db/index.ts'
+import {
+  type Connection,
+  type ConnectionPool,
+  qualify,
+  runTogether,
+  type WalState,
+} from '../../db/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { hash32 } from '../../policy/index.ts'
 import { BeatHistory } from './beat-history.ts'
 import { identifyServer, type ReplicaWorld, withConnection } from './server-probe.ts'
-import { readStateBetween, send, type ServerState } from './server-state.ts'
+import { readStateBetween, type ServerState } from './server-state.ts'
 import { coalesce } from './coalesce.ts'
 import { judgePosition, type Rejection, type Timeline } from './timelines.ts'
 import { isSameTimeline, type WalPosition } from '../../db/positions/index.ts'
@@ -125,7 +131,7 @@ export class Primary {
         promotedAtLsn?.toString() ?? null,
         incarnation,
       ]
-      const [written, history] = await send<unknown>(connection, [
+      const [written, history] = await runTogether<unknown>(connection, [
         { text: qualify(BEAT, schema), params },
         { text: qualify(TIMELINES, schema), params: [cluster] },
         { text: 'commit', params: [] },

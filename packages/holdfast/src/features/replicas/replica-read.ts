@@ -15,6 +15,7 @@ import {
   databaseError,
   isStalePreparedStatement,
   openDatabase,
+  runTogether,
   type Statement,
   type Transaction,
   type TransactionOptions,
@@ -22,7 +23,7 @@ import {
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Rows } from '../../model/index.ts'
 import type { ReplicaWorld } from './server-probe.ts'
-import { readStateBetween, send, type ServerState, type StateParts } from './server-state.ts'
+import { readStateBetween, type ServerState, type StateParts } from './server-state.ts'
 
 /** Why a replica did not serve a query. */
 export type Miss = 'behind' | 'unavailable' | 'conflict'
@@ -98,12 +99,12 @@ class CheckedRead implements ConnectionPool {
       query: (...args) => connection.query(...args),
       script: (text) => connection.script(text),
       release: (options) => connection.release(options),
-      runPipelined: async <Row>(statements: readonly Statement[]) => {
+      runPipelined: async <Row>(statements: readonly Statement[], completed: Rows<Row>[] = []) => {
         if (this.miss !== undefined) this.#fail(this.miss)
         const isFirst = !hasBegun
         hasBegun = true
         try {
-          return await this.#send<Row>(connection, statements, isFirst)
+          return await this.#send<Row>(connection, statements, { isFirst, completed })
         } catch (error) {
           const miss = this.miss ?? classifyFailure(error)
           if (miss === undefined) throw error
@@ -118,7 +119,7 @@ class CheckedRead implements ConnectionPool {
   async #send<Row>(
     connection: Connection,
     statements: readonly Statement[],
-    isFirst: boolean,
+    { isFirst, completed }: { readonly isFirst: boolean; readonly completed: Rows<Row>[] },
   ): Promise<readonly Rows<Row>[]> {
     const { parts, acceptsFirst, acceptsLast } = this.#checks
     if (statements.at(-1)?.text === 'commit') {
@@ -130,7 +131,9 @@ class CheckedRead implements ConnectionPool {
       this.last = state
       return results.toSpliced(-2, 1)
     }
-    if (!isFirst || acceptsFirst === undefined) return send(connection, statements)
+    if (!isFirst || acceptsFirst === undefined)
+      return runTogether(connection, statements, completed)
+    // If a statement fails, the replica is unchecked. No result is reported, which ends the transaction.
     const [begin, rest] = [statements.slice(0, 1), statements.slice(1)]
     const { state, results } = await readStateBetween<Row>(connection, parts, begin, rest)
     if (!acceptsFirst(state)) this.#fail('behind')

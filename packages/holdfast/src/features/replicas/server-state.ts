@@ -5,7 +5,7 @@
 import {
   type Connection,
   qualify,
-  runSequentially,
+  runTogether,
   type Statement,
   type WalState,
 } from '../../db/index.ts'
@@ -126,14 +126,6 @@ function parseState(result: Rows<unknown> | undefined, simulated?: WalState): Se
   return { database: row.database, isReplica: wal?.isReplica ?? row.isReplica, wal, heartbeat }
 }
 
-/** Runs statements on a connection, in one round trip if it supports that. */
-export function send<Row>(
-  connection: Connection,
-  statements: readonly Statement[],
-): Promise<readonly Rows<Row>[]> {
-  return connection.runPipelined?.<Row>(statements) ?? runSequentially(connection, statements)
-}
-
 /**
  * Reads the server's state between two groups of statements, in the same round trip. `results` are
  * those of both groups.
@@ -145,7 +137,7 @@ export async function readStateBetween<Row>(
   after: readonly Statement[] = [],
 ): Promise<{ readonly state: ServerState; readonly results: readonly Rows<Row>[] }> {
   if (connection.readWal === undefined) {
-    const all = await send<Row>(connection, [
+    const all = await runTogether<Row>(connection, [
       ...before,
       stateStatement(connection, parts),
       ...after,
@@ -153,8 +145,8 @@ export async function readStateBetween<Row>(
     return { state: parseState(all[before.length]), results: all.toSpliced(before.length, 1) }
   }
   const statement = stateStatement(connection, { ...parts, wal: false })
-  const head = await send<Row>(connection, [...before, statement])
+  const head = await runTogether<Row>(connection, [...before, statement])
   const state = parseState(head.at(-1), parts.wal ? await connection.readWal() : undefined)
-  const tail = after.length === 0 ? [] : await send<Row>(connection, after)
+  const tail = after.length === 0 ? [] : await runTogether<Row>(connection, after)
   return { state, results: [...head.slice(0, -1), ...tail] }
 }

@@ -15,6 +15,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import {
+  copyParams,
   currentContext,
   header,
   type Network,
@@ -22,7 +23,7 @@ import {
   type OutgoingRequest,
   type RowMode,
   type Service,
-  type SqlExecutor,
+  type HandlerExecutor,
   type System,
   type WireHandler,
   type WireResponse,
@@ -111,18 +112,19 @@ export class Causality {
   /** Wraps a service to record which handler sends each statement. */
   watchStatements(service: Service): Service {
     const { db } = service
-    const watch = (executor: SqlExecutor): SqlExecutor => ({
+    const record = (params: readonly unknown[]): readonly unknown[] => {
+      const context = currentContext()
+      if (context === undefined) return params
+      const { operation, trace } = context
+      this.#senders.set(params, { operation, traceId: trace.traceId, request: this.#request })
+      return params
+    }
+    const watch = (executor: HandlerExecutor): HandlerExecutor => ({
       '~schema': executor['~schema'],
-      query: <Row>(text: string, original: readonly unknown[] = [], rowMode?: RowMode) => {
-        // Concurrent handlers may share an array.
-        const params = Array.isArray(original) ? [...original] : original
-        const context = currentContext()
-        if (context !== undefined && params !== original) {
-          const { operation, trace } = context
-          this.#senders.set(params, { operation, traceId: trace.traceId, request: this.#request })
-        }
-        return executor.query<Row>(text, params, rowMode)
-      },
+      // Concurrent handlers may share an array.
+      query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) =>
+        executor.query<Row>(text, Array.isArray(params) ? record([...params]) : params, rowMode),
+      defer: (text, params = []) => executor.defer(text, record(copyParams(params))),
     })
     return {
       ...service,

@@ -31,6 +31,8 @@ export async function applyEvents(
     // The projection was declared for these events and this database.
     await projection.apply({ ...context, tenant: tenant === '' ? undefined : tenant } as never)
   }
+  // A deferred statement that fails is a failure of these events.
+  await tx.sendDeferred()
 }
 
 /** The errors that say nothing about the event or the projection's code. */

@@ -12,7 +12,7 @@
 import { type HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { Database, Transaction } from '../../../db/index.ts'
 import type { Access } from '../../../execution/context/index.ts'
-import type { Projection, RowMode, Service, SqlExecutor } from '../../../model/index.ts'
+import type { Projection, RowMode, Service, HandlerExecutor } from '../../../model/index.ts'
 import { holdLiveVersion, isHeld } from './reader.ts'
 import { quoteTable } from './registration.ts'
 
@@ -35,25 +35,34 @@ export class ProjectionGuard {
   }
 
   /** Returns an executor whose statements can fail with HF_PROJECTION_NOT_READY (P13). */
-  wrap(executor: SqlExecutor, tx: Transaction, access: Access): SqlExecutor {
-    const query = <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
-      const send = () => executor.query<Row>(text, params, rowMode)
+  wrap(executor: HandlerExecutor, tx: Transaction, access: Access): HandlerExecutor {
+    // The checks are queued first and not awaited, so that the handler's statements keep their order.
+    const startChecks = (text: string): (() => Promise<void>) | undefined => {
       const suspects = [...this.#patterns].flatMap(([each, pattern]) =>
         !isHeld(tx, each) && pattern.test(text) ? [each] : [],
       )
-      if (suspects.length === 0) return send()
-      // The checks are queued first and not awaited, so that the handler's statements keep their order.
+      if (suspects.length === 0) return undefined
       const checks = Promise.all(suspects.map((each) => findUnready(tx, each, access)))
       checks.catch(() => undefined)
-      const result = send().then(async (rows) => {
+      return async () => {
         for (const unready of (await checks).flat()) await assertNotRead(tx, unready)
-        return rows
-      })
+      }
+    }
+    const query = <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
+      const finishChecks = startChecks(text)
+      const sent = executor.query<Row>(text, params, rowMode)
+      if (finishChecks === undefined) return sent
+      const result = sent.then(async (rows) => finishChecks().then(() => rows))
       // A handler that does not await the result must not crash the process.
       result.catch(() => undefined)
       return result
     }
-    return { '~schema': executor['~schema'], query }
+    const defer = (text: string, params?: readonly unknown[]): void => {
+      const finishChecks = startChecks(text)
+      executor.defer(text, params)
+      if (finishChecks !== undefined) tx.addCheck(finishChecks())
+    }
+    return { '~schema': executor['~schema'], query, defer }
   }
 }
 

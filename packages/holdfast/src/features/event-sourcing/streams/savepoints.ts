@@ -5,7 +5,7 @@
  * miss an append that is still buffered, undo an earlier one that was sent after the savepoint, and
  * release a lock unnoticed.
  */
-import type { SqlExecutor } from '../../../model/index.ts'
+import type { HandlerExecutor } from '../../../model/index.ts'
 import type { Writer } from './writer.ts'
 
 const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\b/i
@@ -14,14 +14,21 @@ const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\b/i
 const MENTIONS_SAVEPOINT = /\bsavepoint\b/i
 
 /** Returns the executor for a handler that has this writer. */
-export function reportSavepoints(executor: SqlExecutor, writer: Writer): SqlExecutor {
+export function reportSavepoints(executor: HandlerExecutor, writer: Writer): HandlerExecutor {
+  const report = (text: string): void => {
+    if (ROLLBACK_TO.test(text)) writer.beforeRollback()
+    // If the appends fail, so does the statement that follows them.
+    else if (MENTIONS_SAVEPOINT.test(text)) writer.flush().catch(() => undefined)
+  }
   return {
     ...executor,
     query: (text, params, rowMode) => {
-      if (ROLLBACK_TO.test(text)) writer.beforeRollback()
-      // If the appends fail, so does the statement that follows them.
-      else if (MENTIONS_SAVEPOINT.test(text)) writer.flush().catch(() => undefined)
+      report(text)
       return executor.query(text, params, rowMode)
+    },
+    defer: (text, params) => {
+      report(text)
+      executor.defer(text, params)
     },
   }
 }

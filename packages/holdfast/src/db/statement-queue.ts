@@ -1,0 +1,210 @@
+/**
+ * Groups the statements of one transaction into round trips.
+ *
+ * A round trip starts when the handler has nothing left to do but wait, which is when the microtask
+ * queue is empty. It carries everything that is queued, so statements that are started together
+ * share it. What they do and return is the same as if each were sent alone.
+ *
+ * Invariants:
+ *   R1. Statements run in the order in which they were queued, after those that begin the transaction.
+ *   R2. An error goes to the statement that caused it. Those that the server skipped are sent again.
+ *   R3. After a fatal error, nothing is sent. Such an error cannot be handled: the transaction did not
+ *       begin, a deferred statement failed, or a prepared statement is stale.
+ */
+import { HoldfastError } from '../base/errors/index.ts'
+import { afterMicrotasks } from '../base/world/index.ts'
+import type { Rows } from '../model/index.ts'
+import type { Statement } from './connection.ts'
+import { deferredError, type Origin } from './deferred-statement.ts'
+import type { PooledConnection } from './pooled-connection.ts'
+import { databaseError, isServerError, isStalePreparedStatement } from './sqlstate.ts'
+
+/** More statements than this that wait for a result usually mean that a loop lacks an `await`. */
+const WAITING_MAX = 1_000
+
+/** The limit for all queued statements, including the deferred ones. */
+const QUEUED_MAX = 10_000
+
+/** The SQLSTATE of every statement in an aborted transaction. */
+const IN_FAILED_TRANSACTION = '25P02'
+
+/** Statements that succeed or fail together. */
+export interface Entry {
+  readonly statements: readonly Statement[]
+  /** Without a waiter, the statements cause no round trip, and travel with the next one. */
+  readonly waiter?: Waiter
+  /** Set if the application has deferred the statements. */
+  readonly origin?: Origin | undefined
+}
+
+interface Waiter {
+  resolve(results: readonly Rows<unknown>[]): void
+  reject(error: HoldfastError): void
+}
+
+/** The queue of one attempt of a transaction. */
+export class StatementQueue {
+  /** True once a statement has been sent. */
+  hasBegun = false
+  /** The first error. The transaction is aborted, unless it was rolled back to a savepoint. */
+  failure: HoldfastError | undefined
+  /** The first error that did not come from the server. */
+  clientError: HoldfastError | undefined
+  /** See R3. */
+  fatalError: HoldfastError | undefined
+  /** The error that a deferred statement caused. */
+  deferredFailure: HoldfastError | undefined
+  readonly #pooled: PooledConnection
+  readonly #begin: () => readonly Statement[]
+  #entries: Entry[] = []
+  #waiting = 0
+  #isBusy = false
+  #hasLastFailed = false
+  #idle: PromiseWithResolvers<void> | undefined
+
+  constructor(pooled: PooledConnection, begin: () => readonly Statement[]) {
+    this.#pooled = pooled
+    this.#begin = begin
+  }
+
+  /** True if statements are queued. */
+  get hasEntries(): boolean {
+    return this.#entries.length > 0
+  }
+
+  /** Sends the statements with the next round trip, and returns the rows of each. */
+  send(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]> {
+    const { promise, ...waiter } = Promise.withResolvers<readonly Rows<unknown>[]>()
+    this.request(statements, waiter)
+    return promise
+  }
+
+  /** Like `send`, for a caller that has its own promise. */
+  request(statements: readonly Statement[], waiter: Waiter): void {
+    if (this.#waiting >= WAITING_MAX) return waiter.reject(this.#overflow(WAITING_MAX))
+    this.#entries.push({ statements, waiter })
+    this.#waiting += 1
+    if (!this.#isBusy) afterMicrotasks(this.#next)
+    this.#isBusy = true
+  }
+
+  /** Queues statements that nobody waits for. @throws HF_DB_STATEMENT_FAILED if too many are queued */
+  add(statements: readonly Statement[], origin?: Origin): Entry {
+    if (this.#entries.length >= QUEUED_MAX) throw (this.fatalError ??= this.#overflow(QUEUED_MAX))
+    const entry = { statements, origin }
+    this.#entries.push(entry)
+    return entry
+  }
+
+  /** Resolves when nobody waits for a statement, which is at the deadline at the latest. */
+  whenIdle(): Promise<void> | undefined {
+    return this.#isBusy ? (this.#idle ??= Promise.withResolvers()).promise : undefined
+  }
+
+  /** True if `entry` has not been sent, and nothing follows it. */
+  endsWith(entry: Entry): boolean {
+    return this.#entries.at(-1) === entry
+  }
+
+  /**
+   * Discards `entry` and all that follow it. Returns false if it has been sent. The queue must be idle.
+   */
+  discardFrom(entry: Entry): boolean {
+    const index = this.#entries.indexOf(entry)
+    this.#entries.length = Math.max(index, 0)
+    return index >= 0
+  }
+
+  /** Discards the savepoint commands after the last deferred statement. The queue must be idle. */
+  discardTrailingCommands(): void {
+    this.#entries.length = this.#entries.findLastIndex(({ origin }) => origin !== undefined) + 1
+  }
+
+  readonly #next = (): void => {
+    if (this.fatalError !== undefined) this.#rejectAll(this.#entries.splice(0), this.fatalError)
+    if (this.#waiting === 0) {
+      this.#isBusy = false
+      this.#idle?.resolve()
+      this.#idle = undefined
+      return
+    }
+    // In an aborted transaction every statement fails, so sending all of them would waste the rest.
+    const last = this.#hasLastFailed
+      ? this.#entries.findIndex(({ waiter }) => waiter !== undefined)
+      : this.#entries.findLastIndex(({ waiter }) => waiter !== undefined)
+    const sent = this.#entries.splice(0, last + 1)
+    const prefix = this.hasBegun ? [] : this.#begin()
+    this.hasBegun = true
+    const statements = [...prefix]
+    for (const entry of sent) statements.push(...entry.statements)
+    const results: Rows<unknown>[] = []
+    this.#pooled.runAll(statements, results).then(
+      (all) => {
+        this.#resolve(sent, all, prefix.length)
+        this.#hasLastFailed = false
+        this.#next()
+      },
+      (cause: unknown) => {
+        const hasBegun = results.length >= prefix.length
+        // A commit can fail after its result has arrived, so the last entry never counts as completed.
+        const completed = hasBegun ? this.#resolve(sent.slice(0, -1), results, prefix.length) : 0
+        this.#fail(sent.slice(completed), cause, hasBegun)
+        this.#hasLastFailed = true
+        this.#next()
+      },
+    )
+  }
+
+  /** Resolves the entries that have all their results, and returns their number. */
+  #resolve(sent: readonly Entry[], results: readonly Rows<unknown>[], first: number): number {
+    let start = first
+    for (const [index, { statements, waiter }] of sent.entries()) {
+      const end = start + statements.length
+      if (end > results.length) return index
+      if (waiter !== undefined) this.#waiting -= 1
+      waiter?.resolve(results.slice(start, end))
+      start = end
+    }
+    return sent.length
+  }
+
+  /** Reports the error of the first entry (R2, R3). */
+  #fail(unfinished: readonly Entry[], cause: unknown, hasBegun: boolean): void {
+    const error = databaseError(cause)
+    // In a transaction that is already aborted, an earlier statement is to blame.
+    const isCause =
+      hasBegun && isServerError(cause) && Object(error.data).sqlState !== IN_FAILED_TRANSACTION
+    const origin = isCause ? unfinished[0]?.origin : undefined
+    const reported = origin === undefined ? error : deferredError(error, origin)
+    this.failure ??= reported
+    if (origin !== undefined) this.deferredFailure = reported
+    if (!hasBegun || unfinished[0]?.origin !== undefined || isStalePreparedStatement(cause))
+      this.fatalError ??= reported
+    if (!isServerError(cause)) {
+      // It is unknown which of the statements ran.
+      this.clientError ??= reported
+      if (unfinished.some((entry) => entry.origin !== undefined)) this.fatalError ??= reported
+      return this.#rejectAll(unfinished, reported)
+    }
+    const end = unfinished.findIndex(({ waiter }) => waiter !== undefined) + 1
+    this.#rejectAll(unfinished.slice(0, end), reported)
+    this.#entries = [...unfinished.slice(end), ...this.#entries]
+  }
+
+  #rejectAll(entries: readonly Entry[], error: HoldfastError): void {
+    for (const { waiter } of entries) {
+      if (waiter !== undefined) this.#waiting -= 1
+      waiter?.reject(error)
+    }
+  }
+
+  #overflow(limit: number): HoldfastError {
+    const error = new HoldfastError('HF_DB_STATEMENT_FAILED', {
+      detail: `more than ${limit} statements are queued in one transaction`,
+      fix: 'Await each statement, or write multiple rows with a single statement.',
+    })
+    this.failure ??= error
+    this.clientError ??= error
+    return error
+  }
+}
