@@ -3,7 +3,7 @@
  */
 const FOLDER = 'packages/holdfast/src/features/replicas'
 
-const SEND = 'const results = await send<Row>(connection, statements)'
+const SEND = 'const results = await runTogether(connection, statements, completed)'
 const RECORD =
   "if (statements.at(-1)?.text === 'commit') await recordPosition(connection, recording)"
 

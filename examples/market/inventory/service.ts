@@ -60,7 +60,8 @@ export const inventoryService = service(inventory, database, {
         .returning('sku')
         .executeTakeFirst()
       if (taken === undefined) return refuse.soldOut({})
-      await tx.insertInto('reservations').values({ order_id: orderId, sku, quantity }).execute()
+      // Nothing depends on its result, so it is sent with COMMIT.
+      tx.defer(tx.insertInto('reservations').values({ order_id: orderId, sku, quantity }))
       return undefined
     },
 

@@ -296,7 +296,7 @@ test('a savepoint is created with its first statement and released with the stat
     await tx.savepoint(async () => {
       assert.deepEqual(sent(), [])
       await tx.query('inside')
-      assert.deepEqual(sent(), ['begin', 'inside'])
+      assert.deepEqual(sent(), ['begin', 'savepoint', 'inside'])
       return written
     })
     assert.deepEqual(sent(), [])

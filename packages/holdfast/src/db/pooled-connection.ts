@@ -66,7 +66,7 @@ export class PooledConnection {
       schema === DEFAULT_SCHEMA ? written : written.map((each) => inSchema(each, schema))
     return traceStatements(
       statements,
-      this.run((connection) => runTogether(connection, statements, results)),
+      this.run((connection) => runTogether(connection, statements, results, this.#deadline)),
     )
   }
 
@@ -137,10 +137,11 @@ export function runTogether<Row>(
   connection: Connection,
   statements: readonly Statement[],
   results: Rows<Row>[] = [],
+  deadline?: Deadline,
 ): Promise<readonly Rows<Row>[]> {
   return (
     connection.runPipelined?.(statements, results) ??
-    runSequentially(connection, statements, results)
+    runSequentially(connection, statements, results, deadline)
   )
 }
 
@@ -148,8 +149,10 @@ async function runSequentially<Row>(
   connection: Connection,
   statements: readonly Statement[],
   results: Rows<Row>[],
+  deadline: Deadline | undefined,
 ): Promise<readonly Rows<Row>[]> {
   for (const { text, params, rowMode, isApplication, isSetting = false } of statements) {
+    if (deadline?.hasPassed() === true) throw timeoutError()
     if (isSetting) results.push(NO_ROWS)
     else if (params === undefined) results.push(await connection.script(text).then(() => NO_ROWS))
     else results.push(await connection.query<Row>(text, params, rowMode, isApplication))
