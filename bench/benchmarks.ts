@@ -15,6 +15,7 @@ import { replicaReads } from './streams/replica-reads.ts'
 import { install, memory, startup } from './startup/bench.ts'
 import { streams } from './streams/bench.ts'
 import { testKit } from './test-kit/bench.ts'
+import { transfer } from './transfer/bench.ts'
 import { rebuild } from './streams/rebuild.ts'
 
 /** The benchmarks by name, in the order in which `all` runs them. */
@@ -22,6 +23,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
   Object.entries({
     policy,
     call,
+    transfer,
     events,
     sagas,
     streams,

@@ -17,7 +17,6 @@ import {
   valueOf,
 } from '../method/benchmark.ts'
 import { type Child, startChild } from '../method/child.ts'
-import { startPostgres } from '../method/postgres.ts'
 
 /** Pairs of concurrency and duration in ms. V8 reoptimizes when the load changes, so every load is warmed up. */
 const WARM_UP = [
@@ -60,9 +59,6 @@ export const call: Benchmark = {
     // These two export traces, record metrics and write logs.
     subject('holdfast, telemetry', 'other'),
     subject('fastify + undici, telemetry', 'other'),
-    // These two use PostgreSQL, so they are comparable only with each other.
-    subject('holdfast, transfer', 'other', { usesDatabase: true }),
-    subject('fastify + pg, transfer', 'other', { usesDatabase: true }),
   ],
 }
 
@@ -76,13 +72,13 @@ export interface Pair {
 export async function startPair(
   resources: AsyncDisposableStack,
   name: string,
-  { databaseUrl = '', flags }: { databaseUrl?: string; flags?: readonly string[] },
+  flags?: readonly string[],
 ): Promise<Pair> {
   const extra = name.endsWith('mutual TLS') ? [await createCertificates(resources)] : []
   if (name.endsWith('telemetry')) extra.push(await startCollector(resources))
-  const start = (file: string, argument: string): Promise<Child> =>
-    startChild(resources, new URL(file, import.meta.url), [name, argument, ...extra], flags)
-  const server = await start('./server.ts', databaseUrl)
+  const start = (file: string, ...args: readonly string[]): Promise<Child> =>
+    startChild(resources, new URL(file, import.meta.url), [name, ...args, ...extra], flags)
+  const server = await start('./server.ts')
   const client = await start('./client.ts', String(valueOf(await server.run('port'), 'port')))
   return { server, client }
 }
@@ -104,15 +100,12 @@ async function createCertificates(resources: AsyncDisposableStack): Promise<stri
   return join(path, 'certs')
 }
 
-function subject(name: string, role: Role, { usesDatabase = false } = {}): Subject {
+function subject(name: string, role: Role): Subject {
   return {
     name,
     role,
     async start(resources) {
-      const postgres = usesDatabase ? await startPostgres() : undefined
-      resources.defer(async () => postgres?.stop())
-      const databaseUrl = (await postgres?.fresh('bank')) ?? ''
-      const pair = await startPair(resources, name, { databaseUrl })
+      const pair = await startPair(resources, name)
       for (const [callers, ms] of WARM_UP) await pair.client.run('callFor', callers, ms)
       return () => sample(pair)
     },

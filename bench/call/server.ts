@@ -1,14 +1,13 @@
 /**
- * The server process of the `call` and `growth` benchmarks. Arguments: the subject's name, a database URL, and the
+ * The server process of the `call` and `growth` benchmarks. Arguments: the subject's name, and the
  * folder of the certificates if the subject uses mutual TLS, or the collector if it uses telemetry.
  */
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
 import { freePort } from '../method/port.ts'
 import { cpuUs, memoryUsage } from '../method/usage.ts'
-import { SCHEMA, transfer } from './transfer-workload.ts'
 
-const [, , name = '', url = '', certs] = process.argv
+const [, , name = '', certs] = process.argv
 const port = await startServer()
 
 serve({
@@ -19,11 +18,10 @@ serve({
 
 /** Imports only the code under test. Returns the port. */
 async function startServer(): Promise<number> {
-  if (name === 'holdfast, transfer') return (await import('./transfer.ts')).startTransferServer(url)
   if (name === 'holdfast, telemetry')
     return (await import('./observed-echo.ts')).startObservedServer(certs ?? '')
   if (name.startsWith('holdfast')) return (await import('./echo.ts')).startEchoServer(certs)
-  type Factory = (port: number, database: unknown, certs?: string) => Promise<number>
+  type Factory = (port: number, certs?: string) => Promise<number>
   const start = await loadPeer<Factory>('call.js', 'servers', name)
-  return start(await freePort(), { url, schema: SCHEMA, transfer }, certs)
+  return start(await freePort(), certs)
 }

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
+import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { PRODUCERS } from './pipeline.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
@@ -24,7 +25,7 @@ export const events: Benchmark = {
   description: `${PRODUCERS} producers commit orders with events, until the consumer has committed every event`,
   metrics: [
     { name: 'rate', unit: 'events/s, end to end', better: 'higher' },
-    { name: 'cpuUs', unit: 'µs of CPU per event, excluding PostgreSQL', better: 'lower' },
+    ...cpuMetrics('event'),
     { name: 'p50Ms', unit: "ms of latency at p50, at half the subject's rate", better: 'lower' },
     { name: 'p99Ms', unit: "ms of latency at p99, at half the subject's rate", better: 'lower' },
   ],
@@ -61,7 +62,7 @@ function subject(name: string, role: Role): Subject {
         child.resume()
         // One unmeasured order per producer reopens idle connections.
         await child.run('burst', 0)
-        const burst = await child.run('burst', BURST_MS)
+        const burst = await measureCpu([postgres], () => child.run('burst', BURST_MS))
         const latency = await child.run('steadyLoad', valueOf(burst, 'rate') / 2, STEADY_LOAD_MS)
         await suspendPeer()
         return { ...burst, ...latency }

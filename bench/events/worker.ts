@@ -44,7 +44,7 @@ serve({
     await Promise.all(Array.from({ length: PRODUCERS }, produce))
     await consumed.waitFor(before + sent)
     const seconds = (performance.now() - startMs) / 1_000
-    return { rate: sent / seconds, cpuUs: (cpuUs() - beforeUs) / sent }
+    return { rate: sent / seconds, count: sent, cpuUs: cpuUs() - beforeUs }
   },
 
   /** Sends at a fixed rate. Latency counts from the scheduled time, which avoids coordinated omission. */

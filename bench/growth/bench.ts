@@ -30,7 +30,7 @@ function subject(name: string, role: Role): Subject {
     name,
     role,
     async start(resources) {
-      const pair = await startPair(resources, name, { flags: ['--expose-gc'] })
+      const pair = await startPair(resources, name, ['--expose-gc'])
       const initial = await memoryAfterCalls(pair)
       let calls = 0
       return async () => {

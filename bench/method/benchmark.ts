@@ -48,3 +48,27 @@ export function valueOf(sample: Sample, key: string): number {
   if (value === undefined) throw new Error(`The sample has no value named '${key}'.`)
   return value
 }
+
+/** Renames metrics for one of several workloads, such as `rate` to `delayedRate`, and adds `label` to their units. */
+export function prefixMetrics(
+  prefix: string,
+  label: string,
+  metrics: readonly Metric[],
+): readonly Metric[] {
+  return metrics.map(({ name, unit, better }) => ({
+    name: prefixName(prefix, name),
+    unit: `${unit}, ${label}`,
+    better,
+  }))
+}
+
+/** Renames the values of a sample as `prefixMetrics` does. */
+export function prefixSample(prefix: string, sample: Sample): Sample {
+  return Object.fromEntries(
+    Object.entries(sample).map(([name, value]) => [prefixName(prefix, name), value]),
+  )
+}
+
+function prefixName(prefix: string, name: string): string {
+  return prefix + name.charAt(0).toUpperCase() + name.slice(1)
+}

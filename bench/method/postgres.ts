@@ -4,6 +4,8 @@ import { startPostgres as startServer } from '../../test/support/postgres-server
 
 /** A server that runs. */
 export interface PostgresServer {
+  /** The ID of the process that starts all of the server's other processes. */
+  readonly pid: number
   /** Makes an empty database, in place of one of the same name, and gives its URL. */
   fresh(name: string): Promise<string>
   stop(): Promise<void>
@@ -19,6 +21,7 @@ export async function startPostgres(settings: readonly string[] = []): Promise<P
   ])
   const urlOf = (name: string): string => new URL(name, server.url).href
   return {
+    pid: server.pid,
     async fresh(name) {
       const client = await connected(urlOf('postgres'))
       try {

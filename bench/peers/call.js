@@ -7,7 +7,6 @@ import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { rpcClients, rpcServers } from './rpc.js'
 import { instrument } from './telemetry.js'
-import { inTransaction } from './transaction.js'
 
 const KEEP_ALIVE_MS = 60_000
 const CONNECTIONS_MAX = 256
@@ -67,7 +66,7 @@ function readTls(certs, name) {
 export const servers = {
   'node:http + undici': () => listen(createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, handleEcho)),
 
-  async 'node:https + undici, mutual TLS'(_port, _database, certs) {
+  async 'node:https + undici, mutual TLS'(_port, certs) {
     const https = await import('node:https')
     const options = {
       keepAliveTimeout: KEEP_ALIVE_MS,
@@ -86,7 +85,7 @@ export const servers = {
     return app.server.address().port
   },
 
-  async 'fastify + undici, telemetry'(_port, _database, collector) {
+  async 'fastify + undici, telemetry'(_port, collector) {
     const { fastify } = instrument(collector)('fastify')
     // Both subjects write one line per request, from the handler.
     const app = fastify({
@@ -115,8 +114,6 @@ export const servers = {
     return port
   },
 
-  'fastify + pg, transfer': startTransferServer,
-
   ...rpcServers(echo),
 
   'moleculer (TCP)': (port) => moleculerServer(port),
@@ -129,34 +126,6 @@ const policies = {
   retryPolicy: { enabled: true, retries: 3 },
   circuitBreaker: { enabled: true },
   bulkhead: { enabled: true, concurrency: 1_000, maxQueueSize: 1_000 },
-}
-
-/** The transfer handler with hand-written idempotency: claim the key, do the work, store the response. */
-async function startTransferServer(port, { url, schema, transfer }) {
-  const { fastify } = await import('fastify')
-  const { Pool } = await import('pg')
-  const pool = new Pool({ connectionString: url, max: 16 })
-  await pool.query(`${schema} create table idempotency (key text primary key, response jsonb)`)
-  const claim = 'insert into idempotency values ($1) on conflict do nothing'
-  const store = 'update idempotency set response = $2 where key = $1'
-  const load = 'select response from idempotency where key = $1'
-  const integer = { type: 'integer' }
-  const properties = { id: text, source: integer, target: integer, cents: integer }
-  const body = { type: 'object', required: Object.keys(properties), properties }
-  const app = fastify({ keepAliveTimeout: KEEP_ALIVE_MS })
-  app.post('/call', { schema: { body } }, ({ body: input }) =>
-    inTransaction(pool, async (client) => {
-      const query = (statement, values) =>
-        client.query({ name: statement.slice(0, 63), text: statement, values })
-      const { rowCount } = await query(claim, [input.id])
-      if (rowCount === 0) return (await query(load, [input.id])).rows[0].response
-      const response = await transfer(query, input)
-      await query(store, [input.id, response])
-      return response
-    }),
-  )
-  await app.listen({ port, host: '127.0.0.1' })
-  return port
 }
 
 async function moleculerServer(port, settings) {
@@ -176,16 +145,15 @@ async function moleculerServer(port, settings) {
 
 /** Each function connects to a port and returns a function that makes one call. */
 export const clients = {
-  'node:http + undici': (port, input) => undiciClient(port, () => input),
+  'node:http + undici': (port, input) => undiciClient(port, input),
   'node:https + undici, mutual TLS': (port, input, certs) =>
-    undiciClient(port, () => input, readTls(certs, 'bench')),
-  'fastify + undici': (port, input) => undiciClient(port, () => input),
+    undiciClient(port, input, readTls(certs, 'bench')),
+  'fastify + undici': (port, input) => undiciClient(port, input),
   'fastify + undici, telemetry': (port, input, collector) => {
     instrument(collector)
-    return undiciClient(port, () => input)
+    return undiciClient(port, input)
   },
-  'hono + undici': (port, input) => undiciClient(port, () => input),
-  'fastify + pg, transfer': undiciClient,
+  'hono + undici': (port, input) => undiciClient(port, input),
 
   ...rpcClients,
 
@@ -201,7 +169,7 @@ async function moleculerClient(port, input, settings) {
   return () => broker.call('echo.call', input)
 }
 
-async function undiciClient(port, nextInput, tls) {
+async function undiciClient(port, input, tls) {
   const { Pool } = await import('undici')
   const pool = new Pool(`${tls ? 'https' : 'http'}://127.0.0.1:${port}`, {
     connections: CONNECTIONS_MAX,
@@ -209,7 +177,7 @@ async function undiciClient(port, nextInput, tls) {
   })
   const headers = { 'content-type': 'application/json' }
   return async () => {
-    const body = JSON.stringify(nextInput())
+    const body = JSON.stringify(input)
     const response = await pool.request({ method: 'POST', path: '/call', headers, body })
     if (response.statusCode !== 200) throw new Error(await response.body.text())
     return response.body.json()

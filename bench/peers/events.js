@@ -3,7 +3,7 @@
  * settings that still commit the job together with the order. An inbox table deduplicates deliveries.
  */
 import { Client, Pool } from 'pg'
-import { inTransaction } from './transaction.js'
+import { inTransaction } from '../method/transaction.ts'
 
 const PRODUCERS = 16
 const ORDER = "insert into orders values ($1, 'ada', 500)"

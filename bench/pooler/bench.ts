@@ -1,17 +1,14 @@
-/** `pooler`: the money transfer of `call`, directly and through PgBouncer in transaction mode. */
+/** `pooler`: the command of `transfer`, directly and through PgBouncer in transaction mode. */
 import { startPgBouncer } from '../../test/support/pgbouncer.ts'
-import { startPair } from '../call/bench.ts'
-import { type Benchmark, type Subject, valueOf } from '../method/benchmark.ts'
+import type { Benchmark, Subject } from '../method/benchmark.ts'
 import { startPostgres } from '../method/postgres.ts'
-
-const CALLERS = 32
-const WARM_UP_MS = 2_500
-const SAMPLE_MS = 500
+import { cpuMetrics } from '../method/server-cpu.ts'
+import { RATE, startTransfers } from '../transfer/bench.ts'
 
 /** The benchmark of a connection pooler's cost. */
 export const pooler: Benchmark = {
   description: 'an idempotent money transfer, directly and through PgBouncer',
-  metrics: [{ name: 'rate', unit: 'transfers/s, 32 callers', better: 'higher' }],
+  metrics: [RATE, ...cpuMetrics('transfer', 'PostgreSQL and PgBouncer')],
   samplesPerRound: 3,
   usesPeers: false,
   subjects: [subject('direct', 'baseline'), subject('pgbouncer', 'other')],
@@ -22,18 +19,11 @@ function subject(name: 'direct' | 'pgbouncer', role: Subject['role']): Subject {
     name,
     role,
     async start(resources) {
-      const postgres = await startPostgres()
-      resources.defer(() => postgres.stop())
+      const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const url = await postgres.fresh('bank')
-      const databaseUrl =
-        name === 'direct'
-          ? url
-          : resources.use(await startPgBouncer([url], 'transaction')).through(url)
-      const { client } = await startPair(resources, 'holdfast, transfer', { databaseUrl })
-      await client.run('callFor', CALLERS, WARM_UP_MS)
-      return async () => ({
-        rate: valueOf(await client.run('callFor', CALLERS, SAMPLE_MS), 'rate'),
-      })
+      if (name === 'direct') return startTransfers(resources, 'holdfast', url, [postgres])
+      const pgBouncer = resources.use(await startPgBouncer([url], 'transaction'))
+      return startTransfers(resources, 'holdfast', pgBouncer.through(url), [postgres, pgBouncer])
     },
   }
 }

@@ -7,6 +7,8 @@ import type { Client } from 'pg'
 import {
   type Benchmark,
   type Metric,
+  prefixMetrics,
+  prefixSample,
   type Role,
   type Sample,
   type Subject,
@@ -14,8 +16,9 @@ import {
 } from '../method/benchmark.ts'
 import { type Child, FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
 import { connected, startPostgres } from '../method/postgres.ts'
+import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { MIB } from '../method/usage.ts'
-import { addSleepingSagas, countCommits, readServerCpuUs, takeEffectCount } from './database.ts'
+import { addSleepingSagas, countCommits, takeEffectCount } from './database.ts'
 import { CONCURRENCY, EFFECTS_TABLE, STEPS, type Workload } from './engine.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
@@ -23,6 +26,8 @@ const ENDPOINT = new URL('./endpoint.ts', import.meta.url)
 
 const WARM_UP_MS = 4_000
 const BURST_MS = 1_500
+
+const LABELS = { local: 'with local steps', calls: 'with calls' }
 
 /** The benchmark of saga throughput. */
 export const sagas: Benchmark = {
@@ -45,18 +50,18 @@ export const sagas: Benchmark = {
 }
 
 function costMetrics(workload: Workload): readonly Metric[] {
-  const per = `per saga (${workload})`
-  return [
-    { name: `${workload}CpuUs`, unit: `µs of the process's CPU ${per}`, better: 'lower' },
-    { name: `${workload}ServerUs`, unit: `µs of PostgreSQL's CPU ${per}`, better: 'lower' },
-    { name: `${workload}Commits`, unit: `commits ${per}`, better: 'lower' },
-  ]
+  return prefixMetrics(workload, LABELS[workload], [
+    ...cpuMetrics('saga'),
+    { name: 'commits', unit: 'commits per saga', better: 'lower' },
+  ])
 }
 
 interface Processes {
   readonly worker: Child
   readonly endpoint: Child
   readonly client: Client
+  /** The servers whose CPU time is counted. */
+  readonly servers: readonly { readonly pid: number }[]
 }
 
 function subject(
@@ -76,7 +81,7 @@ function subject(
       const origin = `http://127.0.0.1:${valueOf(await endpoint.run('address'), 'port')}`
       const flags = [...FIXED_HEAP_FLAGS, '--expose-gc']
       const worker = await startChild(resources, WORKER, [engine, url, origin], flags)
-      const processes = { worker, endpoint, client }
+      const processes = { worker, endpoint, client, servers: [postgres] }
       await measure(processes, 'local', WARM_UP_MS)
       await measure(processes, 'calls', WARM_UP_MS)
       if (sleeping > 0) await addSleepingSagas(client, sleeping)
@@ -96,26 +101,23 @@ function subject(
 
 /** Runs one burst. @throws if the number of effects is not the number of steps */
 async function measure(
-  { worker, endpoint, client }: Processes,
+  { worker, endpoint, client, servers }: Processes,
   workload: Workload,
   ms: number,
 ): Promise<Sample> {
-  const [commitsBefore, serverBefore] = [await countCommits(client), await readServerCpuUs(client)]
-  const burst = await worker.run(workload, ms)
-  const [commitsAfter, serverAfter] = [await countCommits(client), await readServerCpuUs(client)]
-  const count = valueOf(burst, 'sagas')
+  const commitsBefore = await countCommits(client)
+  const burst = await measureCpu(servers, () => worker.run(workload, ms))
+  const commits = (await countCommits(client)) - commitsBefore - 1
+  const count = valueOf(burst, 'count')
   const effects =
     workload === 'local'
       ? await takeEffectCount(client)
       : valueOf(await endpoint.run('takeCount'), 'count')
   if (effects !== count * STEPS)
     throw new Error(`${count} sagas of ${STEPS} steps had ${effects} effects.`)
-  let serverUs = 0
-  for (const [pid, us] of serverAfter) serverUs += us - (serverBefore.get(pid) ?? 0)
-  return {
-    [`${workload}Rate`]: count / valueOf(burst, 'seconds'),
-    [`${workload}CpuUs`]: valueOf(burst, 'cpuUs') / count,
-    [`${workload}Commits`]: (commitsAfter - commitsBefore - 1) / count,
-    ...(serverAfter.size > 0 ? { [`${workload}ServerUs`]: serverUs / count } : {}),
-  }
+  return prefixSample(workload, {
+    ...burst,
+    rate: count / valueOf(burst, 'seconds'),
+    commits: commits / count,
+  })
 }

@@ -1,5 +1,4 @@
 /** Prepares and observes the database of a `sagas` subject, from outside the subject's process. */
-import { readFileSync } from 'node:fs'
 import type { Client } from 'pg'
 
 /** Copies the one saga that the engine has put to sleep. The copies have random IDs and wake at different times. */
@@ -28,18 +27,4 @@ export async function takeEffectCount(client: Client): Promise<number> {
 export async function countCommits(client: Client): Promise<number> {
   const { rows } = await client.query<{ id: string }>('select pg_current_xact_id()::text as id')
   return Number(rows[0]?.id)
-}
-
-/** Returns the CPU time of the server's processes in microseconds, by process ID. It is empty except on Linux. */
-export async function readServerCpuUs(client: Client): Promise<ReadonlyMap<number, number>> {
-  const { rows } = await client.query<{ pid: number }>('select pid from pg_stat_activity')
-  const times = new Map<number, number>()
-  for (const { pid } of rows) {
-    try {
-      times.set(pid, Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'utf8'), 10) / 1_000)
-    } catch {
-      // The process has exited, or there is no /proc.
-    }
-  }
-  return times
 }

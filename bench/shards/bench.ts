@@ -5,7 +5,8 @@
  */
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
-import { connected, startPostgres } from '../method/postgres.ts'
+import { connected, type PostgresServer, startPostgres } from '../method/postgres.ts'
+import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { MOVED_CUSTOMER } from './service.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
@@ -19,6 +20,7 @@ export const shards: Benchmark = {
   description: 'an idempotent command on one database, on two shards, and while a bucket moves',
   metrics: [
     { name: 'rate', unit: 'commands/s, 16 callers', better: 'higher' },
+    ...cpuMetrics('command'),
     { name: 'p50Ms', unit: 'ms of latency at p50, without a move', better: 'lower' },
     { name: 'movingPercent', unit: '% of that throughput during a move', better: 'higher' },
     { name: 'pauseMs', unit: 'ms for which the mover pauses the bucket', better: 'lower' },
@@ -55,10 +57,7 @@ function routingSubject(
       for (const database of databases) urls.push(await postgres.fresh(database))
       const worker = await startChild(resources, WORKER, [keys, ...urls])
       await worker.run('callFor', WARM_UP_MS)
-      return async () => {
-        const sample = await worker.run('callFor', SAMPLE_MS)
-        return { rate: valueOf(sample, 'rate'), p50Ms: valueOf(sample, 'p50Ms') }
-      }
+      return () => measureCpu([postgres], () => worker.run('callFor', SAMPLE_MS))
     },
   }
 }
@@ -69,8 +68,10 @@ function movingSubject(name: string, rows: number): Subject {
     role: 'other',
     async start(resources) {
       const urls: string[] = []
+      const servers: PostgresServer[] = []
       for (const database of ['a', 'b']) {
         const server = await startPostgres(['wal_level=logical'])
+        servers.push(server)
         urls.push(await resources.adopt(server, () => server.stop()).fresh(database))
       }
       const worker = await startChild(resources, WORKER, ['generated', ...urls])
@@ -78,15 +79,14 @@ function movingSubject(name: string, rows: number): Subject {
       await fillBucket(urls[valueOf(await mover.run('owner'), 'index')] ?? '', rows)
       await worker.run('callFor', WARM_UP_MS)
       return async () => {
-        const steady = await worker.run('callFor', SAMPLE_MS)
+        const steady = await measureCpu(servers, () => worker.run('callFor', SAMPLE_MS))
         const [rate, p50Ms] = [valueOf(steady, 'rate'), valueOf(steady, 'p50Ms')]
         await worker.run('start')
         const move = await mover.run('move')
         const moving = await worker.run('stop')
         const movingPercent = (100 * valueOf(moving, 'rate')) / rate
         return {
-          rate,
-          p50Ms,
+          ...steady,
           movingPercent,
           stallRatio: valueOf(moving, 'stallMs') / p50Ms,
           ...move,

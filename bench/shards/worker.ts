@@ -11,6 +11,7 @@ import { system } from '../../packages/holdfast/src/model/index.ts'
 import { serve } from '../method/child.ts'
 import { benchClient, post } from '../method/services.ts'
 import { quantile } from '../method/statistics.ts'
+import { cpuUs } from '../method/usage.ts'
 import { carts, MOVED_CUSTOMER, shardedService, TABLES, unshardedService } from './service.ts'
 
 const CALLERS = 16
@@ -58,7 +59,7 @@ serve({
 
 /** One caller keeps writing to the bucket that moves. Its longest call is the pause that a user sees. */
 function startLoad(): () => Promise<Record<string, number>> {
-  const startMs = performance.now()
+  const [beforeUs, startMs] = [cpuUs(), performance.now()]
   const latenciesMs: number[] = []
   const stop = new AbortController()
   let stallMs = 0
@@ -76,7 +77,8 @@ function startLoad(): () => Promise<Record<string, number>> {
   return async () => {
     stop.abort()
     await Promise.all(callers)
-    const rate = latenciesMs.length / ((performance.now() - startMs) / 1_000)
-    return { rate, p50Ms: quantile(latenciesMs, 0.5), stallMs }
+    const count = latenciesMs.length
+    const rate = count / ((performance.now() - startMs) / 1_000)
+    return { rate, count, cpuUs: cpuUs() - beforeUs, p50Ms: quantile(latenciesMs, 0.5), stallMs }
   }
 }

@@ -4,6 +4,7 @@
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
+import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { ACCOUNTS, EVENTS_PER_ACCOUNT } from './rebuild-store.ts'
 
 const WORKER = new URL('./rebuild-worker.ts', import.meta.url)
@@ -12,10 +13,7 @@ const EVENTS = ACCOUNTS * EVENTS_PER_ACCOUNT
 /** The benchmark of projection rebuilds. */
 export const rebuild: Benchmark = {
   description: `Rebuilds the balances of ${ACCOUNTS} accounts from ${EVENTS} events`,
-  metrics: [
-    { name: 'rate', unit: 'events/s', better: 'higher' },
-    { name: 'cpuUs', unit: "µs of the process's CPU per event", better: 'lower' },
-  ],
+  metrics: [{ name: 'rate', unit: 'events/s', better: 'higher' }, ...cpuMetrics('event')],
   samplesPerRound: 1,
   usesPeers: true,
   subjects: [
@@ -36,9 +34,11 @@ function subject(name: string, role: Role): Subject {
       await worker.run('load')
       await worker.run('rebuild')
       return async () => {
-        const result = await worker.run('rebuild')
-        const rate = EVENTS / valueOf(result, 'seconds')
-        return { rate, cpuUs: valueOf(result, 'cpuUs') / EVENTS }
+        const result = await measureCpu([postgres], async () => ({
+          ...(await worker.run('rebuild')),
+          count: EVENTS,
+        }))
+        return { ...result, rate: EVENTS / valueOf(result, 'seconds') }
       }
     },
   }

@@ -1,4 +1,5 @@
 /** A temporary PgBouncer with its default settings, in front of a test server. */
+import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -8,6 +9,7 @@ import { freePorts } from './free-ports.ts'
 
 /** A running pooler. */
 export interface PgBouncer extends AsyncDisposable {
+  readonly pid: number
   /** Returns the URL that reaches the same database through the pooler. */
   through(url: string): string
 }
@@ -63,7 +65,9 @@ export async function startPgBouncer(
     })
     server.once('close', () => reject(new Error(`PgBouncer did not start:\n${log}`)))
   }).finally(() => clearTimeout(timer))
+  assert.ok(server.pid !== undefined)
   return {
+    pid: server.pid,
     through: (url) => Object.assign(new URL(url), { port: String(port) }).href,
     async [Symbol.asyncDispose]() {
       process.off('exit', kill)

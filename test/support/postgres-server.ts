@@ -11,6 +11,7 @@ import { freePorts } from './free-ports.ts'
 export interface PostgresServer {
   /** The URL of its maintenance database. */
   readonly url: string
+  readonly pid: number
   stop(): Promise<void>
 }
 
@@ -98,11 +99,15 @@ export async function startPostgres(settings: readonly string[] = []): Promise<P
     server.once('close', () => resolve(false))
   })
   clearTimeout(timer)
-  if (!isReady) {
+  if (!isReady || server.pid === undefined) {
     await stop()
     throw new Error(`PostgreSQL did not start:\n${log}`)
   }
-  return { url: `postgres://postgres:${PASSWORD}@127.0.0.1:${port}/postgres`, stop }
+  return {
+    url: `postgres://postgres:${PASSWORD}@127.0.0.1:${port}/postgres`,
+    pid: server.pid,
+    stop,
+  }
 }
 
 function unprivilegedId(flag: '-u' | '-g'): number {

@@ -1,6 +1,9 @@
-/** A realistic handler for the `call` benchmark: a money transfer with four statements. Both subjects share it. */
+/** The handler that all subjects of `transfer` share: a money transfer with four statements. */
 
 const ACCOUNTS = 10_000
+
+/** The size of the server's connection pool. */
+export const POOL_SIZE = 16
 
 /** Creates and fills the tables. */
 export const SCHEMA = `
@@ -31,16 +34,20 @@ export type Query = (
   values: (string | number)[],
 ) => Promise<{ readonly rows: readonly { readonly balance: number }[] }>
 
+/** Runs or defers a statement whose result the handler does not need. */
+export type Write = (text: string, values: (string | number)[]) => unknown
+
 /** Locks the source account, checks its balance, moves the money and records the transfer. */
 export async function transfer(
   query: Query,
+  write: Write,
   { id, source, target, cents }: Transfer,
 ): Promise<{ balance: number }> {
   const { rows } = await query('select balance from account where id = $1 for update', [source])
   const balance = (rows[0]?.balance ?? 0) - cents
   if (balance < 0) throw new Error(`Account ${source} has insufficient funds.`)
-  await query('update account set balance = $2 where id = $1', [source, balance])
-  await query('update account set balance = balance + $2 where id = $1', [target, cents])
-  await query('insert into transfer values ($1, $2, $3, $4)', [id, source, target, cents])
+  await write('update account set balance = $2 where id = $1', [source, balance])
+  await write('update account set balance = balance + $2 where id = $1', [target, cents])
+  await write('insert into transfer values ($1, $2, $3, $4)', [id, source, target, cents])
   return { balance }
 }

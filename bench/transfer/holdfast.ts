@@ -16,7 +16,7 @@ import {
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations } from '../method/services.ts'
-import { nextTransfer, SCHEMA, transfer } from './transfer-workload.ts'
+import { nextTransfer, POOL_SIZE, type Query, SCHEMA, transfer } from './workload.ts'
 
 const bank = contract('bank', {
   transfer: command({
@@ -27,10 +27,13 @@ const bank = contract('bank', {
 })
 
 /** Starts the server and returns its port. */
-export async function startTransferServer(url: string): Promise<number> {
+export async function startServer(url: string): Promise<number> {
   const bankService = service(bank, noMigrations, {
     handlers: {
-      transfer: ({ tx, input }) => transfer((text, values) => tx.query(text, values), input),
+      transfer: ({ tx, input }) => {
+        const query: Query = (text, values) => tx.query(text, values)
+        return transfer(query, query, input)
+      },
     },
   })
   const world = nodeWorld(httpNetwork())
@@ -41,7 +44,7 @@ export async function startTransferServer(url: string): Promise<number> {
       clients: [client('bench', { uses: [edge(bank, { deadline: '5s' })] })],
     }),
     world,
-    connections: connectPostgres({ url, poolSize: 16 }),
+    connections: connectPostgres({ url, poolSize: POOL_SIZE }),
     migrations: [{ number: 1, name: 'tables', sql: SCHEMA }],
     resolve: () => '',
     onTelemetry: () => {},
@@ -52,7 +55,7 @@ export async function startTransferServer(url: string): Promise<number> {
 }
 
 /** Returns a function that makes one transfer. */
-export function transferClient(port: string): () => Promise<unknown> {
+export function createCall(port: string): () => Promise<unknown> {
   const toBank = edge(bank, {
     deadline: '5s',
     concurrency: 256,
