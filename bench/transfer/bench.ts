@@ -55,7 +55,11 @@ export const transfer: Benchmark = {
   ],
   samplesPerRound: 2,
   usesPeers: false,
-  subjects: [subject('fastify + pg', 'baseline'), subject('holdfast', 'other')],
+  subjects: [
+    subject('fastify + pg', 'baseline'),
+    subject('holdfast', 'other'),
+    subject('holdfast, defer', 'other'),
+  ],
 }
 
 function subject(name: string, role: Role): Subject {

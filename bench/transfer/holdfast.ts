@@ -26,13 +26,13 @@ const bank = contract('bank', {
   }),
 })
 
-/** Starts the server and returns its port. */
-export async function startServer(url: string): Promise<number> {
+/** Starts the server and returns its port. With `defer`, the handler's three writes are sent with COMMIT. */
+export async function startServer(url: string, writes: 'query' | 'defer'): Promise<number> {
   const bankService = service(bank, noMigrations, {
     handlers: {
       transfer: ({ tx, input }) => {
         const query: Query = (text, values) => tx.query(text, values)
-        return transfer(query, query, input)
+        return transfer(query, (text, values) => tx[writes](text, values), input)
       },
     },
   })

@@ -4,7 +4,9 @@ import { cpuUs } from '../method/usage.ts'
 
 const [, , name = '', url = ''] = process.argv
 const port = name.startsWith('holdfast')
-  ? await (await import('./holdfast.ts')).startServer(url)
+  ? await (
+      await import('./holdfast.ts')
+    ).startServer(url, name.endsWith('defer') ? 'defer' : 'query')
   : await (await import('./baseline.ts')).startServer(url)
 
 serve({ port: async () => ({ port }), cpu: async () => ({ cpuUs: cpuUs() }) })
