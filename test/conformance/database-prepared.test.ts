@@ -125,6 +125,23 @@ test('a plan that was made for a small table does not outlive it', async () => {
   await Promise.all([database.close(), other.close()])
 })
 
+test(
+  'a statement that is in constant use is also prepared again',
+  { timeout: 60_000 },
+  async () => {
+    const [database, other] = await openTwoDatabases()
+    const names = new Set<string>()
+
+    while (names.size < 2) {
+      const prepared = await runAndListPrepared(database, ['select a from t'])
+      for (const { name, statement } of prepared)
+        if (statement === 'select a from t') names.add(name)
+    }
+
+    await Promise.all([database.close(), other.close()])
+  },
+)
+
 test('the number of prepared statements is bounded', async () => {
   const [database, other] = await openTwoDatabases()
 

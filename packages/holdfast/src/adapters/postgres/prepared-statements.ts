@@ -2,10 +2,12 @@
  * Decides which statements one connection prepares, and when it closes them (ADR 0083).
  *
  * PostgreSQL keeps a prepared statement's plan until its tables are analyzed. A plan that was chosen
- * for a small table would then scan a large one, so statements are prepared again every second.
+ * for a small table would then scan a large one, so statements are prepared again regularly.
+ * The server then plans six executions, which is why a statement that runs less often is kept longer.
  *
  * Invariants:
- *   P1. No plan is used for longer than `PLAN_MS_MAX`, unless its statement `isPlannedOnce`.
+ *   P1. Unless a statement `isPlannedOnce`, its plan is used for at most `PLAN_MS_MAX`, and after
+ *       `PLAN_MS_MIN` only until it has had `EXECUTIONS_MAX` executions or a pause of that length.
  *   P2. A name is never reused, by any connection or process, because a pooler that was not detected
  *       may hand one process's connection to another.
  *   P3. After a migration has made a statement stale, no connection of the pool uses a prepared
@@ -15,7 +17,10 @@ import { nodeClock, nodeRandom, randomHex } from '../../base/world/index.ts'
 import type { Statement } from '../../db/index.ts'
 import type { ServerStatement } from './batch.ts'
 
-const PLAN_MS_MAX = 1_000
+const PLAN_MS_MIN = 1_000
+const PLAN_MS_MAX = 5_000
+const EXECUTIONS_MAX = 100
+const SWEEP_MS = 100
 const PAUSE_MS = 1_000
 
 /** The limits per connection, which bound the server's memory. Other statements are not prepared. */
@@ -30,6 +35,12 @@ export interface PreparingPause {
   untilMs: number
 }
 
+interface Prepared extends ServerStatement {
+  readonly preparedAtMs: number
+  usedAtMs: number
+  executions: number
+}
+
 /** Returns a new unnamed statement. */
 export function unnamedStatement(): ServerStatement {
   return { name: '', isParsed: false, fields: [] }
@@ -39,13 +50,13 @@ export function unnamedStatement(): ServerStatement {
 export class PreparedStatements {
   readonly #pause: PreparingPause
   readonly #prefix = `hf_${randomHex(nodeRandom, 12)}_`
-  readonly #lasting = new Map<string, ServerStatement>()
-  readonly #expiring = new Map<string, ServerStatement>()
+  readonly #lasting = new Map<string, Prepared>()
+  readonly #expiring = new Map<string, Prepared>()
   #count = 0
-  #closed: string[] = []
-  #expiresAtMs = 0
+  readonly #closed: string[] = []
+  #nowMs = 0
+  #sweepAtMs = 0
   #seenPauseUntilMs = 0
-  #isPaused = false
 
   constructor(pause: PreparingPause) {
     this.#pause = pause
@@ -53,15 +64,14 @@ export class PreparedStatements {
 
   /** Call it before each round trip. Returns the names of the statements that it must close. */
   expire(): readonly string[] {
-    const nowMs = nodeClock.monotonicMs()
-    const { untilMs } = this.#pause
-    const isStale = untilMs !== this.#seenPauseUntilMs
-    this.#seenPauseUntilMs = untilMs
-    this.#isPaused = nowMs < untilMs
-    if (isStale) this.#closeAll(this.#lasting)
-    if (isStale || nowMs >= this.#expiresAtMs) {
-      this.#closeAll(this.#expiring)
-      this.#expiresAtMs = nowMs + PLAN_MS_MAX
+    const nowMs = (this.#nowMs = nodeClock.monotonicMs())
+    if (this.#seenPauseUntilMs !== this.#pause.untilMs) {
+      this.#seenPauseUntilMs = this.#pause.untilMs
+      for (const text of [...this.#lasting.keys(), ...this.#expiring.keys()]) this.forget(text)
+    }
+    if (nowMs >= this.#sweepAtMs) {
+      this.#sweepAtMs = nowMs + SWEEP_MS
+      for (const [text, each] of this.#expiring) if (isExpired(each, nowMs)) this.forget(text)
     }
     return this.#closed.splice(0)
   }
@@ -70,12 +80,22 @@ export class PreparedStatements {
   get({ text, isPlannedOnce = false }: Statement): ServerStatement {
     const statements = isPlannedOnce ? this.#lasting : this.#expiring
     const known = statements.get(text)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      known.usedAtMs = this.#nowMs
+      known.executions += 1
+      return known
+    }
     const hasRoom = statements.size < STATEMENTS_MAX && text.length <= TEXT_CHARS_MAX
-    if (this.#isPaused || !hasRoom || !(isPlannedOnce || HAS_PLAN.test(text)))
+    if (this.#nowMs < this.#pause.untilMs || !hasRoom || !(isPlannedOnce || HAS_PLAN.test(text)))
       return unnamedStatement()
     this.#count += 1
-    const added = { ...unnamedStatement(), name: this.#prefix + this.#count }
+    const added = {
+      ...unnamedStatement(),
+      name: this.#prefix + this.#count,
+      preparedAtMs: this.#nowMs,
+      usedAtMs: this.#nowMs,
+      executions: 1,
+    }
     statements.set(text, added)
     return added
   }
@@ -93,9 +113,9 @@ export class PreparedStatements {
   pause(): void {
     this.#pause.untilMs = nodeClock.monotonicMs() + PAUSE_MS
   }
+}
 
-  #closeAll(statements: Map<string, ServerStatement>): void {
-    for (const { name } of statements.values()) this.#closed.push(name)
-    statements.clear()
-  }
+function isExpired({ preparedAtMs, usedAtMs, executions }: Prepared, nowMs: number): boolean {
+  const lifeMs = executions < EXECUTIONS_MAX ? PLAN_MS_MAX : PLAN_MS_MIN
+  return nowMs - preparedAtMs >= lifeMs || nowMs - usedAtMs >= PLAN_MS_MIN
 }
