@@ -1,11 +1,12 @@
 /** Tests that a projection which is slow or crashes its process does not stop other work. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type HandlerExecutor, type Projection, projection } from 'holdfast'
 import {
   Projector,
   retryProjection,
 } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
-import { release, totals } from './ledger/system.ts'
+import { account, release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 
 test('a slow projection does not delay another one', async () => {
@@ -63,4 +64,21 @@ test('C3: an event that crashes the process is found and parked, and a retry res
   )
   assert.equal(rig.errors.length, 1)
   await rig.assertExact(1)
+})
+
+test('a deferred statement that fails is reported with its event and its line', async () => {
+  await using rig = await Rig.create()
+  const writer = await rig.start(release([]))
+  const broken: Projection<HandlerExecutor> = projection('totals', {
+    streams: [account],
+    tables: ['total_v1'],
+    apply: ({ tx }) => tx.defer('select 1 / 0'),
+  })
+  await rig.register(broken)
+  await writer.pay('a')
+
+  await new Projector(writer.context, broken).runBatch().catch(() => undefined)
+
+  const [row] = await rig.rows('select last_error from hf.projection')
+  assert.match(String(row?.['last_error']), /the event .* deferred at .*isolation\.test\.ts:\d+/)
 })

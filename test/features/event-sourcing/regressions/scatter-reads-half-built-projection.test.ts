@@ -145,6 +145,7 @@ function declareReaders() {
       inQuery: read,
       inPrepare: read,
       inCommand: command({ input: Text, output: z.int() }),
+      inDefer: command({ input: Text, output: z.int() }),
       inRule: command({ input: Text, output: z.int(), http: { route: 'POST /rule' } }),
       records: recordsQuery(),
     },
@@ -171,6 +172,7 @@ function declareReaders() {
         (context) => context.read((tx) => count(tx, context.input.text)),
         ({ prepared }) => prepared,
       ),
+      inDefer: ({ tx, input }) => (tx.defer(input.text), 1),
       inRule: () => 1,
       records: selectRecords('select account as key, cents as value from rich'),
     },
@@ -182,7 +184,9 @@ test('P13: every context is protected, also through a view or a function', async
   const url = await freshPostgresUrl()
   await using running = await start(declareReaders(), { DATABASE_URL_BANK: url })
   const everywhere = async (text: string): Promise<readonly string[]> => {
-    const calls = ['inQuery', 'inPrepare', 'inCommand'].map((name) => running.call(name, { text }))
+    const calls = ['inQuery', 'inPrepare', 'inCommand', 'inDefer'].map((name) =>
+      running.call(name, { text }),
+    )
     return [...new Set(await Promise.all([...calls, running.callPublic('/rule', { text })]))]
   }
   const readers = ['select from BALANCE', 'select from rich', 'select where count_rich() = 1']
