@@ -10,6 +10,7 @@ import { type Database, openDatabase } from '../../packages/holdfast/src/db/inde
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { startRecordingProxy } from '../support/recording-proxy.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
@@ -189,6 +190,25 @@ test('a transaction can change a table between two executions of a statement', a
 
   assert.deepEqual(rows, [{ a: 1, b: null }])
   await Promise.all([database.close(), other.close()])
+})
+
+test('a round trip has one Sync message, and does not repeat the text of a prepared statement', async () => {
+  const url = new URL(await freshPostgresUrl())
+  const target = url.href
+  using proxy = await startRecordingProxy(() => target)
+  url.port = new URL(proxy.origin).port
+  const database = openDatabase(connectPostgres({ url: url.href, poolSize: 1 }), world)
+  await database.query('select 1')
+  const before = proxy.captured().length
+
+  await database.transaction(bounds, async ({ application: tx }) => {
+    await Promise.all([1, 2, 3].map((n) => tx.query('select $1::int as repeated', [n])))
+    tx.defer('select 4')
+  })
+
+  const count = (text: string): number => proxy.captured().slice(before).split(text).length - 1
+  assert.deepEqual([count('S\0\0\0\u0004'), count('as repeated')], [2, 1])
+  await database.close()
 })
 
 test('COPY FROM STDIN fails, and leaves the connection usable', async () => {
