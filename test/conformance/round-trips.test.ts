@@ -116,6 +116,7 @@ for (const engine of engines) {
       const trips = await rig.run((tx) => {
         const inKysely = kysely<{ t: { a: number } }>({ migrations }).wrapExecutor(tx)
         const inDrizzle = drizzle({ migrations }).wrapExecutor(tx)
+        // oxlint-disable-next-line no-unused-expressions -- The tag queues the statement.
         postgresJs({ migrations }).wrapExecutor(tx).defer`insert into t (a) values (${1})`
         inKysely.defer(inKysely.insertInto('t').values({ a: 2 }))
         inDrizzle.defer(inDrizzle.update(table).set({ a: 3 }).where(eq(table.a, 2)))

@@ -142,7 +142,7 @@ export class StatementQueue {
       (all) => {
         this.#resolve(sent, all, prefix.length)
         this.#hasLastFailed = false
-        this.#next()
+        return this.#next()
       },
       (cause: unknown) => {
         const hasBegun = results.length >= prefix.length
