@@ -9,7 +9,7 @@ import type {
 } from '../../packages/holdfast/src/events/index.ts'
 import type { Partition } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import type { BrokerGuarantees } from '../../packages/holdfast/src/model/index.ts'
-import type { ManualWorld } from './event-world.ts'
+import type { World } from '../../packages/holdfast/src/base/world/index.ts'
 
 /** What the broker does with a message after acknowledging it. */
 export type MessageOutcome = 'kept' | 'lost' | 'doubled'
@@ -31,7 +31,7 @@ const GUARANTEES: BrokerGuarantees = {
 
 /** Queues that several services share. */
 export class MemoryBroker {
-  readonly #world: ManualWorld
+  readonly #world: World
   readonly #outcomeOf: (ordinal: number) => MessageOutcome
   readonly #queues = new Map<string, StoredMessage[]>()
   readonly #listeners = new Map<string, (ticket: string, body: Uint8Array) => void>()
@@ -41,7 +41,7 @@ export class MemoryBroker {
   lost = 0
   deduplicated = 0
 
-  constructor(world: ManualWorld, outcomeOf: (ordinal: number) => MessageOutcome = () => 'kept') {
+  constructor(world: World, outcomeOf: (ordinal: number) => MessageOutcome = () => 'kept') {
     this.#world = world
     this.#outcomeOf = outcomeOf
   }

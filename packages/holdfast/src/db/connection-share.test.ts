@@ -73,3 +73,18 @@ test('a wait that times out names the limit, but not the account', async () => {
     detail: /within 1000 ms: the background work of one tenant or user may use 5 of the pool's 10$/,
   })
 })
+
+test('S1, S3: an operation with a high concurrency leaves a tenth, and yields to its neighbors', async () => {
+  const { flood, running } = setUp()
+  const saga = { kind: 'sagas', operation: 'b' } as const
+
+  const granted = [
+    await flood({ kind: 'events', operation: 'a', concurrency: 64 }),
+    await flood(saga),
+  ]
+  running[0]?.end()
+  await settle()
+
+  assert.deepEqual(granted, [9, 0])
+  assert.equal(running.at(-1)?.claim, saga)
+})

@@ -26,6 +26,8 @@ export interface ShareClaim {
   readonly kind?: BackgroundKind | undefined
   /** The tenant, or the user if there is no tenant. */
   readonly account?: string | undefined
+  /** The number of transactions that the operation was declared to run at once, if any. */
+  readonly concurrency?: number | undefined
 }
 
 /** Returns the claim of the current operation, or `undefined` if it belongs to no group. */
@@ -35,7 +37,7 @@ export function currentShareClaim(): ShareClaim | undefined {
   const { operation, background, principal } = context
   const account = background?.account ?? accountNameOf(principal)
   if (background === undefined && account === undefined) return undefined
-  return { operation, kind: background?.kind, account }
+  return { operation, kind: background?.kind, account, concurrency: background?.concurrency }
 }
 
 interface Group {
@@ -46,18 +48,32 @@ interface Group {
   readonly ratio: number
 }
 
+const OPERATION_RATIO = 0.6
+
+/** Only an operation that declares a high concurrency lets background work reach this limit. */
+const ALL_BACKGROUND: Group = { name: 'all', description: 'all background work', ratio: 0.9 }
+
 /**
  * Returns the groups of a claim, in the order of S3. Each limit of background work is below that of
- * the group that contains it, so that a full group leaves room for its neighbors.
+ * the group that contains it, so that a full group leaves room for its neighbors. An operation
+ * that declares more than its part gives up that room, and its neighbors then depend on S3.
  */
-function groupsOf({ operation, kind, account }: ShareClaim): readonly Group[] {
+function groupsOf(
+  { operation, kind, account, concurrency = 0 }: ShareClaim,
+  poolSize: number,
+): readonly Group[] {
   const ofAccount = { name: `account ${account}`, description: 'one tenant or user', ratio: 0.8 }
   if (kind === undefined) return [ofAccount]
-  const ofBackground = [
-    { name: `operation ${operation}`, description: `'${operation}'`, ratio: 0.6 },
-    { name: kind, description: `all ${kind}`, ratio: 0.7 },
-    { name: 'background', description: 'all background work', ratio: 0.8 },
-  ]
+  const own = { name: `operation ${operation}`, description: `'${operation}'` }
+  const ofBackground =
+    concurrency > OPERATION_RATIO * poolSize
+      ? [{ ...own, ratio: ALL_BACKGROUND.ratio }, ALL_BACKGROUND]
+      : [
+          { ...own, ratio: OPERATION_RATIO },
+          { name: kind, description: `all ${kind}`, ratio: 0.7 },
+          { name: 'background', description: 'all background work', ratio: 0.8 },
+          ALL_BACKGROUND,
+        ]
   if (account === undefined) return ofBackground
   const description = 'the background work of one tenant or user'
   return [ofAccount, ...ofBackground, { name: `background ${account}`, description, ratio: 0.5 }]
@@ -94,9 +110,14 @@ export class ConnectionShare {
     return this.#waiters.size
   }
 
+  /** The places of a background operation that declares no concurrency. */
+  get placesPerOperation(): number {
+    return this.#limitOf({ ratio: OPERATION_RATIO })
+  }
+
   /** Returns true if the claim would have to wait for a place now. */
   isFull(claim: ShareClaim): boolean {
-    return this.#findFull(groupsOf(claim)) !== undefined
+    return this.#findFull(groupsOf(claim, this.#poolSize)) !== undefined
   }
 
   /**
@@ -106,7 +127,7 @@ export class ConnectionShare {
    *   gets none within `waitMsMax`.
    */
   async run<T>(claim: ShareClaim, waitMsMax: number, work: () => Promise<T>): Promise<T> {
-    const groups = groupsOf(claim)
+    const groups = groupsOf(claim, this.#poolSize)
     if (this.#findFull(groups) === undefined) this.#count(groups, 1)
     else await this.#wait(groups, waitMsMax)
     try {
@@ -157,7 +178,7 @@ export class ConnectionShare {
     return (group && this.#held.get(group.name)) ?? 0
   }
 
-  #limitOf({ ratio }: Group): number {
+  #limitOf({ ratio }: Pick<Group, 'ratio'>): number {
     return Math.max(1, Math.floor(ratio * this.#poolSize))
   }
 
@@ -173,7 +194,7 @@ export class ConnectionShare {
     const full = this.#findFull(groups)
     assert(full !== undefined, 'S2: a transaction waits only while one of its groups is full')
     const limit = `${full.description} may use ${this.#limitOf(full)}`
-    const isRequest = groups.every(({ name }) => name !== 'background')
+    const isRequest = groups.every(({ name }) => name !== ALL_BACKGROUND.name)
     return new ConnectionWaitError(isRequest ? 'HF_OVERLOADED' : 'HF_DB_UNREACHABLE', {
       detail: `no connection became free within ${Math.ceil(waitMs)} ms: ${limit} of the pool's ${this.#poolSize}`,
       fix: 'Make these transactions shorter, or raise HOLDFAST_DB_POOL_SIZE.',

@@ -3,7 +3,7 @@
  */
 import type { Contract, Event, NamedOperation } from './contract.ts'
 import type { TransactionContext } from './handler.ts'
-import { assertKnownOptions, invalidDeclaration } from './options.ts'
+import { assertCount, assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { PrincipalContext } from './principal.ts'
 import type { ShardKey } from './sharding/sharding-options.ts'
 import {
@@ -47,7 +47,7 @@ export const BATCH_SIZE_MAX = 100
  * that only the failing event is retried and dead-lettered. In a sharded service, all events of a
  * batch belong to one bucket.
  *
- * @throws HF_DECLARATION_INVALID if `maxSize` is out of range, or if the handler is not a plain
+ * @throws HF_DECLARATION_INVALID if `maxSize` or `concurrency` is out of range, or if the handler is not a plain
  *   function.
  * @example
  * subscribeBatch(orders.placed, async ({ tx, events }) => {
@@ -71,13 +71,16 @@ export function subscribeBatch(
   options: BatchSubscriptionOptions & Pick<Subscription, 'shardBy'> = {},
 ): Subscription {
   const where = `batch subscription to '${event.contract}.${event.name}'`
-  assertKnownOptions(where, options, ['maxSize', 'onDeadLetter', 'ack', 'objectives', 'shardBy'])
+  assertKnownOptions(where, options, [
+    'maxSize',
+    'concurrency',
+    'onDeadLetter',
+    'ack',
+    'objectives',
+    'shardBy',
+  ])
   const { maxSize = BATCH_SIZE_MAX } = options
-  if (!Number.isInteger(maxSize) || maxSize < 1 || maxSize > BATCH_SIZE_MAX)
-    throw invalidDeclaration(
-      where,
-      `maxSize must be an integer from 1 to ${BATCH_SIZE_MAX}, but is ${maxSize}`,
-    )
+  assertCount(where, 'maxSize', maxSize, BATCH_SIZE_MAX)
   if (typeof handler !== 'function')
     throw invalidDeclaration(
       where,

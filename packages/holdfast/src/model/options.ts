@@ -38,6 +38,12 @@ export function assertOneOf(
   throw invalidDeclaration(where, `${name} is '${value}'. Valid values: ${valid.join(', ')}`)
 }
 
+/** @throws HF_DECLARATION_INVALID if `value` is not an integer from 1 to `max`. */
+export function assertCount(where: string, name: string, value: number, max: number): void {
+  if (Number.isInteger(value) && value >= 1 && value <= max) return
+  throw invalidDeclaration(where, `${name} must be an integer from 1 to ${max}, but is ${value}`)
+}
+
 /**
  * Creates the error for an invalid declaration. `where` names it, for example `service 'orders'`.
  */

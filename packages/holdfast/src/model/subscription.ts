@@ -11,7 +11,7 @@ import {
   type TransactionContext,
 } from './handler.ts'
 import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
-import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
+import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import type { PrincipalContext } from './principal.ts'
 import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import type { ShardKey, ShardKeyFunction } from './sharding/sharding-options.ts'
@@ -50,6 +50,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
    * The most events that one handler invocation receives. Present only for a batch subscription.
    */
   readonly maxBatchSize?: number
+  /** The most handlers that one instance runs at once. Present only if it is declared. */
+  readonly concurrency?: number
   /** Present if the subscription declares a lag objective. */
   readonly lag?: LagTarget
   /** The name of the follower that handles the event instead of `handler`. */
@@ -67,6 +69,14 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
 /** The delivery options of a subscription. */
 export interface SubscriptionOptions {
   /**
+   * The most handlers that each instance runs at once, including their prepare phases: an integer
+   * from 1 to 1,000. Events with the same ordering key always run one after another. The handlers'
+   * transactions can then use up to 90% of the pool.
+   *
+   * @defaultValue as many as fit in 60% of the pool
+   */
+  readonly concurrency?: number
+  /**
    * What happens to later events with the same ordering key when an event is dead-lettered. With
    * `'block'` they wait until an operator redrives or skips the dead letter. With `'skip'` they are
    * delivered without it.
@@ -82,7 +92,7 @@ export interface SubscriptionOptions {
    * If any subscription on an edge uses `'end-to-end'`, all events on that edge do. Without a
    * broker, acknowledgement is always end-to-end.
    *
-   * @defaultValue 'broker', or 'end-to-end' if the subscription has `objectives`
+   * @defaultValue 'broker', or 'end-to-end' if the subscription has `objectives` or `concurrency`
    */
   readonly ack?: Acknowledgement
   /**
@@ -141,6 +151,7 @@ export function subscribe(
 ): Subscription {
   const where = `subscription to '${event.contract}.${event.name}'`
   assertKnownOptions(where, options, [
+    'concurrency',
     'onDeadLetter',
     'ack',
     'contentMode',
@@ -156,23 +167,33 @@ export function subscribe(
   }
 }
 
+const CONCURRENCY_MAX = 1_000
+
 /**
  * Applies the defaults to the delivery options.
  *
- * @throws HF_DECLARATION_INVALID if a value is unknown.
+ * @throws HF_DECLARATION_INVALID if a value is unknown or out of range.
  */
 export function resolveDelivery(
   where: string,
   options: SubscriptionOptions,
-): Pick<Subscription, 'onDeadLetter' | 'ack' | 'contentMode' | 'lag'> {
-  const { onDeadLetter = 'block', contentMode = 'structured', objectives } = options
-  const { ack = objectives === undefined ? 'broker' : 'end-to-end' } = options
+): Pick<Subscription, 'onDeadLetter' | 'ack' | 'contentMode' | 'lag' | 'concurrency'> {
+  const { onDeadLetter = 'block', contentMode = 'structured', objectives, concurrency } = options
+  // A broker's queue passes on one message at a time. Events that wait in the outbox instead are
+  // sent together, and can then run in parallel.
+  const { ack = (objectives ?? concurrency) === undefined ? 'broker' : 'end-to-end' } = options
   assertOneOf(where, 'onDeadLetter', onDeadLetter, ['block', 'skip'])
   assertOneOf(where, 'ack', ack, ['broker', 'end-to-end'])
   assertOneOf(where, 'contentMode', contentMode, ['structured', 'binary'])
-  if (objectives === undefined) return { onDeadLetter, ack, contentMode }
-  if (ack === 'end-to-end')
-    return { onDeadLetter, ack, contentMode, lag: resolveLag(where, objectives) }
+  if (concurrency !== undefined) assertCount(where, 'concurrency', concurrency, CONCURRENCY_MAX)
+  const delivery = {
+    onDeadLetter,
+    ack,
+    contentMode,
+    ...(concurrency === undefined ? {} : { concurrency }),
+  }
+  if (objectives === undefined) return delivery
+  if (ack === 'end-to-end') return { ...delivery, lag: resolveLag(where, objectives) }
   throw invalidDeclaration(
     where,
     "a lag objective cannot observe events that wait in a broker. Remove `ack: 'broker'`",

@@ -63,7 +63,11 @@ export interface OperationContext {
    * Set unless the operation is a request. It limits the connections that the operation can use
    * (`db/connection-share.ts`). `account` defaults to that of the principal.
    */
-  readonly background?: { readonly kind: BackgroundKind; readonly account?: string | undefined }
+  readonly background?: {
+    readonly kind: BackgroundKind
+    readonly account?: string | undefined
+    readonly concurrency?: number | undefined
+  }
   /** Set while a saga performs a step. Outgoing requests carry it. */
   readonly sagaAttempt?: SagaAttempt
 }

@@ -33,6 +33,8 @@ export interface Broker {
    * caused the failure.
    */
   deliverAll?(target: string, messages: readonly Message[], timeoutMs: number): Promise<void>
+  /** Returns how many instances of `target` can each receive a delivery. @defaultValue 1 */
+  countInstances?(target: string): number
   /** Receives messages from the broker. It is absent if producers call the service directly. */
   readonly receiver?: BrokerReceiver
 }

@@ -17,13 +17,7 @@
 import { Deadline } from '../../base/time/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { HTTP_PUSH } from '../../model/index.ts'
-import {
-  type OutgoingRequest,
-  type Random,
-  randomInteger,
-  type WireResponse,
-  withDeadline,
-} from '../../base/world/index.ts'
+import { type OutgoingRequest, type WireResponse, withDeadline } from '../../base/world/index.ts'
 import {
   header,
   classifyResponse,
@@ -33,6 +27,7 @@ import {
 } from '../../rpc/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Broker } from './broker.ts'
+import { Instances } from './instances.ts'
 import {
   EVENT_MEDIA_TYPE,
   BATCH_MEDIA_TYPE,
@@ -76,20 +71,22 @@ export function httpPush(serviceContext: ServiceContext): Broker {
     binaryEdges.has(message.edge)
       ? writeBinary(message, caller)
       : withContentType(EVENT_MEDIA_TYPE, writeEnvelope(message, caller))
+  const instances = new Instances(serviceContext)
   return {
     guarantees: HTTP_PUSH,
+    countInstances: (target) => instances.count(target),
     async deliver(target, message, timeoutMs) {
       const push = { target, message, description: message.event, ...encode(message), timeoutMs }
       await (message.attempt > OUTAGE_ATTEMPTS_MAX
-        ? probeAndPost(serviceContext, push)
-        : post(serviceContext, push))
+        ? probeAndPost(serviceContext, instances, push)
+        : post(serviceContext, instances, push))
     },
     async deliverAll(target, messages, timeoutMs) {
       const [message] = messages
       if (message === undefined) return
       const description = `${messages.length} events`
       const batch = withContentType(BATCH_MEDIA_TYPE, writeEnvelopes(messages, caller))
-      await post(serviceContext, { target, message, description, ...batch, timeoutMs })
+      await post(serviceContext, instances, { target, message, description, ...batch, timeoutMs })
     },
   }
 }
@@ -105,11 +102,15 @@ function withContentType(type: string, body: Uint8Array): EncodedBody {
  * consumer that is down looks like one that this event crashes, and a hung database looks like a
  * slow handler. The probe tells them apart.
  */
-async function probeAndPost(serviceContext: ServiceContext, push: PushRequest): Promise<void> {
+async function probeAndPost(
+  serviceContext: ServiceContext,
+  instances: Instances,
+  push: PushRequest,
+): Promise<void> {
   const deadline = Deadline.in(serviceContext.world.clock, push.timeoutMs)
-  const wasHealthy = await probeHealth(serviceContext, push)
+  const wasHealthy = await probeHealth(serviceContext, instances, push)
   try {
-    await post(serviceContext, { ...push, timeoutMs: Math.ceil(deadline.remainingMs()) })
+    await post(serviceContext, instances, { ...push, timeoutMs: Math.ceil(deadline.remainingMs()) })
   } catch (error) {
     if (wasHealthy || !isHoldfastError(error) || !OUTAGE_CODES.has(error.code)) throw error
     const { edge } = push.message
@@ -131,9 +132,10 @@ const OUTAGE_CODES: ReadonlySet<Code> = new Set([
  */
 async function probeHealth(
   serviceContext: ServiceContext,
+  instances: Instances,
   { target }: PushRequest,
 ): Promise<boolean> {
-  const { network, random, timers } = serviceContext.world
+  const { network, timers } = serviceContext.world
   const timed = withDeadline(
     timers,
     PROBE_TIMEOUT_MS,
@@ -142,7 +144,7 @@ async function probeHealth(
   try {
     // The probe uses the delivery path so that a gateway routes it the same way, and GET so that it
     // has no side effects.
-    const response = await network.send(pickOrigin(serviceContext.resolve(target), random), {
+    const response = await network.send(instances.pick(target), {
       callee: target,
       method: 'GET',
       path: EVENTS_PATH,
@@ -160,15 +162,20 @@ async function probeHealth(
   }
 }
 
-async function post(serviceContext: ServiceContext, push: PushRequest): Promise<void> {
+async function post(
+  serviceContext: ServiceContext,
+  instances: Instances,
+  push: PushRequest,
+): Promise<void> {
   const { target, message, description, timeoutMs } = push
   const createTimeoutError = (): HoldfastError =>
     new HoldfastError('HF_CALL_TIMEOUT', {
       edge: message.edge,
       detail: `${target} did not acknowledge ${description} within ${timeoutMs} ms`,
     })
-  const origin = pickOrigin(serviceContext.resolve(target), serviceContext.world.random)
+  const origin = instances.pick(target)
   const timed = withDeadline(serviceContext.world.timers, timeoutMs, createTimeoutError)
+  instances.track(origin, 1)
   try {
     const request = buildRequest(serviceContext.service.name, push, timed.signal)
     const response = await serviceContext.world.network.send(origin, request)
@@ -178,14 +185,9 @@ async function post(serviceContext: ServiceContext, push: PushRequest): Promise<
     if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) serviceContext.unreachable?.(target)
     throw timed.signal.aborted ? createTimeoutError() : error
   } finally {
+    instances.track(origin, -1)
     timed.release()
   }
-}
-
-/** Any instance can receive the delivery, because all instances share one database. */
-function pickOrigin(origins: string | readonly string[], random: Random): string {
-  if (typeof origins === 'string') return origins
-  return origins[randomInteger(random, origins.length)] ?? ''
 }
 
 function buildRequest(

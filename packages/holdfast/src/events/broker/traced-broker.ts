@@ -36,6 +36,7 @@ export function withSendSpans(broker: Broker, tracer: Tracer | undefined): Broke
     ...(deliverAll && {
       deliverAll: (target, messages, ms) => trace(messages, deliverAll(target, messages, ms)),
     }),
+    countInstances: (target) => broker.countInstances?.(target) ?? 1,
     ...(broker.receiver && { receiver: broker.receiver }),
   }
 }

@@ -63,6 +63,7 @@ import {
 } from '../envelope/envelope.ts'
 import { checkEventAge } from '../envelope/retention.ts'
 import { isBinaryMode } from '../envelope/binary-mode.ts'
+import { HandlerSlots } from './handler-slots.ts'
 import { runInKeyOrder } from './key-order.ts'
 import { startProcessSpans, type TracedEvent } from './process-span.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
@@ -126,7 +127,7 @@ export async function receive(
       ),
     )
     let duplicates = 0
-    await runInKeyOrder(receivedEvents, async (group) => {
+    await runInKeyOrder(receivedEvents, concurrencyOf(delivery, receivedEvents), async (group) => {
       const count = await consumeAndReport(delivery, group)
       duplicates += count
     })
@@ -152,8 +153,8 @@ async function parseReceivedEvent(
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
   const principal = await validatePrincipal(serviceContext, envelope, subscription)
-  const background = { kind: 'events', account: accountNameOf(principal) } as const
-  const { shardBy } = subscription
+  const { shardBy, concurrency } = subscription
+  const background = { kind: 'events', account: accountNameOf(principal), concurrency } as const
   return {
     placement:
       shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event),
@@ -215,7 +216,9 @@ async function consumeAndReport(
   const shared = { ...first.context, principal: undefined }
   let newEvents: ReadonlySet<string>
   try {
-    newEvents = await runInContext(shared, () => consume(route(delivery, first), receivedEvents))
+    newEvents = await runInContext(shared, () =>
+      runInSlot(delivery, first, () => consume(route(delivery, first), receivedEvents)),
+    )
   } catch (error) {
     delivery.failed ??= shared
     for (const span of spans) span?.end(toFailure(error).code)
@@ -235,6 +238,36 @@ async function consumeAndReport(
     })
   }
   return receivedEvents.filter(({ envelope }) => !newEvents.has(envelope.id)).length
+}
+
+/** With a small pool, this many handlers still overlap their prepare phases. */
+const DEFAULT_CONCURRENCY_MIN = 4
+
+/** Returns how many handlers of a delivery may have started at a time. */
+function concurrencyOf(delivery: DeliveryContext, events: readonly ReceivedEvent[]): number {
+  const [first] = events
+  const share = first && route(delivery, first).serviceContext.database.share
+  const pools = delivery.serviceContext.shards?.all.length ?? 1
+  const byDefault = Math.max(DEFAULT_CONCURRENCY_MIN, pools * (share?.placesPerOperation ?? 0))
+  return Math.max(...events.map(({ subscription }) => subscription.concurrency ?? byDefault))
+}
+
+// Several instances in one process share their declarations, but each has its own context.
+const slotsByInstance = new WeakMap<ServiceContext, Map<Subscription, HandlerSlots>>()
+
+/** Runs a handler within the declared concurrency of its subscription, if it has one. */
+function runInSlot<T>(
+  { serviceContext, deadline }: DeliveryContext,
+  { subscription, context }: ReceivedEvent,
+  work: () => Promise<T>,
+): Promise<T> {
+  const { concurrency } = subscription
+  if (concurrency === undefined) return work()
+  const all = slotsByInstance.get(serviceContext) ?? new Map<Subscription, HandlerSlots>()
+  const slots = all.get(subscription) ?? new HandlerSlots(concurrency, serviceContext.world.timers)
+  slotsByInstance.set(serviceContext, all.set(subscription, slots))
+  // A handler that started with little time left would time out, which counts against its event.
+  return slots.run(context.background?.account, deadline.remainingMs() / 2, work)
 }
 
 /** Returns the delivery as it runs on the event's bucket. */

@@ -27,7 +27,7 @@ test('K1, K2: every event runs once, in order per key, with at most four handler
       const committed = new Set<number>()
       let running = 0
 
-      const done = runInKeyOrder(events, async (group) => {
+      const done = runInKeyOrder(events, 4, async (group) => {
         running += 1
         assert.ok(running <= 4)
         assert.equal(new Set(group.map(({ subscription }) => subscription)).size, 1)
@@ -64,6 +64,7 @@ test('different keys run in parallel', async () => {
       ['', single],
       ['', single],
     ]),
+    4,
     async (group) => {
       started.push(...group.map(({ position }) => position))
       await blocked.promise
@@ -85,7 +86,7 @@ test('alternating event types still form full batches where key order allows it'
       ] as const,
   )
 
-  await runInKeyOrder(eventsOf(pairs), async (group) => {
+  await runInKeyOrder(eventsOf(pairs), 4, async (group) => {
     groups.push(group.map(({ position }) => position))
   })
 
@@ -102,10 +103,10 @@ test('K3: after a failure nothing starts, and running handlers finish first', as
     ['b', single],
     ['a', single],
     ['b', single],
-    ['c', batchOfThree],
+    ['b', batchOfThree],
   ])
 
-  const done = runInKeyOrder(events, async ([event]) => {
+  const done = runInKeyOrder(events, 4, async ([event]) => {
     if (event?.position === 0) throw new RangeError('failed')
     await setImmediate()
     finished.push(event?.position ?? -1)

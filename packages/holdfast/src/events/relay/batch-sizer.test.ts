@@ -21,3 +21,11 @@ test('N2: a slow success halves the batch size, and a fast one doubles it', () =
 
   assert.deepEqual([slow, sizer.size], [50, 100])
 })
+
+test('N2: a slow handler does not shrink batches below what the consumer runs at once', () => {
+  const sizer = new BatchSizer(32)
+
+  const sizes = Array.from({ length: 20 }, () => (sizer.recordSuccess(1_000), sizer.size))
+
+  assert.equal(Math.min(...sizes), 25)
+})

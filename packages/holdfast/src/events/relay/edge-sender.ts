@@ -19,18 +19,13 @@ import {
   type OutboxRow,
   recordFailures,
 } from '../../execution/outbox/index.ts'
-import {
-  CONCURRENT_KEYS_MAX,
-  sendBatch,
-  type SendResult,
-  type Undelivered,
-  type Senders,
-} from './send-batch.ts'
+import { sendBatch, type SendResult, type Undelivered, type Senders } from './send-batch.ts'
 import type { Broker } from '../broker/broker.ts'
 import { FlowBreaker } from './flow-breaker.ts'
 import { inEventContext } from '../envelope/event-context.ts'
 import type { Message } from '../envelope/message.ts'
 import { ConsumerBackoff } from './consumer-backoff.ts'
+import { capacityOf, type ConsumerCapacity } from './consumer-capacity.ts'
 import { BatchSizer } from './batch-sizer.ts'
 import { FailureStreaks, type RelayProblem } from './health.ts'
 import {
@@ -82,6 +77,7 @@ export class EdgeSender {
   readonly #edge: EventEdge
   readonly #backoff: ConsumerBackoff
   readonly #batchSizers = new Map<string, BatchSizer>()
+  readonly #capacity: ConsumerCapacity
   readonly #canBatch: boolean
   readonly #sendsPrincipal: boolean
   readonly #unreachable: FailureStreaks
@@ -104,12 +100,13 @@ export class EdgeSender {
     this.#unreachable = new FailureStreaks(clock)
     this.#backoff = new ConsumerBackoff(clock, random)
     this.breaker = new FlowBreaker(clock)
-    // A binary-mode request holds only one event. A queued broker always uses its own format.
-    const isOneByOne = edge.contentMode === 'binary' && broker.receiver === undefined
-    this.#canBatch =
-      broker.deliverAll !== undefined &&
-      !isOneByOne &&
-      !hasPreparePhase(serviceContext.system, edge)
+    this.#capacity = capacityOf(serviceContext.system, edge)
+    // A binary-mode request holds only one event, and a prepare phase needs the whole timeout. A
+    // queued broker uses its own format, and handles events in parallel only within one message.
+    const isOneByOne =
+      broker.receiver === undefined &&
+      (edge.contentMode === 'binary' || this.#capacity.hasPreparePhase)
+    this.#canBatch = broker.deliverAll !== undefined && !isOneByOne
     this.#sendsPrincipal = acceptsPrincipal(serviceContext.system, edge)
     // A queued broker has a separate queue for each partition.
     this.canCombinePartitions = this.#canBatch && broker.receiver === undefined
@@ -145,7 +142,7 @@ export class EdgeSender {
     const isCombined =
       options.batching === 'combined' && batch.length <= this.#getBatchSizer('all').size
     const result = isCombined
-      ? await sendBatch(batch, this.#createSenders('all', options))
+      ? await sendBatch(batch, this.#createSenders('all', batch.length, options))
       : await this.#sendPerPartition(batch, options)
     if (this.#recordedInAdvance.size > 0)
       for (const { id } of batch) this.#recordedInAdvance.delete(id)
@@ -195,7 +192,7 @@ export class EdgeSender {
     const prefix = options.batching === 'retries' ? 'retries ' : ''
     const all = await Promise.all(
       [...Map.groupBy(batch, ({ partition }) => partition)].map(([partition, rows]) =>
-        sendBatch(rows, this.#createSenders(prefix + partition, options)),
+        sendBatch(rows, this.#createSenders(prefix + partition, rows.length, options)),
       ),
     )
     return {
@@ -207,6 +204,7 @@ export class EdgeSender {
 
   #createSenders(
     sizerName: string,
+    count: number,
     { shouldContinue, isRecoveringFromCrash, batching, onFailure }: SendOptions,
   ): Senders {
     const { target, name } = this.#edge
@@ -230,8 +228,13 @@ export class EdgeSender {
       )
     const sendMany = async (messages: readonly OutboxRow[]): Promise<void> => {
       const [first] = messages
-      if (first !== undefined && messages.length === 1) return sendOne(first)
       const startedMs = clock.monotonicMs()
+      if (first !== undefined && messages.length === 1) {
+        await sendOne(first)
+        // Otherwise a size of 1 would never grow again.
+        if (batchSizer.size === 1) batchSizer.recordSuccess(clock.monotonicMs() - startedMs)
+        return
+      }
       const all = messages.map((each) => toMessage(name, each, this.#sendsPrincipal))
       try {
         await send(messages, async () => this.#broker.deliverAll?.(target, all, DELIVERY_MS_MAX))
@@ -241,10 +244,17 @@ export class EdgeSender {
         throw error
       }
     }
+    const { keysPerLane, eventsPerInstance, hasPreparePhase } = this.#capacity
+    const isBatched = this.#canBatch && batching !== 'none'
+    const lanesWanted = Math.ceil(count / (isBatched ? eventsPerInstance : keysPerLane))
     return {
       sendOne,
-      ...(this.#canBatch && batching !== 'none' ? { sendMany } : {}),
-      batchSizeMax: () => batchSizer.size,
+      ...(isBatched ? { sendMany } : {}),
+      batchSizeMax: () => Math.min(batchSizer.size, hasPreparePhase ? keysPerLane : Infinity),
+      needsDistinctKeys: hasPreparePhase,
+      lanes:
+        lanesWanted > 1 ? Math.min(lanesWanted, this.#broker.countInstances?.(target) ?? 1) : 1,
+      keysPerLane,
       shouldContinue,
       findDeferralReason: ({ headers, hasFailed }) =>
         hasFailed ? undefined : this.breaker.findDeferralReason(flowOf(headers)),
@@ -252,7 +262,8 @@ export class EdgeSender {
   }
 
   #getBatchSizer(sizerName: string): BatchSizer {
-    const batchSizer = this.#batchSizers.get(sizerName) ?? new BatchSizer()
+    const batchSizer =
+      this.#batchSizers.get(sizerName) ?? new BatchSizer(this.#capacity.keysPerLane)
     this.#batchSizers.set(sizerName, batchSizer)
     return batchSizer
   }
@@ -263,7 +274,7 @@ export class EdgeSender {
     const startedMs = clock.monotonicMs()
     const recordDuration = (isWasted: boolean): void => {
       const durationMs = clock.monotonicMs() - startedMs
-      const handlerMs = durationMs / Math.ceil(messages.length / CONCURRENT_KEYS_MAX)
+      const handlerMs = durationMs / Math.ceil(messages.length / this.#capacity.keysPerLane)
       if (isWasted || handlerMs >= SLOW_HANDLER_MS) this.breaker.recordWaste(messages, durationMs)
     }
     try {
@@ -361,17 +372,6 @@ function toFailureUpdates(
   const { error, attempts } = decision
   const delayMs = decision.kind === 'dead' ? undefined : decision.delayMs
   return [{ partition, seq, id, error, attempts, delayMs }]
-}
-
-/**
- * Returns true if a handler on the edge has a prepare phase. Such events are not batched, because
- * each calls other services and a whole batch could exceed the delivery timeout.
- */
-function hasPreparePhase({ services }: System, { source, target }: EventEdge): boolean {
-  const subscriptions = services.find(({ name }) => name === target)?.subscriptions ?? []
-  return subscriptions.some(
-    ({ event, handler }) => event.contract === source && handler.prepare !== undefined,
-  )
 }
 
 /**

@@ -36,6 +36,8 @@ async function send(
     sendOne: (message) => request([message]),
     sendMany: request,
     batchSizeMax: () => 3,
+    lanes: 1,
+    keysPerLane: 4,
     shouldContinue: () => true,
     findDeferralReason: ({ headers }) => (headers.event === deferredType ? 'failing' : undefined),
   })

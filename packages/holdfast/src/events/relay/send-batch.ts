@@ -12,18 +12,13 @@
  * Invariants:
  *   D1. A message is sent only after the previous message with its key, or behind it in the same
  *       batch.
- *   D2. At most CONCURRENT_KEYS_MAX requests per partition are in flight.
+ *   D2. The keys are divided into lanes, at most one for each instance of the consumer. A lane has
+ *       one batch or `keysPerLane` single messages in flight.
  *   D3. No new request starts once `shouldContinue` returns false. In-flight requests are awaited.
  */
 import { BATCH_BYTES_MAX } from './batch-sizer.ts'
 import type { OutboxRow } from '../../execution/outbox/index.ts'
 import { isUnreachable } from './retry-policy.ts'
-
-/**
- * The number of keys per partition that are sent concurrently, which makes 16 for an edge with four
- * partitions.
- */
-export const CONCURRENT_KEYS_MAX = 4
 
 /** A message that was not acknowledged, and the reason. */
 export interface Undelivered {
@@ -56,6 +51,10 @@ export interface Senders {
   readonly sendMany?: (messages: readonly OutboxRow[]) => Promise<void>
   /** Returns the maximum number of messages for `sendMany`. */
   readonly batchSizeMax: () => number
+  /** True if the messages of a batch must all have different keys. */
+  readonly needsDistinctKeys?: boolean
+  readonly lanes: number
+  readonly keysPerLane: number
   readonly shouldContinue: () => boolean
   /** Returns the reason why the message must not be sent now, or `undefined`. */
   readonly findDeferralReason: (message: OutboxRow) => unknown
@@ -69,13 +68,32 @@ export async function sendBatch(
   const { sendMany } = senders
   const result: MutableSendResult = { delivered: [], undelivered: [], deferred: [] }
   if (sendMany === undefined) {
-    await sendIndividually(batch, senders, result)
+    await sendIndividually(batch, senders.lanes * senders.keysPerLane, senders, result)
     return result
   }
-  const { batchable, individual } = splitByBatchability(batch, senders)
-  const failed = await sendInBatches(batchable, { ...senders, sendMany }, result)
-  await sendIndividually([...failed, ...individual], senders, result)
+  const sendLane = async (lane: readonly OutboxRow[]): Promise<void> => {
+    const { batchable, individual } = splitByBatchability(lane, senders)
+    const failed = await sendInBatches(batchable, { ...senders, sendMany }, result)
+    await sendIndividually([...failed, ...individual], senders.keysPerLane, senders, result)
+  }
+  await Promise.all(divideIntoLanes(batch, senders.lanes).map(sendLane))
   return result
+}
+
+/** Assigns the keys to the lanes in turn. The messages of a lane keep their order. */
+function divideIntoLanes(
+  batch: readonly OutboxRow[],
+  lanes: number,
+): readonly (readonly OutboxRow[])[] {
+  if (lanes <= 1) return [batch]
+  const laneByKey = new Map<string, number>()
+  const laneOf = (message: OutboxRow): number => {
+    const key = groupKeyOf(message)
+    const lane = laneByKey.get(key) ?? laneByKey.size % lanes
+    laneByKey.set(key, lane)
+    return lane
+  }
+  return [...Map.groupBy(batch, laneOf).values()]
 }
 
 /** Separates the keys that have a failed or deferred message, which are sent individually. */
@@ -100,13 +118,15 @@ async function sendInBatches(
   {
     sendMany,
     batchSizeMax,
+    needsDistinctKeys,
     shouldContinue,
     findDeferralReason,
   }: Senders & Required<Pick<Senders, 'sendMany'>>,
   { delivered, undelivered }: MutableSendResult,
 ): Promise<readonly OutboxRow[]> {
   for (let from = 0; from < messages.length && shouldContinue();) {
-    const batch = takeBatch(messages, from, batchSizeMax())
+    const fitting = takeBatch(messages, from, batchSizeMax())
+    const batch = needsDistinctKeys === true ? takeDistinctKeys(fitting) : fitting
     // An earlier batch has shown that a flow is slow.
     if (batch.some((each) => findDeferralReason(each) !== undefined)) return messages.slice(from)
     try {
@@ -141,8 +161,16 @@ function takeBatch(
   return messages.slice(from, to)
 }
 
+/** Returns the messages before the first one that repeats a key. */
+function takeDistinctKeys(messages: readonly OutboxRow[]): readonly OutboxRow[] {
+  const keys = new Set<string>()
+  const end = messages.findIndex((each, index) => keys.add(groupKeyOf(each)).size <= index)
+  return end < 0 ? messages : messages.slice(0, end)
+}
+
 async function sendIndividually(
   messages: readonly OutboxRow[],
+  keysMax: number,
   { sendOne, shouldContinue, findDeferralReason }: Senders,
   { delivered, undelivered, deferred }: MutableSendResult,
 ): Promise<void> {
@@ -168,7 +196,7 @@ async function sendIndividually(
     for (let group = groups.shift(); group !== undefined; group = groups.shift())
       await sendGroup(group)
   }
-  await Promise.all(Array.from({ length: CONCURRENT_KEYS_MAX }, worker))
+  await Promise.all(Array.from({ length: Math.min(keysMax, groups.length) }, worker))
 }
 
 /**

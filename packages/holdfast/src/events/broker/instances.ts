@@ -1,0 +1,47 @@
+/**
+ * Spreads HTTP deliveries over the instances of a consumer. Any instance can receive a delivery,
+ * because all of them share one database.
+ */
+import { randomInteger } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+
+/** The instances of a producer's consumers, and the requests that it has in flight to each. */
+export class Instances {
+  readonly #serviceContext: ServiceContext
+  readonly #inFlight = new Map<string, number>()
+
+  constructor(serviceContext: ServiceContext) {
+    this.#serviceContext = serviceContext
+  }
+
+  /** Returns the number of known instances. It is 1 if there is none, and the delivery then fails. */
+  count(target: string): number {
+    try {
+      const origins = this.#serviceContext.resolve(target)
+      return typeof origins === 'string' ? 1 : Math.max(1, origins.length)
+    } catch {
+      return 1
+    }
+  }
+
+  /**
+   * Returns a random one of the origins with the fewest requests in flight.
+   *
+   * @throws HF_CALL_NOT_SENT if the service has no known address.
+   */
+  pick(target: string): string {
+    const origins = this.#serviceContext.resolve(target)
+    if (typeof origins === 'string') return origins
+    const loadOf = (origin: string): number => this.#inFlight.get(origin) ?? 0
+    const fewest = Math.min(...origins.map(loadOf))
+    const candidates = origins.filter((origin) => loadOf(origin) === fewest)
+    return candidates[randomInteger(this.#serviceContext.world.random, candidates.length)] ?? ''
+  }
+
+  /** Records the start or the end of a request. */
+  track(origin: string, change: 1 | -1): void {
+    const count = (this.#inFlight.get(origin) ?? 0) + change
+    if (count === 0) this.#inFlight.delete(origin)
+    else this.#inFlight.set(origin, count)
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Enforces the `concurrency` of a subscription across all deliveries that an instance receives.
+ *
+ * Invariants:
+ *   L1. At most `concurrency` handlers of the subscription run at a time.
+ *   L2. A free slot goes to the account that holds the fewest, and then to the longest waiter.
+ *   L3. A wait that is too long fails with status 503, which never makes an event a dead letter.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { Timers } from '../../base/world/index.ts'
+
+interface Waiter {
+  readonly account: string | undefined
+  readonly admit: () => void
+}
+
+/** The slots of one subscription. Its queue is bounded by the limit on deliveries in flight. */
+export class HandlerSlots {
+  readonly #concurrency: number
+  readonly #timers: Timers
+  readonly #heldByAccount = new Map<string | undefined, number>()
+  readonly #waiters = new Set<Waiter>()
+  #held = 0
+
+  constructor(concurrency: number, timers: Timers) {
+    this.#concurrency = concurrency
+    this.#timers = timers
+  }
+
+  /**
+   * Runs `work` while it has a slot.
+   *
+   * @throws HF_OVERLOADED (effect none) if it gets none within `waitMsMax`.
+   */
+  async run<T>(account: string | undefined, waitMsMax: number, work: () => Promise<T>): Promise<T> {
+    if (this.#held < this.#concurrency) this.#count(account, 1)
+    else await this.#wait(account, waitMsMax)
+    try {
+      return await work()
+    } finally {
+      this.#count(account, -1)
+      this.#chooseWaiter()?.admit()
+    }
+  }
+
+  #wait(account: string | undefined, waitMsMax: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const admit = (): void => {
+        cancel()
+        this.#waiters.delete(waiter)
+        this.#count(account, 1)
+        resolve()
+      }
+      const waiter = { account, admit }
+      const cancel = this.#timers.after(waitMsMax, () => {
+        this.#waiters.delete(waiter)
+        const detail = `the subscription's concurrency is ${this.#concurrency}, and the event did not get its turn within ${Math.ceil(waitMsMax)} ms`
+        const fix = 'Make the handler faster, raise its `concurrency`, or add instances.'
+        reject(new HoldfastError('HF_OVERLOADED', { detail, fix }))
+      })
+      this.#waiters.add(waiter)
+    })
+  }
+
+  #chooseWaiter(): Waiter | undefined {
+    let best: Waiter | undefined
+    for (const waiter of this.#waiters)
+      if (best === undefined || this.#heldBy(waiter.account) < this.#heldBy(best.account))
+        best = waiter
+    return best
+  }
+
+  #heldBy(account: string | undefined): number {
+    return this.#heldByAccount.get(account) ?? 0
+  }
+
+  #count(account: string | undefined, change: 1 | -1): void {
+    const held = this.#heldBy(account) + change
+    if (held === 0) this.#heldByAccount.delete(account)
+    else this.#heldByAccount.set(account, held)
+    this.#held += change
+  }
+}
