@@ -32,8 +32,9 @@ export const mutants: readonly Mutant[] = [
     patches: [
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: 'watermarkOf({ edge, partition })',
-        replacement: 'String((cursors.get(edge + partition) ?? 0n) + 1n)',
+        original: '  const held = heldParams(',
+        replacement: `  watermarkOf = (queue) => ({ ...noWatermark(queue), ready: String((cursors.get(edge + queue.partition) ?? 0n) + 1n) })
+  const held = heldParams(`,
       },
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',

@@ -22,6 +22,10 @@ import {
 } from '../../../packages/holdfast/src/execution/outbox/backlog.ts'
 import { recordFailures } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
 import { writeEvents } from '../../../packages/holdfast/src/execution/outbox/writer.ts'
+import {
+  NO_WATERMARK,
+  type Watermark,
+} from '../../../packages/holdfast/src/execution/outbox/scan-bounds.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
@@ -300,7 +304,7 @@ for (const engine of engines) {
       const { rows } = await database.query<{ above: string }>(
         'select (max(seq) + 1)::text as above from hf.outbox',
       )
-      const aboveAll = (): string => rows[0]?.above ?? ''
+      const aboveAll = (): Watermark => ({ ...NO_WATERMARK, ready: rows[0]?.above ?? '' })
 
       world.advance(60_000)
       await gauge.measure(database, aboveAll)

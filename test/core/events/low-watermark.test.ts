@@ -44,7 +44,7 @@ async function advanceFully(watermarks: LowWatermarks, world: ManualWorld): Prom
     world.advance(250)
     await watermarks.advance([PARTITION])
   }
-  return BigInt(watermarks.get(PARTITION))
+  return BigInt(watermarks.get(PARTITION).ready)
 }
 
 /** Returns the IDs that the relay would fetch now. */
@@ -149,7 +149,7 @@ test('W1: concurrent writers that commit in any order leave no row below the wat
   const readBelow = async (ids: readonly string[]): Promise<string[]> => {
     const { rows } = await database.query<{ id: string }>(
       'select id from hf.outbox where id = any($1::text[]) and seq < $2',
-      [ids, watermarks.get(PARTITION)],
+      [ids, watermarks.get(PARTITION).ready],
     )
     return rows.map(({ id }) => id)
   }

@@ -21,6 +21,10 @@ import {
   fetchRetries,
   findDueFlows,
 } from '../../../packages/holdfast/src/execution/outbox/retries.ts'
+import {
+  NO_WATERMARK,
+  type WatermarkLookup,
+} from '../../../packages/holdfast/src/execution/outbox/scan-bounds.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'
@@ -185,11 +189,11 @@ const FETCH_OPTIONS = { limit: 10, skips: [], delivered: [] }
  * Returns a low watermark above all current rows. Real watermarks also pass rows that have a due
  * time.
  */
-async function watermarkAboveAll(database: Database): Promise<() => string> {
+async function watermarkAboveAll(database: Database): Promise<WatermarkLookup> {
   const { rows } = await database.query<{ seq: string }>(
     'select max(seq)::text as seq from hf.outbox',
   )
-  return () => rows[0]?.seq ?? ''
+  return () => ({ ...NO_WATERMARK, ready: rows[0]?.seq ?? '' })
 }
 
 function failureOf([message]: readonly OutboxRow[]): FailureUpdate {

@@ -207,7 +207,7 @@ for (const engine of engines) {
     })
 
     for (const [name, sqlFragment] of [
-      ['a wakeup during a fetch does not wait for the next poll', 'lateral'],
+      ['a wakeup during a fetch does not wait for the next poll', 'needsFullQuery'],
       ['a wakeup during the final delete does not wait for the next poll', 'delete from hf.outbox'],
     ] as const) {
       test(name, async () => {
@@ -219,7 +219,7 @@ for (const engine of engines) {
           queryAll: async (statements) => {
             const rows = await database.queryAll(statements)
             const isMatch = statements.some(
-              ({ text, params }) => text.includes(sqlFragment) && params?.[0] === EDGE,
+              ({ text, params }) => text.includes(sqlFragment) && params?.flat().includes(EDGE),
             )
             if (isMatch && !hasEmitted) {
               hasEmitted = true

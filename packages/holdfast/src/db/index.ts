@@ -49,6 +49,8 @@ export {
   OUTBOX_FAILED_KEY,
   OUTBOX_FLOW,
   OUTBOX_RETRY_AT,
+  OUTBOX_STATE,
+  OUTBOX_STATE_SEQ,
 } from './tables/outbox.ts'
 export { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 export type { PoolUsage } from './connection.ts'

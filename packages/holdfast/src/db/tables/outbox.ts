@@ -19,6 +19,13 @@ export const OUTBOX_FAILED_KEY: string = `(case when last_error is not null and 
 /** The event type of a dead letter. For any other row it is a word that is no event type. */
 export const OUTBOX_DEAD_TYPE: string = `(coalesce(case when due_at = 'infinity' then headers ->> 'event' end, 'none') collate "C")`
 
+/** The state, edge and partition of a row that has failed or was redriven, and otherwise null. */
+export const OUTBOX_STATE: string = `((case when last_error is null then case when due_at = '-infinity' then 'redriven ' end
+  when due_at = 'infinity' then 'dead ' else 'retry ' end || edge || ' ' || partition::text) collate "C")`
+
+/** The number that such a row drew from the sequence when it entered its state. */
+export const OUTBOX_STATE_SEQ: string = `(coalesce(state_seq, seq))`
+
 /** Creates the tables. */
 export const OUTBOX_TABLES: string = `
 -- With a cache, each connection would reserve a block of numbers and seq would not follow commit order.
@@ -35,20 +42,21 @@ create table hf.outbox (
   due_at     timestamptz,
   attempts   int      not null default 0,
   last_error text,
+  state_seq  bigint,
   created_at timestamptz not null default clock_timestamp(),
   ${BUCKET_COLUMN},
   -- The edge comes first so that reading one edge never scans the backlog of another.
   primary key (edge, partition, seq)
 ) with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000,
         autovacuum_vacuum_cost_delay = 0);
--- Finds the failed rows without scanning delayed events.
-create index outbox_failed on hf.outbox (edge, partition) where last_error is not null;
+-- Finds the failed and the redriven rows, starting at a watermark.
+create index outbox_state on hf.outbox (${OUTBOX_STATE}, ${OUTBOX_STATE_SEQ}) where ${OUTBOX_STATE} is not null;
 -- Finds the first due rows without sorting. Most rows are delivered immediately and never enter this index.
 create index outbox_due on hf.outbox (edge, partition, due_at, seq) where due_at is not null and last_error is null;
 -- Finds out whether one key is blocked.
 create index outbox_failed_key on hf.outbox (${OUTBOX_FAILED_KEY}, ${OUTBOX_DEAD_TYPE}) where ${OUTBOX_FAILED_KEY} is not null;
 -- Finds the due retries of one flow without scanning those of others.
-create index outbox_retry on hf.outbox (${OUTBOX_FLOW}, ${OUTBOX_RETRY_AT}, seq) where ${OUTBOX_FLOW} is not null;
+create index outbox_retry on hf.outbox (${OUTBOX_FLOW}, ${OUTBOX_RETRY_AT}, seq, ${OUTBOX_STATE_SEQ}) where ${OUTBOX_FLOW} is not null;
 comment on table  hf.outbox            is 'Undelivered events, one row per subscriber. A row is deleted when its delivery is acknowledged';
 comment on column hf.outbox.edge       is 'producer>consumer';
 comment on column hf.outbox.partition  is 'Partition of the edge. One relay at a time holds its lease';
@@ -60,6 +68,7 @@ comment on column hf.outbox.headers    is 'Event name, version, trace context an
 comment on column hf.outbox.due_at     is 'Time of the next attempt. null: immediately; infinity: dead letter; -infinity: redriven';
 comment on column hf.outbox.attempts   is 'Number of failed delivery attempts';
 comment on column hf.outbox.last_error is 'Error of the most recent failed attempt';
+comment on column hf.outbox.state_seq  is 'Drawn from hf.seq by each failure and redrive, so that the row is above the relays'' watermarks';
 comment on column hf.outbox.created_at is 'Start of the event''s age. Moves forward when a delayed event first fails or a dead letter is redriven or skipped';
 comment on column hf.outbox.bucket is 'Bucket of the shard key. -1: written while the service was not sharded; -2: by a schedule or leader';
 

@@ -14,6 +14,7 @@
  *       backlog apply backpressure.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
+import { queryWithRelaySettings } from '../../db/index.ts'
 import { decodePrincipal } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Envelope } from '../envelope/envelope.ts'
@@ -21,7 +22,12 @@ import { inEventContext } from '../envelope/event-context.ts'
 import {
   type OutboxHeaders,
   buildSizeHeader,
+  heldParams,
+  heldSql,
   type Partition,
+  selectPending,
+  SERVER_SQL,
+  watermarksOf,
 } from '../../execution/outbox/index.ts'
 import { accountNameOf } from '../../telemetry/index.ts'
 import { decideRetry } from '../relay/retry-policy.ts'
@@ -51,12 +57,21 @@ export class Parking {
    * @throws HF_OUTBOX_FULL (effect none) if the queue has reached its limit of parked rows.
    */
   async findBlockedKeys(keys: readonly string[]): Promise<readonly string[]> {
-    const { edge, partition } = this.#queue
-    const { rows } = await this.#serviceContext.database.query<{ keys: string[]; parked: number }>(
-      SELECT_BLOCKED_KEYS,
-      [edge, partition, [...new Set(keys)], this.#nonBlockingTypes],
-    )
-    const { keys: blocked = [], parked = 0 } = rows[0] ?? {}
+    const { database } = this.#serviceContext
+    const { edge } = this.#queue
+    const watermarkOf = watermarksOf(database)
+    const isValid = watermarkOf.validator?.()
+    const params = [
+      [...new Set(keys)],
+      this.#nonBlockingTypes,
+      ...heldParams([this.#queue], watermarkOf),
+    ]
+    const statement = { text: SELECT_BLOCKED_KEYS, params, isPlannedOnce: true }
+    const [result] = await queryWithRelaySettings(database, [statement])
+    // The query determines the row type, and always returns one row.
+    const { keys: blocked, parked, server } = result?.rows[0] as BlockedKeys
+    // The watermarks of another server have now been discarded.
+    if (isValid?.(server) === false) return this.findBlockedKeys(keys)
     if (parked < PARKED_MAX) return blocked
     throw new HoldfastError('HF_OUTBOX_FULL', {
       edge,
@@ -119,14 +134,19 @@ export class Parking {
   }
 }
 
+interface BlockedKeys {
+  readonly keys: readonly string[]
+  readonly parked: number
+  readonly server: string
+}
+
 const SELECT_BLOCKED_KEYS = `
   select
-    coalesce(array_agg(distinct key) filter (where key <> '' and key = any($3::text[])), '{}') as keys,
-    count(*)::int as parked
+    coalesce(array_agg(distinct key) filter (where key <> '' and key = any($1::text[])), '{}') as keys,
+    count(*)::int as parked, ${SERVER_SQL} as server
   from (
-    select key from hf.outbox
-    where edge = $1 and partition = $2
-      and (due_at is distinct from 'infinity' or headers ->> 'event' <> all($4::text[]))
+    select key from ${heldSql(3)}, lateral (${selectPending('key, due_at, headers')}) as pending
+    where due_at is distinct from 'infinity' or headers ->> 'event' <> all($2::text[])
     limit ${PARKED_MAX}) as parked`
 
 /**

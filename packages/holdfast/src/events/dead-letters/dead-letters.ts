@@ -416,6 +416,7 @@ const SKIP = buildDecisionSql('delete from hf.outbox')
 
 const REDRIVE = buildDecisionSql(`
   update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, created_at = clock_timestamp(),
+    state_seq = nextval('hf.seq'),
     headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`)
 
 function filterParams(filter: DeadLetterFilter): readonly unknown[] {

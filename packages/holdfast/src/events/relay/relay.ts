@@ -34,7 +34,8 @@ import {
   BacklogGauge,
   backlogOf,
   LowWatermarks,
-  PARTITIONS,
+  noWatermark,
+  partitionsOf,
   findDuePartitions,
   type WatermarkLookup,
   type Partition,
@@ -218,6 +219,10 @@ class EventRelay implements Relay {
     return new Dispatcher(this.#serviceContext, this.#broker, edge, abandoned)
   }
 
+  #allPartitions(): readonly Partition[] {
+    return [...this.#dispatchers.keys()].flatMap(partitionsOf)
+  }
+
   #wakeAll(): void {
     this.#globalWakeCount += 1
     this.#pollWakeup.signal()
@@ -255,12 +260,12 @@ class EventRelay implements Relay {
 
   async #sleep(): Promise<void> {
     const { clock } = this.#serviceContext.world
-    const partitions = [...this.#dispatchers.keys()].flatMap(partitionsOf)
+    const partitions = this.#allPartitions()
     let nextFullProbe = Deadline.in(clock, FULL_PROBE_MS)
     const dueAt: DueAt = (bind) => {
       if (!nextFullProbe.hasPassed()) return selectNextDue(partitions, this.#watermarkOf, bind)
       nextFullProbe = Deadline.in(clock, FULL_PROBE_MS)
-      return selectNextDue(partitions, () => '0', bind)
+      return selectNextDue(partitions, noWatermark, bind)
     }
     this.#isSleeping = true
     try {
@@ -296,7 +301,7 @@ class EventRelay implements Relay {
       throw error
     } finally {
       // These are not awaited, so that a slow statement cannot delay lease renewal or dispatching.
-      this.#backgroundChecks ??= this.#runBackgroundChecks(held).finally(() => {
+      this.#backgroundChecks ??= this.#runBackgroundChecks().finally(() => {
         this.#backgroundChecks = undefined
       })
       this.#heartbeat ??= this.#subscriptions
@@ -311,11 +316,12 @@ class EventRelay implements Relay {
   async #dispatchDue(held: readonly Partition[]): Promise<void> {
     const isIdle = (each: Partition): boolean =>
       !this.#dispatches.has(partitionNameOf(each)) && !this.#dispatcherOf(each).sender.isPaused
-    const idle = held.filter(isIdle)
-    if (idle.length === 0) return
+    if (!held.some(isIdle)) return
+    // A busy partition is included because it may have retries.
+    const candidates = held.filter((each) => !this.#dispatcherOf(each).sender.isPaused)
     const found = await this.#failures.track(
       ['outbox'],
-      findDuePartitions(this.#serviceContext.database, idle, this.#watermarkOf),
+      findDuePartitions(this.#serviceContext.database, candidates, this.#watermarkOf),
     )
     // A dispatch may have started on these partitions while the query ran.
     const due = found.filter((each) => each.hasFirstAttempts && isIdle(each))
@@ -334,11 +340,12 @@ class EventRelay implements Relay {
    * Advances the watermarks, checks for long-running transactions and measures the backlog. Only
    * one call runs at a time, and it never rejects.
    */
-  async #runBackgroundChecks(held: readonly Partition[]): Promise<void> {
-    // An advance normally depends on deliveries. However, a failover that lost commits can put new
-    // rows below the watermarks, which stops deliveries, so a periodic full scan is needed too.
-    if (this.#watermarks.isAdvanceDue || this.#watermarks.isFullScanDue)
-      await this.#watermarks.advance(held).catch((error: unknown) => this.#reportError(error))
+  async #runBackgroundChecks(): Promise<void> {
+    // The backlog and the metrics also scan the partitions that other relays hold.
+    if (this.#watermarks.isAdvanceDue)
+      await this.#watermarks
+        .advance(this.#allPartitions())
+        .catch((error: unknown) => this.#reportError(error))
     await this.#transactionMonitor.check().catch((error: unknown) => this.#reportError(error))
     // This runs last because counting a large backlog takes the longest.
     await this.#backlogGauge
@@ -425,7 +432,6 @@ class EventRelay implements Relay {
         ...this.#controlOf(partitions),
         ...callbacks,
         onFailedRows: () => this.#startRetries(first.edge),
-        watermarkOf: this.#watermarkOf,
       },
     )
   }
@@ -469,6 +475,7 @@ class EventRelay implements Relay {
           const token = this.#leases.tokenOf(each)
           return token !== undefined && token === tokens[index]
         }),
+      watermarkOf: this.#watermarkOf,
       isRecoveringFromCrash: () => this.#leases.isRecoveringFromCrash,
       onDelivered: (count) => {
         if (count > 0) this.#idle.markBusy()
@@ -513,10 +520,6 @@ function findRelayedEdges(
     ({ source, target }) =>
       source === service.name || (receiver !== undefined && target === service.name),
   )
-}
-
-function partitionsOf(edge: string): Partition[] {
-  return Array.from({ length: PARTITIONS }, (_, partition) => ({ edge, partition }))
 }
 
 function partitionNameOf({ edge, partition }: Partition): string {

@@ -19,6 +19,7 @@ import {
   findDueFlows,
   type Flow,
   type OutboxRow,
+  type WatermarkLookup,
 } from '../../execution/outbox/index.ts'
 import type { EdgeSender, SendControl } from './edge-sender.ts'
 
@@ -40,6 +41,7 @@ const ROUND_PAUSE_MS_MAX = 1_000
 export interface RetryControl extends SendControl {
   /** Called after delivered rows were deleted, which unblocks their keys. */
   readonly onDelivered: (count: number) => void
+  readonly watermarkOf: WatermarkLookup
 }
 
 interface QueuedFlow extends Flow {
@@ -103,7 +105,7 @@ export class RetryDispatcher {
     }
     while (shouldContinue()) {
       if (this.#nextSearch.hasPassed())
-        await this.#search().catch((error: unknown) => errors.push(error))
+        await this.#search(control).catch((error: unknown) => errors.push(error))
       if (this.#queue.size + rounds.size === 0) break
       const next = rounds.size < FLOWS_IN_FLIGHT_MAX ? this.#takeNext(rounds) : SEARCH_INTERVAL_MS
       if (typeof next !== 'number') startRound(next)
@@ -113,10 +115,15 @@ export class RetryDispatcher {
     if (errors.length > 0) throw errors[0]
   }
 
-  async #search(): Promise<void> {
+  async #search({ watermarkOf }: RetryControl): Promise<void> {
     const { database, world } = this.#serviceContext
     this.#nextSearch = Deadline.in(world.clock, SEARCH_INTERVAL_MS)
-    const { due, continuesAfter } = await findDueFlows(database, this.#edge, this.#searchedUpTo)
+    const { due, continuesAfter } = await findDueFlows(
+      database,
+      this.#edge,
+      this.#searchedUpTo,
+      watermarkOf,
+    )
     this.#searchedUpTo = continuesAfter ?? ''
     for (const flow of due) this.add(flow)
   }
@@ -139,12 +146,18 @@ export class RetryDispatcher {
   async #runRound(
     flow: QueuedFlow,
     partitions: readonly number[],
-    { shouldContinue, isRecoveringFromCrash, onDelivered }: RetryControl,
+    { shouldContinue, isRecoveringFromCrash, onDelivered, watermarkOf }: RetryControl,
   ): Promise<void> {
     const { database } = this.#serviceContext
     const { breaker } = this.#sender
     const limit = this.#limitOf(flow)
-    const fetched = await fetchRetries(database, { edge: this.#edge, partitions }, flow, limit)
+    const fetched = await fetchRetries(
+      database,
+      { edge: this.#edge, partitions },
+      flow,
+      limit,
+      watermarkOf,
+    )
     const rows = fetched.filter((each) => !this.#sender.isInFlight(each))
     let hasFailed = false
     let hasProgressed = false

@@ -35,8 +35,19 @@ import {
   type Statement,
 } from '../../db/index.ts'
 import type { Clock } from '../../base/world/index.ts'
-import { PARTITIONS } from './partition.ts'
-import { noWatermark, selectBlockingRows, keyNotIn, type WatermarkLookup } from './reader.ts'
+import { PARTITIONS, partitionsOf } from './partition.ts'
+import { keyNotIn } from './reader.ts'
+import {
+  heldParams,
+  heldSql,
+  IS_PASSED,
+  IS_READY,
+  isInState,
+  NO_WATERMARK,
+  noWatermark,
+  selectPending,
+  type WatermarkLookup,
+} from './scan-bounds.ts'
 import { declaredRoutes, type Route, subtractRoutes } from './subscriptions.ts'
 
 /** The pending events of one subscriber. */
@@ -142,8 +153,16 @@ export class BacklogGauge {
     )
   }
 
-  async #withAccounts(backlog: Backlog, query: Query): Promise<Backlog> {
-    const params = [backlog.edge, 2 * this.#countMax, this.#nonBlockingSubscriptions]
+  async #withAccounts(
+    backlog: Backlog,
+    watermarkOf: WatermarkLookup,
+    query: Query,
+  ): Promise<Backlog> {
+    const params = [
+      2 * this.#countMax,
+      this.#nonBlockingSubscriptions,
+      ...heldParams(partitionsOf(backlog.edge), watermarkOf),
+    ]
     const result = await query({ text: MEASURE_ACCOUNTS, params })
     // The query determines the row type.
     const row = result?.rows[0] as
@@ -158,16 +177,12 @@ export class BacklogGauge {
     if (!this.#nextMeasurement.hasPassed()) return
     const startedMs = this.#clock.monotonicMs()
     this.#nextMeasurement = Deadline.in(this.#clock, MEASURE_TIMEOUT_MS)
-    const partitions = this.#edges.flatMap((edge) =>
-      Array.from({ length: PARTITIONS }, (_, partition) => ({ edge, partition })),
-    )
+    const partitions = this.#edges.flatMap(partitionsOf)
     const params = [
-      partitions.map(({ edge }) => edge),
-      partitions.map(({ partition }) => partition),
-      partitions.map(watermarkOf),
       this.#countMax,
       this.#nonBlockingSubscriptions,
       this.#producer ?? '',
+      ...heldParams(partitions, watermarkOf),
     ]
     try {
       const result = await query({ text: MEASURE, params, isPlannedOnce: true })
@@ -175,7 +190,10 @@ export class BacklogGauge {
       const rows = (result?.rows ?? []) as readonly Backlog[]
       const backlogs = new Map<string, Backlog>()
       for (const row of rows)
-        backlogs.set(row.edge, this.#isHalfFull(row) ? await this.#withAccounts(row, query) : row)
+        backlogs.set(
+          row.edge,
+          this.#isHalfFull(row) ? await this.#withAccounts(row, watermarkOf, query) : row,
+        )
       backlogsByDatabase.set(this.#database, backlogs)
       const active = rows.flatMap(({ edge, subscribed }) =>
         subscribed.map((event) => ({ edge, event })),
@@ -233,25 +251,20 @@ function eventsOf(contract: Contract): readonly Event[] {
 const isOneOf = (subscriptions: string): string =>
   `edge || ' ' || (headers ->> 'event') = any(${subscriptions}::text[])`
 
-const BLOCKING_ROWS = selectBlockingRows({
-  edge: 'held.edge',
-  partition: 'one.partition',
-  isSkipped: isOneOf('$5'),
-})
-
-const BLOCKING_ROWS_OF_EDGE = selectBlockingRows({
-  edge: '$1',
-  partition: 'partition',
-  isSkipped: isOneOf('$3'),
-})
+/** Selects the keys that are blocked. `skips` lists the subscriptions whose dead letters block none. */
+const selectBlockedKeys = (skips: string): string => `
+  select key from hf.outbox where ${isInState('retry')} and key <> ''
+  union all select key from hf.outbox where ${isInState('dead')} and key <> '' and not ${isOneOf(skips)}
+  union all select key from hf.outbox where ${isInState('redriven')} and key <> ''`
 
 // Unlike `MEASURE`, this reads every row, so it runs only while the backlog is large.
 const MEASURE_ACCOUNTS = `
   with account as materialized (
     select coalesce(headers ->> 'account', '') as name, count(*)::int as events,
       min(created_at) filter (where due_at = '-infinity' or last_error is not null and due_at < 'infinity'
-        or due_at is null and ${keyNotIn(`select key from (${BLOCKING_ROWS_OF_EDGE}) as failed`)}) as oldest
-    from (select key, headers, due_at, last_error, created_at from hf.outbox where edge = $1 limit $2) as pending
+        or due_at is null and ${keyNotIn(`select key from ${heldSql(3)}, lateral (${selectBlockedKeys('$2')}) as blocked`)}) as oldest
+    from (select each.* from ${heldSql(3)},
+      lateral (${selectPending('key, headers, due_at, last_error, created_at')}) as each limit $1) as pending
     group by 1)
   select name as account, events, (select sum(events)::int from account) as total,
     (select coalesce(json_agg(first order by "oldestMs" desc), '[]') from (
@@ -259,41 +272,31 @@ const MEASURE_ACCOUNTS = `
       from account where oldest is not null order by oldest, name limit 3) as first) as oldest
   from (select * from account order by events desc, name limit 1) as largest`
 
-// The scan starts at the low watermark, below which only rows with a `due_at` remain. Conditions on
-// indexed columns alone allow an index-only count. Counting stops at the limit, which applies to
-// all partitions together.
+const selectFirstUnblocked = (condition: string): string => `
+  (select created_at from hf.outbox where ${condition} and ${keyNotIn(selectBlockedKeys('$2'))}
+    order by seq limit 1)`
+
+// Conditions on indexed columns alone allow an index-only count. Counting stops at the limit, which
+// applies to all partitions together. The edges of other releases have no watermarks.
 const MEASURE = `
-  select held.edge, events, age as "oldestMs",
-    array(select event from hf.subscription where edge = held.edge) as subscribed
-  from (select edge, array_agg(partition) as parts, array_agg(mark) as marks
-      from (
-        select * from unnest($1::text[], $2::smallint[], $3::bigint[])
-        union all
-        select distinct edge, partition::smallint, 0::bigint
-        from hf.subscription, generate_series(0, ${PARTITIONS - 1}) as partition
-        where split_part(edge, '>', 1) = $6 and edge <> all($1::text[])) as one(edge, partition, mark)
-      group by edge) as held
+  with queue as materialized (
+    select * from ${heldSql(4)}
+    union all
+    select distinct edge, partition::smallint, 0, '{}', '${NO_WATERMARK.delayed}'::timestamptz, 0, 0, 0
+    from hf.subscription, generate_series(0, ${PARTITIONS - 1}) as partition
+    where split_part(edge, '>', 1) = $3 and edge <> all($4::text[]))
+  select edges.edge, events, age as "oldestMs",
+    array(select event from hf.subscription where edge = edges.edge) as subscribed
+  from (select distinct edge from queue) as edges
     cross join lateral (select count(*)::int as events from (
-      select 1 from unnest(held.parts, held.marks) as one(partition, mark) cross join lateral (
-        select 1 from hf.outbox o
-        where o.edge = held.edge and o.partition = one.partition and o.seq >= one.mark
-        union all
-        select 1 from hf.outbox o
-        where o.edge = held.edge and o.partition = one.partition and o.due_at is not null and o.last_error is null and o.seq < one.mark
-        union all
-        select 1 from hf.outbox o
-        where o.edge = held.edge and o.partition = one.partition and o.last_error is not null and o.seq < one.mark
-      ) as each limit $4) as counted) as counted
+      select 1 from queue as held cross join lateral (${selectPending('1')}) as each
+      where held.edge = edges.edge limit $1) as counted) as counted
     cross join lateral (
       select coalesce(max(extract(epoch from clock_timestamp() - created_at) * 1000), 0)::float8 as age
-      from unnest(held.parts, held.marks) as one(partition, mark) cross join lateral (
-        (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
-          and o.due_at is null and o.seq >= one.mark
-          and ${keyNotIn(`select key from (${BLOCKING_ROWS}) as failed`)}
-          order by o.seq limit 1)
+      from queue as held cross join lateral (
+        ${selectFirstUnblocked(IS_PASSED)} union all ${selectFirstUnblocked(IS_READY)}
         union all
-        (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
-          and o.last_error is not null and o.due_at < 'infinity' limit $4)
+        (select created_at from hf.outbox where ${isInState('retry')} limit $1)
         union all
-        (select created_at from hf.outbox o where o.edge = held.edge and o.partition = one.partition
-          and o.due_at = '-infinity' and o.last_error is null limit $4)) as either) as oldest`
+        (select created_at from hf.outbox where ${isInState('redriven')} limit $1)) as either
+      where held.edge = edges.edge) as oldest`

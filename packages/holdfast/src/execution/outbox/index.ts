@@ -12,22 +12,38 @@ export {
   UnstorableEventError,
 } from './emit-buffer.ts'
 export { LongTransactionMonitor } from './long-transaction-monitor.ts'
-export { LowWatermarks } from './low-watermark.ts'
+export { LowWatermarks, watermarksOf } from './low-watermark.ts'
 export { notifyOnCommit, OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'
-export { KEY_LENGTH_MAX, partitionOf, PARTITIONS } from './partition.ts'
+export {
+  KEY_LENGTH_MAX,
+  type Partition,
+  partitionOf,
+  PARTITIONS,
+  partitionsOf,
+} from './partition.ts'
 export {
   findDuePartitions,
   deleteAndFetch,
   type FailureUpdate,
   type OutboxHeaders,
   keyNotIn,
-  type WatermarkLookup,
-  type Partition,
   recordFailures,
   type OutboxRow,
   deleteDelivered,
 } from './reader.ts'
 export { fetchRetries, findDueFlows, type Flow, flowOf } from './retries.ts'
+export {
+  heldParams,
+  heldSql,
+  IS_DELAYED,
+  IS_PASSED,
+  IS_RECENT,
+  isInState,
+  noWatermark,
+  selectPending,
+  SERVER_SQL,
+  type WatermarkLookup,
+} from './scan-bounds.ts'
 export { delayedEventWork, SELECT_RETRY_TIMES, selectUndelivered } from './simulator-sql.ts'
 export {
   ABANDONED_MS,

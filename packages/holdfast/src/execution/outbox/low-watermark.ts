@@ -1,6 +1,6 @@
 /**
- * Tracks a low watermark per outbox partition: a sequence number below which no rows remain and
- * none can appear.
+ * Tracks a low watermark per outbox partition: for each kind of row, a position in its index below
+ * which no rows remain and none can appear.
  *
  * Delivered rows stay in the index as dead entries until vacuum removes them. While a long-running
  * transaction blocks vacuum, a scan from the start of the index has to skip all of those entries. A
@@ -10,17 +10,19 @@
  * lower ones. However, a writer locks the outbox table before it allocates a `seq` and holds the
  * lock until its transaction ends. The algorithm therefore reads the sequence value and then the
  * holders of that lock. Once all of them have ended, every row up to that value is either visible
- * or rolled back.
+ * or rolled back. A failure and a redrive also draw a number under that lock. A delayed event is
+ * never due before it is written, so the same reasoning applies to the database's clock.
  *
  * Invariants:
- *   W1. No row with a null `due_at` is, or ever will be, below its partition's watermark. The
- *       watermark is at most the lowest such row, and at most a sequence value whose writers have
- *       all ended. Redriven rows have a `due_at` (`dead-letters.ts`).
+ *   W1. No row is, or ever will be, below the watermark of its kind, unless the watermark lists it
+ *       in `passed`. It is at most the lowest other row, and at most a sequence value or a time whose
+ *       writers have all ended.
  *   W2. The sequence, the writers and the lowest rows are read by three separate statements, in
  *       that order. A single statement would use a snapshot from before the writers ended.
  *   W3. An unexpected state can delay messages but cannot lose them. The lowest row is searched for
  *       from the start every FULL_SCAN_INTERVAL_MS, and all watermarks are reset if the sequence
- *       goes backward or the database connection is lost.
+ *       or the clock goes backward or the database connection is lost. Only `delayed` depends on the
+ *       clock, and the order of a key does not depend on it.
  *   W4. Watermarks hold only on the server on which they were found, because another one may lack
  *       commits and reuse their numbers. Each scan reports its server, even behind a pooler.
  *
@@ -31,9 +33,27 @@
  * never advance.
  */
 import { Deadline } from '../../base/time/index.ts'
-import { type Database, queryWithRelaySettings } from '../../db/index.ts'
+import {
+  type Database,
+  OUTBOX_FAILED_KEY,
+  OUTBOX_STATE_SEQ,
+  queryWithRelaySettings,
+} from '../../db/index.ts'
 import type { Clock } from '../../base/world/index.ts'
-import { type Partition, SERVER_SQL, type WatermarkLookup } from './reader.ts'
+import type { Partition } from './partition.ts'
+import {
+  heldParams,
+  heldSql,
+  IS_DELAYED,
+  IS_PASSED,
+  IS_READY,
+  isInState,
+  NO_WATERMARK,
+  noWatermark,
+  SERVER_SQL,
+  type Watermark,
+  type WatermarkLookup,
+} from './scan-bounds.ts'
 
 /**
  * The minimum interval between advances. Skipping the rows that are delivered in this time takes
@@ -43,9 +63,15 @@ const ADVANCE_INTERVAL_MS = 250
 
 /**
  * The number of deliveries that justifies an advance. Skipping this many rows takes 0.1 ms, which
- * is less than the three statements of an advance, so a quiet outbox runs none of them.
+ * is less than the three statements of an advance, so a quiet outbox rarely runs them.
  */
 const DELIVERED_MIN = 100
+
+/**
+ * The interval between advances without deliveries. Other processes, failures and cancellations also
+ * leave dead entries.
+ */
+const ADVANCE_INTERVAL_MS_MAX = 5_000
 
 /** The minimum interval between full scans. */
 const FULL_SCAN_INTERVAL_MS = 60_000
@@ -62,31 +88,44 @@ const SCAN_TIMEOUT_MS = 60_000
 /** A sequence value and the transactions that could still commit rows below it. */
 interface Checkpoint {
   readonly seq: bigint
+  /** The database's time, in ISO 8601. */
+  readonly time: string
   readonly server: string
   readonly writers: ReadonlySet<string>
+}
+
+// The key is the database object, which the relay shares with the other readers of its outbox.
+const lookups = new WeakMap<Database, WatermarkLookup>()
+
+/** Returns the watermarks that the relay of this database has found, if it has a relay. */
+export function watermarksOf(database: Database): WatermarkLookup {
+  return lookups.get(database) ?? noWatermark
 }
 
 /** The low watermarks of one service's outbox partitions. */
 export class LowWatermarks {
   readonly #database: Database
   readonly #clock: Clock
-  #watermarks: ReadonlyMap<string, bigint> = new Map()
+  #watermarks: ReadonlyMap<string, Watermark> = new Map()
   #checkpoint: Checkpoint | undefined
   /** The number of messages delivered since the last advance. */
   #deliveredCount = 0
   #nextAdvance: Deadline
+  #latestAdvance: Deadline
   #nextFullScan: Deadline
 
   constructor(database: Database, clock: Clock) {
     this.#database = database
     this.#clock = clock
     this.#nextAdvance = Deadline.in(clock, 0)
+    this.#latestAdvance = Deadline.in(clock, ADVANCE_INTERVAL_MS_MAX)
     this.#nextFullScan = Deadline.in(clock, FULL_SCAN_INTERVAL_MS)
+    lookups.set(database, this.lookup)
   }
 
-  /** Returns the lowest `seq` that a scan of the partition has to consider. */
-  get(partition: Partition): string {
-    return String(this.#watermarks.get(nameOf(partition)) ?? 0n)
+  /** Returns where the scans of the partition start. */
+  get(partition: Partition): Watermark {
+    return this.#watermarks.get(nameOf(partition)) ?? NO_WATERMARK
   }
 
   /** The watermarks for the scans of a relay (W4). */
@@ -114,18 +153,13 @@ export class LowWatermarks {
     this.#deliveredCount = Math.max(this.#deliveredCount, DELIVERED_MIN)
   }
 
-  /** True if enough messages were delivered and enough time has passed since the last advance. */
+  /** True if the last advance was long ago, or not too recent and followed by enough deliveries. */
   get isAdvanceDue(): boolean {
     return (
-      this.#deliveredCount >= DELIVERED_MIN &&
+      (this.#deliveredCount >= DELIVERED_MIN || this.#latestAdvance.hasPassed()) &&
       !this.#database.exclusive &&
       this.#nextAdvance.hasPassed()
     )
-  }
-
-  /** True if a full scan is due, whether or not anything has been delivered. */
-  get isFullScanDue(): boolean {
-    return this.#watermarks.size > 0 && this.#nextFullScan.hasPassed()
   }
 
   /** Discards all watermarks, so that scans start from the beginning again. */
@@ -138,21 +172,24 @@ export class LowWatermarks {
   async advance(partitions: readonly Partition[]): Promise<void> {
     if (this.#database.exclusive || !this.#nextAdvance.hasPassed()) return
     this.#nextAdvance = Deadline.in(this.#clock, ADVANCE_INTERVAL_MS)
+    this.#latestAdvance = Deadline.in(this.#clock, ADVANCE_INTERVAL_MS_MAX)
     const now = { ...(await this.#readSequence()), writers: await this.#readWriters() }
     const last = this.#checkpoint ?? now
-    if (now.seq < last.seq || now.server !== last.server) this.reset()
+    const hasGoneBack = now.seq < last.seq || Date.parse(now.time) < Date.parse(last.time)
+    if (hasGoneBack || now.server !== last.server) this.reset()
     const before = this.#checkpoint
     if (before !== undefined && hasActiveWriters(before, now)) return
     this.#checkpoint = now
     const settled = now.writers.size === 0 ? now : before
-    if (settled !== undefined) await this.#updateWatermarks(partitions, settled.seq)
+    if (settled !== undefined) await this.#updateWatermarks(partitions, settled)
   }
 
-  async #readSequence(): Promise<Pick<Checkpoint, 'seq' | 'server'>> {
-    const { rows } = await this.#database.query<{ seq: string; server: string }>(
-      `select ${SERVER_SQL} as server, last_value::text as seq from hf.seq`,
+  async #readSequence(): Promise<Omit<Checkpoint, 'writers'>> {
+    const { rows } = await this.#database.query<{ seq: string; time: string; server: string }>(
+      `select ${SERVER_SQL} as server, ${toIso('clock_timestamp()')} as time, last_value::text as seq from hf.seq`,
     )
-    return { seq: BigInt(rows[0]?.seq ?? 0), server: rows[0]?.server ?? '' }
+    const { seq = '0', time = NO_WATERMARK.delayed, server = '' } = rows[0] ?? {}
+    return { seq: BigInt(seq), time, server }
   }
 
   async #readWriters(): Promise<ReadonlySet<string>> {
@@ -160,24 +197,21 @@ export class LowWatermarks {
     return new Set(rows.map(({ writer }) => writer))
   }
 
-  async #updateWatermarks(partitions: readonly Partition[], settled: bigint): Promise<void> {
+  async #updateWatermarks(partitions: readonly Partition[], settled: Checkpoint): Promise<void> {
     const checkpoint = this.#checkpoint
     this.#deliveredCount = 0
     const isFullScan = this.#nextFullScan.hasPassed()
     // This is set before the query so that a scan that times out is not retried immediately.
     if (isFullScan) this.#nextFullScan = Deadline.in(this.#clock, FULL_SCAN_INTERVAL_MS)
     const startedMs = this.#clock.monotonicMs()
-    const params = [
-      partitions.map(({ edge }) => edge),
-      partitions.map(({ partition }) => partition),
-      partitions.map((each) => (isFullScan ? '0' : this.get(each))),
-    ]
-    const lowest = { text: SELECT_LOWEST_SEQ, params, isPlannedOnce: true }
+    const held = heldParams(partitions, isFullScan ? noWatermark : this.lookup)
+    const params = [String(settled.seq), settled.time, ...held]
+    const lowest = { text: SELECT_WATERMARKS, params, isPlannedOnce: true }
     const [found] = await queryWithRelaySettings(this.#database, [lowest], {
       timeoutMs: SCAN_TIMEOUT_MS,
     })
     // The query determines the row type.
-    const rows = (found?.rows ?? []) as readonly (Partition & { readonly lowest: string | null })[]
+    const rows = (found?.rows ?? []) as readonly (Partition & Watermark)[]
     const durationMs = this.#clock.monotonicMs() - startedMs
     if (isFullScan)
       this.#nextFullScan = Deadline.in(
@@ -186,19 +220,13 @@ export class LowWatermarks {
       )
     // The watermarks were reset while the query ran.
     if (this.#checkpoint !== checkpoint) return
-    this.#watermarks = new Map(
-      rows.map((row) => [nameOf(row), min(settled, BigInt(row.lowest ?? settled))]),
-    )
+    this.#watermarks = new Map(rows.map((row) => [nameOf(row), row]))
   }
 }
 
 /** Returns true if a transaction that could commit rows below `before.seq` may still be running. */
 function hasActiveWriters(before: Checkpoint, { writers }: Checkpoint): boolean {
   return writers.has(PREPARED) || [...before.writers].some((each) => writers.has(each))
-}
-
-function min(left: bigint, right: bigint): bigint {
-  return left < right ? left : right
 }
 
 function nameOf({ edge, partition }: Partition): string {
@@ -219,8 +247,27 @@ const SELECT_WRITERS = `
     and relation = 'hf.outbox'::regclass
     and database = (select oid from pg_database where datname = current_database())`
 
-const SELECT_LOWEST_SEQ = `
-  select edge, partition, (select seq from hf.outbox o
-    where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark
-    order by seq limit 1)::text as lowest
-  from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)`
+/** Unlike a cast to text, this does not depend on the session's `DateStyle`. */
+const toIso = (time: string): string => `to_json(${time}) #>> '{}'`
+
+const selectLowest = (column: string, condition: string, settled = '$1::bigint'): string =>
+  `least(${settled}, (select ${column} from hf.outbox where ${condition} order by 1 limit 1))`
+
+/** The most blocked rows that the watermark of a partition passes. Every scan looks each of them up. */
+const PASSED_MAX = 1_000
+
+const NEXT_READY = `least($1::bigint, (
+  select seq from (select seq, key as own_key, row_number() over (order by seq) as place from hf.outbox where ${IS_READY}) as pending
+  where place + cardinality(held.passed::bigint[]) > ${PASSED_MAX}
+    or (select 1 from hf.outbox where ${OUTBOX_FAILED_KEY} = hashtext(held.edge || own_key) limit 1) is null
+  limit 1))`
+
+const SELECT_WATERMARKS = `
+  select edge, partition, next.ready::text,
+    array(select seq from hf.outbox where ${IS_PASSED}
+      union all select seq from hf.outbox where ${IS_READY} and seq < next.ready)::text as passed,
+    ${toIso(selectLowest('due_at', `${IS_DELAYED} and due_at < $2::text::timestamptz`, '$2::text::timestamptz'))} as delayed,
+    ${selectLowest(OUTBOX_STATE_SEQ, isInState('retry'))}::text as retry,
+    ${selectLowest(OUTBOX_STATE_SEQ, isInState('dead'))}::text as dead,
+    ${selectLowest(OUTBOX_STATE_SEQ, isInState('redriven'))}::text as redriven
+  from ${heldSql(3)}, lateral (select greatest(held.ready, ${NEXT_READY}) as ready offset 0) as next`

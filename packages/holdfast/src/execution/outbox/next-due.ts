@@ -1,11 +1,23 @@
 /**
  * What an idle relay needs to notice new rows: a query for the next due row, and a notification.
  */
-import { type Executor, isOwnedSql, OUTBOX_FLOW } from '../../db/index.ts'
-import { hasRetriesSql, type Partition, type WatermarkLookup } from './reader.ts'
+import { type Executor, isOwnedSql, OUTBOX_STATE_SEQ } from '../../db/index.ts'
+import type { Partition } from './partition.ts'
+import {
+  heldParams,
+  heldSql,
+  IS_DELAYED,
+  IS_PASSED,
+  IS_READY,
+  isInState,
+  type WatermarkLookup,
+} from './scan-bounds.ts'
 
 /** The channel that relays listen on. Like a table's name, it differs between services. */
 export const OUTBOX_CHANNEL = 'hf.outbox'
+
+/** A later probe finds the events after this time, so this one need not skip those that were canceled. */
+const HORIZON = `now() + interval '1 minute'`
 
 /**
  * Returns a SQL expression for the time at which the first row of these partitions is due. A row
@@ -17,15 +29,15 @@ export function selectNextDue(
   watermarkOf: WatermarkLookup,
   bind: (value: unknown) => string,
 ): string {
-  const edges = bind(partitions.map(({ edge }) => edge))
-  const numbers = bind(partitions.map(({ partition }) => partition))
-  const marks = bind(partitions.map(watermarkOf))
-  const rows = `hf.outbox o where o.edge = held.edge and o.partition = held.partition and ${isOwnedSql()}`
+  const rows = `hf.outbox where ${isOwnedSql()}`
+  const first = `order by ${OUTBOX_STATE_SEQ} limit 1`
   return `(select min(least(
-      (select now() from ${rows} and o.due_at is null and o.seq >= held.mark order by o.seq limit 1),
-      (select o.due_at from ${rows} and o.due_at is not null and o.last_error is null order by o.due_at limit 1),
-      (select now() from hf.outbox where ${hasRetriesSql('held.edge')} order by ${OUTBOX_FLOW} limit 1)))
-    from unnest(${edges}::text[], ${numbers}::smallint[], ${marks}::bigint[]) as held(edge, partition, mark))`
+      (select now() from ${rows} and ${IS_READY} order by seq limit 1),
+      (select now() from ${rows} and ${IS_PASSED} order by seq limit 1),
+      (select due_at from ${rows} and ${IS_DELAYED} and due_at < ${HORIZON} order by due_at limit 1),
+      (select now() from ${rows} and ${isInState('redriven')} ${first}),
+      (select now() from hf.outbox where ${isInState('retry')} ${first})))
+    from ${heldSql(heldParams(partitions, watermarkOf).map((each) => bind(each)))})`
 }
 
 /**

@@ -12,11 +12,22 @@
  */
 import { fnv1aBytes } from '../../base/world/index.ts'
 
+/** One of an edge's queues. Messages with the same key stay in order within it. */
+export interface Partition {
+  readonly edge: string
+  readonly partition: number
+}
+
 /**
  * The number of partitions per edge. It is fixed, because changing it would move keys that have
  * pending messages.
  */
 export const PARTITIONS = 4
+
+/** Returns all partitions of an edge. */
+export function partitionsOf(edge: string): Partition[] {
+  return Array.from({ length: PARTITIONS }, (_, partition) => ({ edge, partition }))
+}
 
 /**
  * The number of lock slots per producer. It bounds the server's lock table, but unrelated keys

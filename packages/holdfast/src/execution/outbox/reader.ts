@@ -35,17 +35,22 @@ import {
   isOwnedSql,
   OUTBOX_DEAD_TYPE,
   OUTBOX_FAILED_KEY,
-  OUTBOX_FLOW,
   queryWithRelaySettings,
   type Statement,
 } from '../../db/index.ts'
 import { claimForDelivery } from './cancellation.ts'
-
-/** One of an edge's queues. Messages with the same key stay in order within it. */
-export interface Partition {
-  readonly edge: string
-  readonly partition: number
-}
+import type { Partition } from './partition.ts'
+import {
+  heldParams,
+  heldSql,
+  IS_DELAYED,
+  IS_PASSED,
+  IS_READY,
+  isInState,
+  noWatermark,
+  SERVER_SQL,
+  type WatermarkLookup,
+} from './scan-bounds.ts'
 
 /** Several partitions of one edge. */
 export interface PartitionGroup {
@@ -116,25 +121,6 @@ export interface FailureUpdate extends Pick<OutboxRow, 'partition' | 'seq' | 'id
   readonly delayMs: number | undefined
 }
 
-/**
- * Returns the `seq` at which the scan of a partition starts. No row with a null `due_at` can be
- * below it (`low-watermark.ts`).
- */
-export interface WatermarkLookup {
-  (queue: Partition): string
-  /**
-   * Call it when reading the watermarks. The result says whether they hold on the server that then ran
-   * the scan, and discards them if not.
-   */
-  readonly validator?: () => (server: string) => boolean
-}
-
-/** A SQL expression that differs between servers, and after a restart. */
-export const SERVER_SQL = 'extract(epoch from pg_postmaster_start_time())::text'
-
-/** Scans every partition from its start. */
-export const noWatermark: WatermarkLookup = () => '0'
-
 /** A partition that may have work. */
 export interface DuePartition extends Partition {
   /** False if its edge only has rows that wait for a retry. */
@@ -152,11 +138,7 @@ export async function findDuePartitions(
 ): Promise<readonly DuePartition[]> {
   if (candidates.length === 0) return []
   const isValid = watermarkOf.validator?.()
-  const params = [
-    candidates.map((each) => each.edge),
-    candidates.map((each) => each.partition),
-    candidates.map(watermarkOf),
-  ]
+  const params = heldParams(candidates, watermarkOf)
   const [due] = await queryWithRelaySettings(database, [
     { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
   ])
@@ -199,11 +181,14 @@ export async function deleteAndFetch(
   { edge, partitions }: PartitionGroup,
   { limit, skips, delivered, watermarkOf = noWatermark }: FetchOptions,
 ): Promise<FetchResult> {
-  const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
+  const held = heldParams(
+    partitions.map((partition) => ({ edge, partition })),
+    watermarkOf,
+  )
   const isValid = watermarkOf.validator?.()
   const next = {
     text: FETCH_READY,
-    params: [edge, partitions, watermarks, limit],
+    params: [limit, ...held],
     isPlannedOnce: true,
   }
   const results = await queryWithRelaySettings(database, [
@@ -225,7 +210,7 @@ export async function deleteAndFetch(
   if (needsFullQuery) {
     // The types that block a key lie in the gaps between these. All names are in ASCII.
     const sorted = skips.toSorted()
-    const params = [edge, partitions, limit, watermarks, ['', ...sorted], [...sorted, '~']]
+    const params = [['', ...sorted], [...sorted, '~'], limit, ...held]
     const statement = { text: FETCH_DUE, params, isPlannedOnce: true }
     const [read] = await queryWithRelaySettings(database, [statement], {
       timeoutMs: FETCH_TIMEOUT_MS,
@@ -319,12 +304,9 @@ export async function recordFailures(
  */
 export const NOW = '(select clock_timestamp())'
 
-/** Matches the rows that are delayed or redriven, and are due. */
-const IS_SCHEDULED_AND_DUE = `due_at <= ${NOW} and last_error is null`
+const IS_DELAYED_AND_DUE = `${IS_DELAYED} and due_at <= ${NOW}`
 
-/** Returns a SQL condition that matches the rows of an edge that wait for a retry, due or not. */
-export const hasRetriesSql = (edge: string): string =>
-  `${OUTBOX_FLOW} > ${edge}::text || ' ' and ${OUTBOX_FLOW} < ${edge}::text || '!'`
+const exists = (condition: string): string => `exists (select 1 from hf.outbox where ${condition})`
 
 const IS_OWNED = isOwnedSql()
 
@@ -332,12 +314,14 @@ const IS_OWNED = isOwnedSql()
 // would use none.
 const SELECT_DUE_PARTITIONS = `
   select ${SERVER_SQL} as server, coalesce(json_agg(found), '[]') as partitions from (
-    select edge, partition, exists (select 1 from hf.outbox o
-        where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark and ${IS_OWNED})
-      or exists (select 1 from hf.outbox o
-        where o.edge = held.edge and o.partition = held.partition and ${IS_SCHEDULED_AND_DUE} and ${IS_OWNED}) as "hasFirstAttempts"
-    from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark) offset 0) as found
-  where "hasFirstAttempts" or exists (select 1 from hf.outbox where ${hasRetriesSql('found.edge')})`
+    select edge, partition, "hasFirstAttempts" from (
+      select edge, partition, ${exists(`${IS_READY} and ${IS_OWNED}`)}
+        or ${exists(`${IS_PASSED} and ${IS_OWNED}`)}
+        or ${exists(`${IS_DELAYED_AND_DUE} and ${IS_OWNED}`)}
+        or ${exists(`${isInState('redriven')} and ${IS_OWNED}`)} as "hasFirstAttempts",
+        bool_or(${exists(isInState('retry'))}) over (partition by edge) as has_retries
+      from ${heldSql(1)}) as each
+    where "hasFirstAttempts" or has_retries order by edge, partition) as found`
 
 /**
  * The size of a large payload comes from its header. Measuring it here would take longer than
@@ -361,28 +345,6 @@ const FETCH_TIMEOUT_MS = 30_000
 export const FETCH_BYTES_MAX = 2_097_152
 
 /**
- * SQL expressions for a partition, and a SQL condition that matches dead letters that do not block
- * their key.
- */
-interface PartitionSql {
-  readonly edge: string
-  readonly partition: string
-  readonly isSkipped: string
-}
-
-/**
- * Returns SQL that selects the rows of one partition that block their key because they failed or
- * were redriven.
- */
-export const selectBlockingRows = ({ edge, partition, isSkipped }: PartitionSql): string => `
-  select key, due_at, last_error, headers from hf.outbox
-  where edge = ${edge} and partition = ${partition} and last_error is not null and key <> ''
-    and not (due_at = 'infinity' and ${isSkipped})
-  union all
-  select key, due_at, last_error, headers from hf.outbox
-  where edge = ${edge} and partition = ${partition} and due_at = '-infinity' and last_error is null and key <> ''`
-
-/**
  * Returns a SQL condition that is true if `key` is not among those that the query `keys` selects.
  * PostgreSQL hashes a subquery's result only if it expects few rows, and otherwise scans the result
  * for each row. It always expects few rows from an unnested array.
@@ -391,32 +353,35 @@ export const keyNotIn = (keys: string): string => `key not in (select unnest(arr
 
 /** True if no failed row blocks the key of the row `o`. It reads one index entry for each gap. */
 const HAS_NO_FAILED_KEY = `(o.key = '' or (
-  select 1 from unnest($5::text[], $6::text[]) as gap(low, high) cross join lateral (
+  select 1 from unnest($1::text[], $2::text[]) as gap(low, high) cross join lateral (
     select from hf.outbox
-    where ${OUTBOX_FAILED_KEY} = hashtext($1 || o.key) and (edge, key) is not distinct from ($1, o.key)
+    where ${OUTBOX_FAILED_KEY} = hashtext(held.edge || o.key) and (edge, key) is not distinct from (held.edge, o.key)
       and ${OUTBOX_DEAD_TYPE} > gap.low and ${OUTBOX_DEAD_TYPE} < gap.high limit 1) as failed
   limit 1) is null)`
+
+const selectUnblocked = (condition: string, order: string): string => `
+  (select ${COLUMNS} from hf.outbox o
+    where ${condition} and ${IS_OWNED} and ${keyNotIn('select key from redriven')} and ${HAS_NO_FAILED_KEY}
+    order by ${order} limit $3)`
 
 /** Selects the rows of one partition that are due and have not failed. */
 const DUE_IN_PARTITION = `
   with redriven as materialized (
-    select key from hf.outbox
-    where edge = $1 and partition = held.partition and due_at = '-infinity' and last_error is null and key <> '')
+    select key from hf.outbox where ${isInState('redriven')} and key <> '')
   select *, sum(bytes) over (order by seq) - bytes as ahead from (
-    (select ${COLUMNS} from hf.outbox o
-      where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark and ${IS_OWNED}
-        and ${keyNotIn('select key from redriven')} and ${HAS_NO_FAILED_KEY}
-      order by seq limit $3)
+    ${selectUnblocked(IS_PASSED, 'seq')}
+    union all ${selectUnblocked(IS_READY, 'seq')}
+    union all ${selectUnblocked(IS_DELAYED_AND_DUE, 'due_at, seq')}
     union all
     (select ${COLUMNS} from hf.outbox o
-      where edge = $1 and partition = held.partition and ${IS_SCHEDULED_AND_DUE} and ${IS_OWNED}
-        and (due_at = '-infinity' or ${keyNotIn('select key from redriven')}) and ${HAS_NO_FAILED_KEY}
+      where edge = held.edge and partition = held.partition and due_at = '-infinity' and last_error is null
+        and ${exists(isInState('redriven'))} and ${IS_OWNED} and ${HAS_NO_FAILED_KEY}
       order by due_at, seq limit $3)) as either
   order by either.seq limit $3`
 
 const FETCH_DUE = `
   select ${RETURNED_COLUMNS}
-  from unnest($2::smallint[], $4::bigint[]) as held(partition, mark)
+  from ${heldSql(4)}
     cross join lateral (${DUE_IN_PARTITION}) as due
   where ahead < ${FETCH_BYTES_MAX}
   order by due.seq`
@@ -427,17 +392,17 @@ const FETCH_READY = `
   select dated as "needsFullQuery", failed as "hasFailedRows",
     current_setting('synchronous_standby_names') <> '' as "isReplicated",
     ${SERVER_SQL} as server, ${RETURNED_COLUMNS}
-  from (select failed, failed or exists (select 1 from hf.outbox
-        where edge = $1 and partition = any($2::smallint[]) and ${IS_SCHEDULED_AND_DUE}) as dated
-      from (select exists (select 1 from hf.outbox
-        where edge = $1 and partition = any($2::smallint[]) and last_error is not null) as failed offset 0) as failures
-      offset 0) as state
+  from (select bool_or(failed) as failed,
+        bool_or(failed or ${exists(IS_PASSED)} or ${exists(IS_DELAYED_AND_DUE)}
+          or ${exists(isInState('redriven'))}) as dated
+      from (select held.*, ${exists(isInState('retry'))} or ${exists(isInState('dead'))} as failed
+        from ${heldSql(2)} offset 0) as held) as state
     left join lateral (
       select partition, due.*, sum(bytes) over (partition by partition order by due.seq) - bytes as ahead
-      from unnest($2::smallint[], $3::bigint[]) as held(partition, mark)
+      from ${heldSql(2)}
         cross join lateral (select ${COLUMNS} from hf.outbox
-          where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark and ${IS_OWNED}
-          order by seq limit $4) as due
+          where ${IS_READY} and ${IS_OWNED}
+          order by seq limit $1) as due
       where not dated) as next on ahead < ${FETCH_BYTES_MAX}
   order by next.seq`
 
@@ -459,6 +424,7 @@ const RECORD_FAILURES = `
   update hf.outbox set
     attempts = failure.attempts,
     last_error = failure.last_error,
+    state_seq = nextval('hf.seq'),
     created_at = greatest(created_at, case when outbox.last_error is null then due_at end),
     due_at = case when failure.delay_ms is null then 'infinity'
       else clock_timestamp() + failure.delay_ms * interval '1 millisecond' end

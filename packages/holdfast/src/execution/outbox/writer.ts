@@ -448,10 +448,11 @@ const ROWS = `
   cross join lateral ${selectTargetEdges('message.declared', 'message.decided', 'message.event')}
   order by place`
 
+// A due time in the past could be below a watermark (W1 in `low-watermark.ts`).
 const COLUMNS = `
   select edge, partition, id, key, payload::jsonb, headers::jsonb, case
     when after_ms is not null then clock_timestamp() + after_ms * interval '1 millisecond'
-    when at_ms is not null then to_timestamp(at_ms / 1000) end`
+    when at_ms is not null then greatest(to_timestamp(at_ms / 1000), clock_timestamp()) end`
 
 const INSERT_INTO = `insert into hf.outbox (edge, partition, id, key, payload, headers, due_at)`
 

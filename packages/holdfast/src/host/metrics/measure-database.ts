@@ -9,7 +9,16 @@
  */
 import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
 import type { Rows, Service, System } from '../../model/index.ts'
-import { PARTITIONS } from '../../execution/outbox/index.ts'
+import {
+  heldParams,
+  heldSql,
+  IS_DELAYED,
+  IS_PASSED,
+  IS_RECENT,
+  isInState,
+  partitionsOf,
+  watermarksOf,
+} from '../../execution/outbox/index.ts'
 import { objectivesCountedBy } from './objective-events.ts'
 import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot } from './snapshot.ts'
 
@@ -37,10 +46,12 @@ export async function measureDatabase(
         return { edge, event, objective }
       }),
     )
+  const partitions = [...new Set(routes.map(({ edge }) => edge))].flatMap(partitionsOf)
   const outboxParams = [
     routes.map(({ edge }) => edge),
     routes.map(({ event }) => event),
     routes.map(({ objective }) => objective?.withinMs ?? 0),
+    ...heldParams(partitions, watermarksOf(database)),
   ]
   const statements = [
     { text: OUTBOX, params: outboxParams, isPlannedOnce: true },
@@ -61,7 +72,7 @@ export async function measureDatabase(
 
 const SCAN = `select seq, headers ->> 'event' as event, due_at, created_at,
     last_error is not null as has_failed
-  from hf.outbox o where o.edge = edges.edge and o.partition = parts.partition and ${isOwnedSql()}`
+  from hf.outbox where ${isOwnedSql()}`
 
 // Delayed events can fill the first scan, so the newest, the due and the failed rows are read too.
 // An event's age is computed as the relay computes it (`execution/outbox/reader.ts`).
@@ -70,16 +81,18 @@ const OUTBOX = `
     select * from unnest($1::text[], $2::text[], $3::float8[])
       with ordinality as route(edge, event, within_ms, ordinal)),
   waiting as materialized (
-    select edges.edge, event, coalesce(due_at = 'infinity', false) as is_dead,
+    select held.edge, event, coalesce(due_at = 'infinity', false) as is_dead,
       (extract(epoch from statement_timestamp() -
         greatest(created_at, case when not has_failed then due_at end)) * 1000)::float8 as age_ms
-    from (select distinct edge from route) as edges
-      cross join generate_series(0, ${PARTITIONS - 1}) as parts(partition)
+    from ${heldSql(4)}
       cross join lateral (
-        (${SCAN} order by seq limit ${COUNT_MAX})
-        union (${SCAN} order by seq desc limit ${COUNT_MAX / 10})
-        union (${SCAN} and due_at <= statement_timestamp() and last_error is null order by due_at limit ${COUNT_MAX})
-        union (${SCAN} and last_error is not null limit ${COUNT_MAX})) as found
+        (${SCAN} and ${IS_RECENT} order by seq limit ${COUNT_MAX})
+        union (${SCAN} and ${IS_RECENT} order by seq desc limit ${COUNT_MAX / 10})
+        union (${SCAN} and ${IS_PASSED})
+        union (${SCAN} and ${IS_DELAYED} and due_at <= statement_timestamp() order by due_at limit ${COUNT_MAX})
+        union (${SCAN} and ${isInState('redriven')} limit ${COUNT_MAX})
+        union (${SCAN} and ${isInState('dead')} limit ${COUNT_MAX})
+        union (${SCAN} and ${isInState('retry')} limit ${COUNT_MAX})) as found
     where has_failed or due_at is null or due_at <= statement_timestamp())
   select route.edge, route.event,
     (count(*) filter (where not is_dead))::int as pending,

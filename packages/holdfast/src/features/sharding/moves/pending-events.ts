@@ -7,7 +7,7 @@
  *
  * Invariants:
  *   E1. The rows receive new `seq` values in their original order, before any handler can emit in
- *       their bucket. Everything else is unchanged, so delayed events and dead letters remain so.
+ *       their bucket. Delayed events and dead letters remain so, and an overdue event becomes due now.
  *   E2. A delivery that is in flight at the seal is repeated by the new owner. Both relays send an
  *       event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
  *   E3. To the source's relay, the seal looks like a cancellation (Z2 in `execution/outbox/cancellation.ts`).
@@ -24,7 +24,11 @@ const HOLDING_TABLES: Readonly<Record<string, string>> = {
 }
 
 const OUTBOX_COLUMNS =
-  'edge, partition, id, key, payload, headers, due_at, attempts, last_error, created_at, bucket'
+  'edge, partition, id, key, payload, headers, attempts, last_error, created_at, bucket'
+
+/** An overdue event could be below a watermark (W1 in `execution/outbox/low-watermark.ts`). */
+const DUE_AT = `case when isfinite(due_at) and last_error is null
+  then greatest(due_at, clock_timestamp()) else due_at end`
 
 /** The second condition selects the partial index. */
 const IN_BUCKETS = 'bucket = any($1::smallint[]) and bucket >= 0'
@@ -63,7 +67,8 @@ export function releaseEvents(buckets: readonly number[]): readonly Statement[] 
     `with held as (delete from hf.move_cancelable_event where ${IN_BUCKETS} returning *)
      insert into hf.cancelable_event select * from held`,
     `with held as (delete from hf.move_outbox where ${IN_BUCKETS} returning *)
-     insert into hf.outbox (${OUTBOX_COLUMNS}) select ${OUTBOX_COLUMNS} from held order by seq`,
+     insert into hf.outbox (${OUTBOX_COLUMNS}, due_at)
+     select ${OUTBOX_COLUMNS}, ${DUE_AT} from held order by seq`,
   ].map((text) => ({ text, params: [buckets] }))
 }
 

@@ -1,0 +1,108 @@
+/**
+ * The SQL conditions that find the rows of a partition, starting at its low watermark
+ * (`low-watermark.ts`). Each refers to the relation `held`, which has one row for each partition.
+ */
+import { OUTBOX_STATE, OUTBOX_STATE_SEQ } from '../../db/index.ts'
+import type { Partition } from './partition.ts'
+
+/** Where the scan for each kind of row starts. No row of that kind is below it. */
+export interface Watermark {
+  /** A `seq`, for the rows with a null `due_at`. */
+  readonly ready: string
+  /**
+   * The exceptions to `ready`, as a PostgreSQL array of `seq`. They waited behind a failed row, which
+   * can take days, and would otherwise have held the watermark back.
+   */
+  readonly passed: string
+  /** A `due_at` in ISO 8601, for the delayed events that have not failed. */
+  readonly delayed: string
+  /** These are values of `OUTBOX_STATE_SEQ`. */
+  readonly retry: string
+  readonly dead: string
+  readonly redriven: string
+}
+
+/** The watermark with which a scan reads its whole partition. */
+export const NO_WATERMARK: Watermark = {
+  ready: '0',
+  passed: '{}',
+  delayed: '0001-01-01T00:00:00Z',
+  retry: '0',
+  dead: '0',
+  redriven: '0',
+}
+
+/** Returns the watermark of a partition. */
+export interface WatermarkLookup {
+  (queue: Partition): Watermark
+  /**
+   * Call it when reading the watermarks. The result says whether they hold on the server that then ran
+   * the scan, and discards them if not.
+   */
+  readonly validator?: () => (server: string) => boolean
+}
+
+/** Scans every partition from its start. */
+export const noWatermark: WatermarkLookup = () => NO_WATERMARK
+
+/** A SQL expression that differs between servers, and after a restart. */
+export const SERVER_SQL = 'extract(epoch from pg_postmaster_start_time())::text'
+
+const HELD_COLUMNS = [
+  ['edge', 'text'],
+  ['partition', 'smallint'],
+  ['ready', 'bigint'],
+  ['passed', 'text'],
+  ['delayed', 'timestamptz'],
+  ['retry', 'bigint'],
+  ['dead', 'bigint'],
+  ['redriven', 'bigint'],
+] as const
+
+/** Returns the parameters of `heldSql`. */
+export function heldParams(
+  partitions: readonly Partition[],
+  watermarkOf: WatermarkLookup,
+): readonly unknown[] {
+  const rows = partitions.map(({ edge, partition }) => ({
+    edge,
+    partition,
+    ...watermarkOf({ edge, partition }),
+  }))
+  return HELD_COLUMNS.map(([name]) => rows.map((row) => row[name]))
+}
+
+/** Returns the relation `held`. Its parameters start at the number `first`, or have these placeholders. */
+export function heldSql(first: number | readonly string[]): string {
+  const arrays = HELD_COLUMNS.map(
+    ([, type], index) =>
+      `${typeof first === 'number' ? `$${first + index}` : first[index]}::${type}[]`,
+  )
+  return `unnest(${arrays.join(', ')}) as held(${HELD_COLUMNS.map(([name]) => name).join(', ')})`
+}
+
+/** Matches the rows of the partition that are not below the watermark of its ready rows. */
+export const IS_RECENT = 'edge = held.edge and partition = held.partition and seq >= held.ready'
+
+/** Matches those of them that have no due time. */
+export const IS_READY: string = `${IS_RECENT} and due_at is null`
+
+/** Matches the other rows that have no due time. */
+export const IS_PASSED =
+  'edge = held.edge and partition = held.partition and seq = any(held.passed::bigint[]) and due_at is null'
+
+/** Matches the delayed events that have not failed, due or not. */
+export const IS_DELAYED =
+  'edge = held.edge and partition = held.partition and due_at >= held.delayed and last_error is null'
+
+/** Matches the rows that wait for a retry, the dead letters, or the redriven rows. */
+export const isInState = (state: 'retry' | 'dead' | 'redriven'): string =>
+  `${OUTBOX_STATE} = '${state} ' || held.edge || ' ' || held.partition::text and ${OUTBOX_STATE_SEQ} >= held.${state}`
+
+/** Selects each row of the partition once. */
+export function selectPending(columns: string): string {
+  const older = [IS_DELAYED, isInState('retry'), isInState('dead'), isInState('redriven')]
+  return [IS_PASSED, IS_RECENT, ...older.map((condition) => `${condition} and seq < held.ready`)]
+    .map((condition) => `select ${columns} from hf.outbox where ${condition}`)
+    .join(' union all ')
+}
