@@ -12,6 +12,16 @@ import type { ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
+import { Dispatcher } from '../../../packages/holdfast/src/events/relay/dispatcher.ts'
+import { noWatermark } from '../../../packages/holdfast/src/execution/outbox/index.ts'
+import {
+  contract,
+  type EmitOptions,
+  service,
+  subscribe,
+  subscribeBatch,
+  system as declareSystem,
+} from '../../../packages/holdfast/src/model/index.ts'
 import { engines, pglite, postgres } from '../../support/databases.ts'
 import {
   emitSteps,
@@ -20,8 +30,11 @@ import {
   incomingRequest,
   manualWorld,
   createTestContext,
+  orders as ordersContract,
   until,
 } from '../../support/event-world.ts'
+import { noDatabase } from '../../support/manual-services.ts'
+import { type RecordedPool, recordRoundTrips } from '../../support/round-trips.ts'
 
 const COUNT_OUTBOX = 'select count(*)::int as n from hf.outbox'
 
@@ -158,4 +171,118 @@ if (engines.includes(pglite)) {
 
     assert.equal(queriesBefore, 0)
   })
+}
+
+type Cost = readonly [statements: number, roundTrips: number, commits: number]
+
+const isFromRelay = (texts: readonly string[]): boolean =>
+  texts.some((text) => text.includes('enable_seqscan'))
+
+/** Counts what was sent since the last call. Each round trip of the relay is a transaction. */
+function takeCost(recorded: RecordedPool): Cost {
+  const trips = recorded.take()
+  const commits = trips.filter((texts) => texts.includes('commit') || isFromRelay(texts))
+  return [trips.flat().length, trips.length, commits.length]
+}
+
+const inventoryService = service(contract('inventory', {}), noDatabase, {
+  handlers: {},
+  subscriptions: [
+    subscribe(ordersContract.placed, async ({ tx, event: { n } }) => {
+      await tx.query('insert into seen (n) values ($1)', [n])
+    }),
+    subscribeBatch(ordersContract.noted, async ({ tx, events }) => {
+      await tx.query('insert into seen (n) select unnest($1::int[])', [
+        events.map(({ event }) => event.n),
+      ])
+    }),
+  ],
+})
+
+const COSTS: readonly {
+  readonly name: string
+  readonly event: 'placed' | 'noted'
+  readonly count: number
+  readonly options?: EmitOptions
+  readonly expected: Record<'emit' | 'relay' | 'consumer', Cost>
+}[] = [
+  {
+    name: 'one event',
+    event: 'placed',
+    count: 1,
+    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [4, 3, 1] },
+  },
+  {
+    name: '20 events',
+    event: 'placed',
+    count: 20,
+    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [80, 60, 20] },
+  },
+  {
+    name: '20 events of a batch subscription',
+    event: 'noted',
+    count: 20,
+    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [4, 3, 1] },
+  },
+  {
+    name: 'a delayed event',
+    event: 'placed',
+    count: 1,
+    options: { at: new Date(0) },
+    expected: { emit: [3, 1, 1], relay: [7, 3, 3], consumer: [4, 3, 1] },
+  },
+]
+
+if (engines.includes(postgres)) {
+  const [producerPool, consumerPool] = [
+    recordRoundTrips(await postgres.fresh()),
+    recordRoundTrips(await postgres.fresh()),
+  ]
+  const [from, to] = [
+    await eventDatabase(producerPool.pool),
+    await eventDatabase(consumerPool.pool),
+  ]
+  after(() => Promise.all([from.close(), to.close()]))
+  const { orders } = eventSystem()
+  const system = declareSystem('shop', { services: [orders, inventoryService] })
+  const consumer = createTestContext(
+    { system, service: inventoryService },
+    { world: manualWorld(), database: to },
+  )
+  const world = manualWorld({
+    send: (_, { headers, body }) => receive(consumer, incomingRequest(body ?? '', headers)),
+  })
+  const producer = createTestContext({ system, service: orders }, { world, database: from })
+  const [edge] = system.eventEdges
+  assert.ok(edge)
+  const dispatcher = new Dispatcher(producer, httpPush(producer), edge, () => [])
+
+  for (const { name, event, count, options, expected } of COSTS) {
+    test(`the statements, round trips and commits of ${name}`, async () => {
+      producerPool.take()
+      consumerPool.take()
+
+      await emitSteps(
+        producer,
+        event,
+        Array.from({ length: count }, (_, n) => ({ key: `k${n}`, n })),
+        options,
+      )
+      const emit = takeCost(producerPool)
+      await dispatcher.dispatch([0, 1, 2, 3], {
+        shouldContinue: () => true,
+        isRecoveringFromCrash: () => false,
+        hasNewRows: () => false,
+        beforeFetch: () => {},
+        onDelivered: () => {},
+        onFailedRows: () => {},
+        watermarkOf: noWatermark,
+      })
+
+      assert.deepEqual(
+        { emit, relay: takeCost(producerPool), consumer: takeCost(consumerPool) },
+        expected,
+      )
+    })
+  }
 }
