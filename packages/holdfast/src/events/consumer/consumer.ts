@@ -152,7 +152,10 @@ async function parseReceivedEvent(
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
-  const principal = await validatePrincipal(serviceContext, envelope, subscription)
+  const principal =
+    envelope.principal === undefined
+      ? undefined
+      : await validatePrincipal(serviceContext, envelope, subscription)
   const { shardBy, concurrency } = subscription
   const background = { kind: 'events', account: accountNameOf(principal), concurrency } as const
   return {
@@ -336,7 +339,8 @@ async function consume(
     (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
   )
     return new Set()
-  const prepared = await runInContext(first.context, () => runPrepare(delivery, first, claim))
+  const prepared =
+    prepare && (await runInContext(first.context, () => runPrepare(delivery, first, claim)))
   if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
   const ids = receivedEvents.map(({ envelope }) => envelope.id)
   const transact = (): Promise<ReadonlySet<string>> =>
@@ -380,23 +384,13 @@ async function runHandler(
   return runInContext({ ...first.context, principal }, async () => {
     const scope = openHandlerScope(serviceContext, tx)
     const { hooks = [] } = serviceContext
-    for (const each of hooks) await each.beforeEvents?.(serviceContext, tx, receivedEvents)
+    for (const each of hooks)
+      if (each.beforeEvents) await each.beforeEvents(serviceContext, tx, receivedEvents)
     // The cast is safe because the handler was declared for this payload, contract and database.
     await handler.run({ ...scope.context, ...received } as never)
-    for (const each of hooks) await each.afterEvents?.(serviceContext, tx, receivedEvents)
+    for (const each of hooks)
+      if (each.afterEvents) await each.afterEvents(serviceContext, tx, receivedEvents)
     return scope.collect()
-  })
-}
-
-async function validatePayload(
-  envelope: Envelope,
-  { event: declared }: Subscription,
-): Promise<unknown> {
-  const { event } = envelope
-  const result = await upcastAndValidate(envelope, declared)
-  if (result.issues === undefined) return result.value
-  throw new HoldfastError('HF_EVENT_INVALID', {
-    detail: `${event}: ${describeIssues(result.issues)}`,
   })
 }
 
@@ -404,12 +398,16 @@ async function validatePayload(
  * Upcasts and validates the payload. If an upcaster throws, that is reported as an invalid event
  * and not as a handler failure.
  */
-async function upcastAndValidate(
+async function validatePayload(
   envelope: Envelope,
-  declared: Subscription['event'],
-): Promise<Awaited<ReturnType<typeof validate>>> {
+  { event: declared }: Subscription,
+): Promise<unknown> {
   try {
-    return await validate(declared.payload, upcastPayload(envelope, declared))
+    const result = await validate(declared.payload, upcastPayload(envelope, declared))
+    if (result.issues === undefined) return result.value
+    throw new HoldfastError('HF_EVENT_INVALID', {
+      detail: `${envelope.event}: ${describeIssues(result.issues)}`,
+    })
   } catch (cause) {
     if (isHoldfastError(cause)) throw cause
     const kind = cause instanceof Error ? cause.name : typeof cause

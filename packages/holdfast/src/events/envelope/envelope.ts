@@ -105,18 +105,21 @@ export function readEnvelopes(bytes: Uint8Array): readonly Envelope[] {
   return envelopes
 }
 
+type CloudEventAttributes = Readonly<Record<string, unknown>>
+
 function parseEnvelope(document: unknown): Envelope {
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {
     throw createMalformedError(['the body is not a JSON object'])
   }
-  const attributes = new Map<string, unknown>(Object.entries(document))
+  // The attributes are validated below, and none has the name of an inherited property.
+  const attributes = document as CloudEventAttributes
   const issues: string[] = []
   const readAttribute = (
     name: string,
     { pattern, expected }: AttributeRule,
     defaultValue?: string,
   ): string => {
-    const value = attributes.get(name) ?? defaultValue
+    const value = attributes[name] ?? defaultValue
     if (typeof value === 'string' && (value === defaultValue || pattern.test(value))) return value
     issues.push(`'${name}' must be ${expected}`)
     return ''
@@ -126,20 +129,16 @@ function parseEnvelope(document: unknown): Envelope {
     edge: readAttribute('holdfastedge', EDGE),
     event: readAttribute('type', TYPE),
     key: readAttribute('subject', SUBJECT, ''),
-    payload: attributes.get('data') ?? null,
+    payload: attributes['data'] ?? null,
     time: readAttribute('time', TIME, ''),
     traceparent: readAttribute('traceparent', TRACEPARENT, ''),
-    ...(attributes.has('holdfastagefrom')
-      ? { ageFrom: readAttribute('holdfastagefrom', TIME) }
-      : {}),
-    ...(attributes.has('holdfasthlc') ? { hlc: readAttribute('holdfasthlc', HLC) } : {}),
-    ...(attributes.has('holdfastprincipal')
+    ...('holdfastagefrom' in attributes ? { ageFrom: readAttribute('holdfastagefrom', TIME) } : {}),
+    ...('holdfasthlc' in attributes ? { hlc: readAttribute('holdfasthlc', HLC) } : {}),
+    ...('holdfastprincipal' in attributes
       ? { principal: readAttribute('holdfastprincipal', PRINCIPAL) }
       : {}),
-    ...(attributes.has('holdfastversion')
-      ? { version: readPayloadVersion(attributes, issues) }
-      : {}),
-    ...(attributes.has('holdfaststream')
+    ...('holdfastversion' in attributes ? { version: readPayloadVersion(attributes, issues) } : {}),
+    ...('holdfaststream' in attributes
       ? { streamPosition: readAttribute('holdfaststream', STREAM_POSITION) }
       : {}),
   }
@@ -148,8 +147,8 @@ function parseEnvelope(document: unknown): Envelope {
   return envelope
 }
 
-function readPayloadVersion(attributes: ReadonlyMap<string, unknown>, issues: string[]): number {
-  const version = attributes.get('holdfastversion')
+function readPayloadVersion(attributes: CloudEventAttributes, issues: string[]): number {
+  const version = attributes['holdfastversion']
   if (typeof version === 'number' && Number.isInteger(version) && version >= 1) return version
   issues.push("'holdfastversion' must be a positive integer")
   return 1

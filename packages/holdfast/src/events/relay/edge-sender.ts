@@ -137,6 +137,7 @@ export class EdgeSender {
 
   /** Sends fetched rows, and reports the delivered ones to telemetry. */
   async send(batch: readonly OutboxRow[], options: SendOptions): Promise<SendResult> {
+    if (batch.length === 0) return { delivered: [], undelivered: [], deferred: [] }
     const { clock } = this.#serviceContext.world
     const readAtMs = clock.monotonicMs()
     const isCombined =

@@ -121,6 +121,7 @@ export function createEmitter(
   }
   const collect = async (): Promise<readonly OutboxChange[]> => {
     isOpen = false
+    if (emitted.length + removals.length === 0) return []
     const { trace, principal } = currentContext() ?? {}
     const origin =
       principal === undefined

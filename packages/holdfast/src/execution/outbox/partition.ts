@@ -10,7 +10,7 @@
  *
  * Source: the 32-bit FNV-1a hash (Fowler, Noll and Vo), applied to UTF-8 bytes.
  */
-import { fnv1aBytes } from '../../base/world/index.ts'
+import { fnv1aBytes, fnv1aString } from '../../base/world/index.ts'
 
 /** One of an edge's queues. Messages with the same key stay in order within it. */
 export interface Partition {
@@ -37,7 +37,8 @@ const SLOTS = 1_024
 
 /** Returns the 32-bit FNV-1a hash of a string, in [0, 2^32). */
 export function hash(text: string): number {
-  return fnv1aBytes(new TextEncoder().encode(text))
+  // ASCII is its own UTF-8, and encoding takes longer than hashing.
+  return /^\p{ASCII}*$/u.test(text) ? fnv1aString(text) : fnv1aBytes(new TextEncoder().encode(text))
 }
 
 /**
