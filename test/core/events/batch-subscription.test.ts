@@ -203,8 +203,6 @@ test('invalid options of a batch subscription are rejected', () => {
 })
 
 test('concurrency must be an integer from 1 to 1,000', () => {
-  for (const concurrency of [0, 1.5, 1_001, Number.NaN]) {
-    const declare = () => subscribeBatch(orders.placed, () => {}, { concurrency })
-    assert.throws(declare, /concurrency must be an integer from 1 to 1000/)
-  }
+  for (const concurrency of [0, 1.5, 1_001, Number.NaN])
+    assert.throws(declare({ concurrency }), /concurrency must be an integer from 1 to 1000/)
 })

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { command, contract, event, service, sql, subscribe, system, withPrepare } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { sleep } from '../../dev/sim/small-system.ts'
 
 const EVENTS = 72
 const KEYS = 24
@@ -28,7 +29,7 @@ async function run(hasPrepare: boolean, options: Partial<SimulateOptions>): Prom
   const work = async (): Promise<void> => {
     running += 1
     peak = Math.max(peak, running)
-    await new Promise((resolve) => setTimeout(resolve, 200))
+    await sleep(200)
     running -= 1
   }
   const insert = 'insert into seen (id, key, n) values ($1, $2, $3)'

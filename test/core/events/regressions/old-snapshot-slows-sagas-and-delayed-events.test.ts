@@ -3,7 +3,7 @@
  * of all earlier delayed, failed and redriven events.
  */
 import assert from 'node:assert/strict'
-import { after, beforeEach, test } from 'node:test'
+import { after, beforeEach, describe, test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { Parking } from '../../../../packages/holdfast/src/events/broker/parking.ts'
 import { redrive } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
@@ -39,7 +39,6 @@ const url = await freshPostgresUrl()
 const database = await eventDatabase(connectPostgres({ url, poolSize: 1 }))
 const others = connectPostgres({ url, poolSize: 1 })
 after(() => Promise.all([database.close(), others.close()]))
-beforeEach(() => clear(database))
 
 const PARTITIONS = partitionsOf(EDGE)
 const GROUP = { edge: EDGE, partitions: [0, 1, 2, 3] }
@@ -137,112 +136,116 @@ async function measurePolls(): Promise<Record<string, number>> {
   return read
 }
 
-test('no poll reads the entries of events that were delayed, retried and redriven', async () => {
-  const world = manualWorld()
-  const watermarks = new LowWatermarks(database, world.clock)
+describe('the watermarks of the outbox', () => {
+  beforeEach(() => clear(database))
 
-  await whileOpen('select 1', async () => {
-    await database.query(INSERT, ['old', 1_000, true])
-    await fail(0)
+  test('no poll reads the entries of events that were delayed, retried and redriven', async () => {
+    const world = manualWorld()
+    const watermarks = new LowWatermarks(database, world.clock)
+
+    await whileOpen('select 1', async () => {
+      await database.query(INSERT, ['old', 1_000, true])
+      await fail(0)
+      await fail(undefined)
+      await redrive(database, {}, { by: 'ada', reason: 'repaired' })
+      await database.query('delete from hf.outbox')
+      const unbounded = await measurePolls()
+      await advance(watermarks, world)
+      const whenEmpty = await measurePolls()
+      await database.query(INSERT, ['new', 2, true])
+      await fail(0, 'new1')
+      const withWork = await measurePolls()
+
+      assert.ok(Math.min(...Object.values(unbounded)) >= 250, JSON.stringify(unbounded))
+      assert.ok(Math.max(...Object.values(whenEmpty)) < 20, JSON.stringify(whenEmpty))
+      assert.ok(Math.max(...Object.values(withWork)) < 20, JSON.stringify(withWork))
+    })
+  })
+
+  test('an event that waits behind a dead letter does not hold the watermark back, and keeps its turn', async () => {
+    const world = manualWorld()
+    const watermarks = new LowWatermarks(database, world.clock)
+    const write = (id: string): Promise<unknown> =>
+      database.query(
+        `insert into hf.outbox (edge, partition, id, key, payload) values ($1, 1, $2, 'k', '1')`,
+        [EDGE, id],
+      )
+    await write('dead')
     await fail(undefined)
-    await redrive(database, {}, { by: 'ada', reason: 'repaired' })
+    await write('second')
+
+    const read = await whileOpen('select 1', async () => {
+      await database.query(INSERT, ['old', 1_000, false])
+      await database.query(`delete from hf.outbox where key <> 'k'`)
+      await advance(watermarks, world)
+      return measurePolls()
+    })
+    await database.query(`delete from hf.outbox where id = 'dead'`)
+    const due = await findDuePartitions(database, PARTITIONS, watermarks.lookup)
+    await write('third')
+    await advance(watermarks, world)
+
+    assert.ok(Math.max(...Object.values(read)) < 20, JSON.stringify(read))
+    assert.deepEqual(due, [{ edge: EDGE, partition: 1, hasFirstAttempts: true }])
+    assert.deepEqual(await fetchIds(), ['second', 'third'])
+  })
+
+  test('a relay that delivers nothing itself also advances its watermarks', async () => {
+    const world = manualWorld()
+    const relays = new Relays(database)
+    await database.query(INSERT, ['old', 10, true])
     await database.query('delete from hf.outbox')
-    const unbounded = await measurePolls()
-    await advance(watermarks, world)
-    const whenEmpty = await measurePolls()
-    await database.query(INSERT, ['new', 2, true])
-    await fail(0, 'new1')
-    const withWork = await measurePolls()
 
-    assert.ok(Math.min(...Object.values(unbounded)) >= 250, JSON.stringify(unbounded))
-    assert.ok(Math.max(...Object.values(whenEmpty)) < 20, JSON.stringify(whenEmpty))
-    assert.ok(Math.max(...Object.values(withWork)) < 20, JSON.stringify(withWork))
+    relays.start(recordingBroker(), world)
+
+    await until(world, () => watermarksOf(database)({ edge: EDGE, partition: 0 }).ready !== '0')
+    await relays.stop()
   })
-})
 
-test('an event that waits behind a dead letter does not hold the watermark back, and keeps its turn', async () => {
-  const world = manualWorld()
-  const watermarks = new LowWatermarks(database, world.clock)
-  const write = (id: string): Promise<unknown> =>
-    database.query(
-      `insert into hf.outbox (edge, partition, id, key, payload) values ($1, 1, $2, 'k', '1')`,
-      [EDGE, id],
-    )
-  await write('dead')
-  await fail(undefined)
-  await write('second')
-
-  const read = await whileOpen('select 1', async () => {
-    await database.query(INSERT, ['old', 1_000, false])
-    await database.query(`delete from hf.outbox where key <> 'k'`)
+  test('a delayed event that commits after its due time is fetched', async () => {
+    const world = manualWorld()
+    const watermarks = new LowWatermarks(database, world.clock)
     await advance(watermarks, world)
-    return measurePolls()
+    const insert = `insert into hf.outbox (edge, partition, id, payload, due_at) values ('${EDGE}', 0, 'late', '1', clock_timestamp())`
+
+    await whileOpen(insert, () => advance(watermarks, world))
+
+    assert.deepEqual(await fetchIds(), ['late'])
   })
-  await database.query(`delete from hf.outbox where id = 'dead'`)
-  const due = await findDuePartitions(database, PARTITIONS, watermarks.lookup)
-  await write('third')
-  await advance(watermarks, world)
 
-  assert.ok(Math.max(...Object.values(read)) < 20, JSON.stringify(read))
-  assert.deepEqual(due, [{ edge: EDGE, partition: 1, hasFirstAttempts: true }])
-  assert.deepEqual(await fetchIds(), ['second', 'third'])
-})
+  test('an event that is emitted for a time in the past is fetched', async () => {
+    const world = manualWorld()
+    await advance(new LowWatermarks(database, world.clock), world)
+    const context = createTestContext({ system, service: producer }, { world, database })
 
-test('a relay that delivers nothing itself also advances its watermarks', async () => {
-  const world = manualWorld()
-  const relays = new Relays(database)
-  await database.query(INSERT, ['old', 10, true])
-  await database.query('delete from hf.outbox')
+    await emitSteps(context, 'noted', [{ key: '', n: 1 }], { at: new Date(0) })
 
-  relays.start(recordingBroker(), world)
+    assert.equal((await fetchIds()).length, 1)
+  })
 
-  await until(world, () => watermarksOf(database)({ edge: EDGE, partition: 0 }).ready !== '0')
-  await relays.stop()
-})
+  test('a failure of an old event blocks its key, also if the clock has stepped back', async () => {
+    const world = manualWorld()
+    await database.query(INSERT, ['k', 1, true])
+    await advance(new LowWatermarks(database, world.clock), world)
+    await database.query(INSERT, ['k', 1, false])
+    await database.query(`update hf.outbox set id = 'next' where due_at is null`)
 
-test('a delayed event that commits after its due time is fetched', async () => {
-  const world = manualWorld()
-  const watermarks = new LowWatermarks(database, world.clock)
-  await advance(watermarks, world)
-  const insert = `insert into hf.outbox (edge, partition, id, payload, due_at) values ('${EDGE}', 0, 'late', '1', clock_timestamp())`
+    await fail(-3_600_000, 'k1')
 
-  await whileOpen(insert, () => advance(watermarks, world))
+    assert.deepEqual(await fetchIds(), [])
+    assert.equal((await findDueFlows(database, EDGE, '', watermarksOf(database))).due.length, 1)
+  })
 
-  assert.deepEqual(await fetchIds(), ['late'])
-})
+  test('a delayed event that a clock step put below the watermark is found within a minute', async () => {
+    const world = manualWorld()
+    const watermarks = new LowWatermarks(database, world.clock)
+    await advance(watermarks, world)
+    await database.query(INSERT, ['early', 1, true])
+    await database.query(`update hf.outbox set due_at = due_at - interval '1 hour'`)
 
-test('an event that is emitted for a time in the past is fetched', async () => {
-  const world = manualWorld()
-  await advance(new LowWatermarks(database, world.clock), world)
-  const context = createTestContext({ system, service: producer }, { world, database })
+    world.advance(60_000)
+    await advance(watermarks, world)
 
-  await emitSteps(context, 'noted', [{ key: '', n: 1 }], { at: new Date(0) })
-
-  assert.equal((await fetchIds()).length, 1)
-})
-
-test('a failure of an old event blocks its key, also if the clock has stepped back', async () => {
-  const world = manualWorld()
-  await database.query(INSERT, ['k', 1, true])
-  await advance(new LowWatermarks(database, world.clock), world)
-  await database.query(INSERT, ['k', 1, false])
-  await database.query(`update hf.outbox set id = 'next' where due_at is null`)
-
-  await fail(-3_600_000, 'k1')
-
-  assert.deepEqual(await fetchIds(), [])
-  assert.equal((await findDueFlows(database, EDGE, '', watermarksOf(database))).due.length, 1)
-})
-
-test('a delayed event that a clock step put below the watermark is found within a minute', async () => {
-  const world = manualWorld()
-  const watermarks = new LowWatermarks(database, world.clock)
-  await advance(watermarks, world)
-  await database.query(INSERT, ['early', 1, true])
-  await database.query(`update hf.outbox set due_at = due_at - interval '1 hour'`)
-
-  world.advance(60_000)
-  await advance(watermarks, world)
-
-  assert.deepEqual(await fetchIds(), ['early1'])
+    assert.deepEqual(await fetchIds(), ['early1'])
+  })
 })

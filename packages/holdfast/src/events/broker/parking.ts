@@ -69,7 +69,8 @@ export class Parking {
     const statement = { text: SELECT_BLOCKED_KEYS, params, isPlannedOnce: true }
     const [result] = await queryWithRelaySettings(database, [statement])
     // The query determines the row type, and always returns one row.
-    const { keys: blocked, parked, server } = result?.rows[0] as BlockedKeys
+    const row = result?.rows[0] as BlockedKeys
+    const { keys: blocked, parked, server } = row
     // The watermarks of another server have now been discarded.
     if (isValid?.(server) === false) return this.findBlockedKeys(keys)
     if (parked < PARKED_MAX) return blocked

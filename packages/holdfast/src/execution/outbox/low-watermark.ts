@@ -39,7 +39,7 @@ import {
   OUTBOX_STATE_SEQ,
   queryWithRelaySettings,
 } from '../../db/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { type Clock, parseDateMs } from '../../base/world/index.ts'
 import type { Partition } from './partition.ts'
 import {
   heldParams,
@@ -175,7 +175,7 @@ export class LowWatermarks {
     this.#latestAdvance = Deadline.in(this.#clock, ADVANCE_INTERVAL_MS_MAX)
     const now = { ...(await this.#readSequence()), writers: await this.#readWriters() }
     const last = this.#checkpoint ?? now
-    const hasGoneBack = now.seq < last.seq || Date.parse(now.time) < Date.parse(last.time)
+    const hasGoneBack = now.seq < last.seq || timeMsOf(now) < timeMsOf(last)
     if (hasGoneBack || now.server !== last.server) this.reset()
     const before = this.#checkpoint
     if (before !== undefined && hasActiveWriters(before, now)) return
@@ -227,6 +227,10 @@ export class LowWatermarks {
 /** Returns true if a transaction that could commit rows below `before.seq` may still be running. */
 function hasActiveWriters(before: Checkpoint, { writers }: Checkpoint): boolean {
   return writers.has(PREPARED) || [...before.writers].some((each) => writers.has(each))
+}
+
+function timeMsOf({ time }: Checkpoint): number {
+  return parseDateMs(time) ?? 0
 }
 
 function nameOf({ edge, partition }: Partition): string {
