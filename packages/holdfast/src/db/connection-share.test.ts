@@ -74,7 +74,7 @@ test('a wait that times out names the limit, but not the account', async () => {
   })
 })
 
-test('S1, S3: an operation with a high concurrency leaves a tenth, and yields to its neighbors', async () => {
+test('S1, S3: an operation with a high concurrency leaves room for requests, and yields to its neighbors', async () => {
   const { flood, running } = setUp()
   const saga = { kind: 'sagas', operation: 'b' } as const
 

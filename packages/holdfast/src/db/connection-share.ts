@@ -51,7 +51,7 @@ interface Group {
 const OPERATION_RATIO = 0.6
 
 /** Only an operation that declares a high concurrency lets background work reach this limit. */
-const ALL_BACKGROUND: Group = { name: 'all', description: 'all background work', ratio: 0.9 }
+const ALL_BACKGROUND: Group = { name: 'all', description: 'all background work', ratio: 0.95 }
 
 /**
  * Returns the groups of a claim, in the order of S3. Each limit of background work is below that of

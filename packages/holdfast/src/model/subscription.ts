@@ -71,7 +71,7 @@ export interface SubscriptionOptions {
   /**
    * The most handlers that each instance runs at once, including their prepare phases: an integer
    * from 1 to 1,000. Events with the same ordering key always run one after another. The handlers'
-   * transactions can then use up to 90% of the pool.
+   * transactions can then use up to 95% of the pool.
    *
    * @defaultValue as many as fit in 60% of the pool
    */

@@ -208,7 +208,7 @@ test('a concurrency above the pool size leaves connections for requests', async 
   const { emit, drain, pools } = await startEdge(t, plain(gate, { concurrency: 64 }))
 
   await emit(distinctKeys(60))
-  await waitFor(() => gate.running >= 18)
+  await waitFor(() => gate.running >= 19)
   const request = { timeoutMs: 10_000, share: { operation: 'request', account: 'acme' } }
   const runningMeanwhile = await pools[0]?.transaction(request, async (tx) => {
     await tx.query('select 1')
@@ -217,7 +217,7 @@ test('a concurrency above the pool size leaves connections for requests', async 
   gate.open()
   await drain()
 
-  assert.deepEqual([runningMeanwhile, gate.peak], [18, 18])
+  assert.deepEqual([runningMeanwhile, gate.peak], [19, 19])
 })
 
 test('each key keeps its order while deliveries to two instances are cut off', async (t) => {
