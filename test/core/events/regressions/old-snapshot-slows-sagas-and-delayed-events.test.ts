@@ -10,6 +10,7 @@ import { redrive } from '../../../../packages/holdfast/src/events/dead-letters/d
 import {
   BacklogGauge,
   deleteAndFetch,
+  deleteDelivered,
   fetchRetries,
   findDueFlows,
   findDuePartitions,
@@ -136,6 +137,25 @@ async function measurePolls(): Promise<Record<string, number>> {
   return read
 }
 
+/** Fails and then deletes the events that are due, and returns how much each statement read. */
+async function measureWrites(): Promise<Record<string, number>> {
+  const options = { limit: 10, skips: [], delivered: [], watermarkOf: watermarksOf(database) }
+  const { messages } = await deleteAndFetch(database, GROUP, options)
+  const failures = messages.map(({ partition, seq, id }) => ({
+    partition,
+    seq,
+    id,
+    error: 'HF_X: no',
+    attempts: 1,
+    delayMs: 0,
+  }))
+  const start = await countRead()
+  await recordFailures(database, EDGE, failures)
+  const between = await countRead()
+  await deleteDelivered(database, EDGE, messages)
+  return { failure: between - start, deletion: (await countRead()) - between }
+}
+
 describe('the watermarks of the outbox', () => {
   beforeEach(() => clear(database))
 
@@ -152,9 +172,11 @@ describe('the watermarks of the outbox', () => {
       const unbounded = await measurePolls()
       await advance(watermarks, world)
       const whenEmpty = await measurePolls()
+      // The statistics now say that the table is empty, which makes all plans look equally cheap.
+      await database.query('analyze hf.outbox')
       await database.query(INSERT, ['new', 2, true])
       await fail(0, 'new1')
-      const withWork = await measurePolls()
+      const withWork = { ...(await measurePolls()), ...(await measureWrites()) }
 
       assert.ok(Math.min(...Object.values(unbounded)) >= 250, JSON.stringify(unbounded))
       assert.ok(Math.max(...Object.values(whenEmpty)) < 20, JSON.stringify(whenEmpty))

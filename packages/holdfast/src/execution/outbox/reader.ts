@@ -47,6 +47,7 @@ import {
   IS_PASSED,
   IS_READY,
   isInState,
+  isListed,
   noWatermark,
   SERVER_SQL,
   type WatermarkLookup,
@@ -241,10 +242,10 @@ export async function keepSendable(
  */
 async function keepReplicated(
   database: Database,
-  { edge, partitions }: PartitionGroup,
+  { edge }: PartitionGroup,
   messages: readonly OutboxRow[],
 ): Promise<readonly OutboxRow[]> {
-  const params = [edge, partitions, messages.map(({ seq }) => seq)]
+  const params = [edge, messages.map(({ partition }) => partition), messages.map(({ seq }) => seq)]
   const { rows } = await database.query<{ id: string }>(AWAIT_STANDBY, params)
   const ids = new Set(rows.map(({ id }) => id))
   return messages.filter(({ id }) => ids.has(id))
@@ -275,7 +276,7 @@ export async function deleteDelivered(
 }
 
 function buildDeleteStatement(edge: string, delivered: readonly OutboxRow[]): Statement {
-  const partitions = [...new Set(delivered.map(({ partition }) => partition))]
+  const partitions = delivered.map(({ partition }) => partition)
   const params = [edge, partitions, delivered.map(({ seq }) => seq), delivered.map(({ id }) => id)]
   return { text: DELETE_DELIVERED, params, isPlannedOnce: true }
 }
@@ -406,18 +407,19 @@ const FETCH_READY = `
       where not dated) as next on ahead < ${FETCH_BYTES_MAX}
   order by next.seq`
 
+const IS_GIVEN = isListed('select $1::text, * from unnest($2::smallint[], $3::bigint[])')
+
 // A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`). If it were
 // delivered then, a failover could lose the transaction that emitted an already delivered event.
 // Locking any row makes this commit wait until everything written before it is replicated.
-const FETCHED = `hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])`
+const FETCHED = `hf.outbox where ${IS_GIVEN}`
 const AWAIT_STANDBY = `
   select id from ${FETCHED} and exists (select 1 from ${FETCHED} limit 1 for key share)`
 
-// The partition list lets the query use the index. `is true` makes PostgreSQL keep the IDs in a
-// hashed set. Without it they would be joined, and an array would be searched linearly for every
-// row.
+// `is true` makes PostgreSQL keep the IDs in a hashed set. Without it they would be joined, and an
+// array would be searched linearly for every row.
 const DELETE_DELIVERED = `
-  delete from hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])
+  delete from hf.outbox where ${IS_GIVEN}
     and (id in (select unnest($4::text[]))) is true`
 
 const RECORD_FAILURES = `
@@ -430,7 +432,5 @@ const RECORD_FAILURES = `
       else clock_timestamp() + failure.delay_ms * interval '1 millisecond' end
   from unnest($2::smallint[], $3::bigint[], $4::text[], $5::float8[], $6::int[], $7::text[])
     as failure(partition, seq, last_error, delay_ms, attempts, id)
-  where outbox.edge = $1 and outbox.partition = failure.partition and outbox.seq = failure.seq
-    and outbox.id = failure.id
-    -- Repeated outside the join so that the index is used.
-    and outbox.partition = any($2::smallint[]) and outbox.seq = any($3::bigint[])`
+  -- No condition may match the primary key, or the planner could scan the whole edge.
+  where ${IS_GIVEN} and outbox.id = failure.id and (outbox.seq = failure.seq) is true`

@@ -87,9 +87,18 @@ export const IS_RECENT = 'edge = held.edge and partition = held.partition and se
 /** Matches those of them that have no due time. */
 export const IS_READY: string = `${IS_RECENT} and due_at is null`
 
+/**
+ * Matches the rows whose keys `listed` selects, as `(edge, partition, seq)`. With `seq = any(…)`,
+ * PostgreSQL 15 may scan whole partitions. An update or a delete skips a row that another
+ * transaction changes at the same time, so its message is sent again.
+ */
+export const isListed = (listed: string): string => `ctid = any(array(
+  select (select ctid from hf.outbox one where (one.edge, one.partition, one.seq) = (listed.edge, listed.partition, listed.seq))
+  from (${listed}) as listed(edge, partition, seq)))`
+
 /** Matches the other rows that have no due time. */
-export const IS_PASSED =
-  'edge = held.edge and partition = held.partition and seq = any(held.passed::bigint[]) and due_at is null'
+export const IS_PASSED: string = `due_at is null
+  and ${isListed('select held.edge, held.partition, unnest(held.passed::bigint[])')}`
 
 /** Matches the delayed events that have not failed, due or not. */
 export const IS_DELAYED =
@@ -99,10 +108,14 @@ export const IS_DELAYED =
 export const isInState = (state: 'retry' | 'dead' | 'redriven'): string =>
   `${OUTBOX_STATE} = '${state} ' || held.edge || ' ' || held.partition::text and ${OUTBOX_STATE_SEQ} >= held.${state}`
 
-/** Selects each row of the partition once. */
+/** Selects each row of the partition once. `is true` keeps the planner from using the primary key. */
 export function selectPending(columns: string): string {
   const older = [IS_DELAYED, isInState('retry'), isInState('dead'), isInState('redriven')]
-  return [IS_PASSED, IS_RECENT, ...older.map((condition) => `${condition} and seq < held.ready`)]
+  return [
+    IS_PASSED,
+    IS_RECENT,
+    ...older.map((condition) => `${condition} and (seq < held.ready) is true`),
+  ]
     .map((condition) => `select ${columns} from hf.outbox where ${condition}`)
     .join(' union all ')
 }
