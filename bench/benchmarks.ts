@@ -4,6 +4,7 @@ import { events } from './events/bench.ts'
 import { growth } from './growth/bench.ts'
 import type { Benchmark } from './method/benchmark.ts'
 import { neighbor } from './neighbor/bench.ts'
+import { oldSnapshot } from './old-snapshot/bench.ts'
 import { overload } from './overload/bench.ts'
 import { policy } from './policy/bench.ts'
 import { pooler } from './pooler/bench.ts'
@@ -26,6 +27,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     transfer,
     events,
     sagas,
+    'old-snapshot': oldSnapshot,
     streams,
     rebuild,
     pooler,

@@ -1,53 +1,67 @@
 /**
- * The baseline of the `events` benchmark: a hand-written outbox with one statement per order and batched delivery.
+ * The baseline of the `events` benchmark: a hand-written outbox with Holdfast's transactions. Each order is committed
+ * with its outbox row, and each event with its inbox row. Every statement is prepared.
  *
- * It has no ordering, retries, leases or dead letters. It shows the limit that PostgreSQL sets.
+ * It has no ordering, retries, leases or dead letters, and its relay calls the consumer without a network.
  */
-import { type Client, Pool } from 'pg'
-import { connected } from '../method/postgres.ts'
+import { Pool } from 'pg'
+import { inTransaction } from '../method/transaction.ts'
 import { PRODUCERS, type StartPipeline } from './pipeline.ts'
 
 const BATCH_MAX = 500
 
 const OUTBOX_TABLE =
   'create table outbox (id bigint generated always as identity primary key, payload text not null)'
-const SEND = `with placed as (insert into orders values ($1, 'ada', 500))
-  insert into outbox (payload) values ($2)`
-const TAKE = `delete from outbox where id in (
-  select id from outbox order by id limit ${BATCH_MAX} for update skip locked) returning payload`
-const CONSUME = `with fresh as (
-  insert into inbox select unnest($1::text[]) on conflict do nothing returning event_id)
-  insert into shipments select event_id from fresh`
+const ORDER = { name: 'order', text: "insert into orders values ($1, 'ada', 500)" }
+const EMIT = { name: 'emit', text: 'insert into outbox (payload) values ($1)' }
+const TAKE = {
+  name: 'take',
+  text: `delete from outbox where id = any(array(
+    select id from outbox order by id limit ${BATCH_MAX} for update skip locked)) returning payload`,
+}
+const CLAIM = { name: 'claim', text: 'insert into inbox values ($1) on conflict do nothing' }
+const SHIP = { name: 'ship', text: 'insert into shipments values ($1)' }
 
 /** Starts the hand-written pipeline. Its relay runs until the process exits. */
 export const startBaseline: StartPipeline = async ({ source, target }, onConsumed) => {
   const producers = new Pool({ connectionString: source, max: PRODUCERS })
-  const [reader, writer] = [await connected(source), await connected(target)]
+  const reader = new Pool({ connectionString: source, max: 1 })
+  const consumers = new Pool({ connectionString: target, max: PRODUCERS })
   await reader.query(OUTBOX_TABLE)
+  const consume = async (orderId: string): Promise<void> => {
+    if (await shipOnce(consumers, orderId)) onConsumed(orderId)
+  }
   let wakeup = Promise.withResolvers<void>()
   const relay = async (): Promise<never> => {
     for (;;) {
       wakeup = Promise.withResolvers()
-      const orderIds = await moveBatch(reader, writer)
-      for (const orderId of orderIds) onConsumed(orderId)
-      if (orderIds.length === 0) await wakeup.promise
+      // The shipments are committed before the deletion of the outbox rows, so delivery is at least once.
+      const delivered = await inTransaction(reader, async (client) => {
+        const { rows } = await client.query<{ payload: string }>(TAKE)
+        await Promise.all(rows.map(({ payload }) => consume(payload)))
+        return rows.length
+      })
+      if (delivered === 0) await wakeup.promise
     }
   }
   void relay()
   return {
     async send(orderId) {
-      await producers.query({ name: 'send', text: SEND, values: [orderId, orderId] })
+      await inTransaction(producers, async (client) => {
+        await client.query({ ...ORDER, values: [orderId] })
+        await client.query({ ...EMIT, values: [orderId] })
+      })
       wakeup.resolve()
     },
   }
 }
 
-/** Commits the shipments before deleting the outbox rows, so delivery is at least once. */
-async function moveBatch(reader: Client, writer: Client): Promise<readonly string[]> {
-  await reader.query('begin')
-  const { rows } = await reader.query<{ payload: string }>({ name: 'take', text: TAKE })
-  const ids = rows.map(({ payload }) => payload)
-  if (ids.length > 0) await writer.query({ name: 'consume', text: CONSUME, values: [ids] })
-  await reader.query('commit')
-  return ids
+/** Returns false for a duplicate. */
+function shipOnce(pool: Pool, orderId: string): Promise<boolean> {
+  return inTransaction(pool, async (client) => {
+    const { rowCount } = await client.query({ ...CLAIM, values: [orderId] })
+    if (rowCount === 0) return false
+    await client.query({ ...SHIP, values: [orderId] })
+    return true
+  })
 }

@@ -5,13 +5,20 @@
  * transaction, so each subject has its own PostgreSQL server.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
+import {
+  type Benchmark,
+  type Role,
+  type Sampler,
+  type Subject,
+  valueOf,
+} from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
-import { PRODUCERS } from './pipeline.ts'
+import { PRODUCERS, SLOW_HANDLER } from './pipeline.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
+const SLOW_WORKER = new URL('./slow-handler.ts', import.meta.url)
 
 const WARM_UP_MS = 5_000
 const WARM_UP_BURST_MS = 250
@@ -19,6 +26,10 @@ const BURST_MS = 1_000
 const STEADY_LOAD_MS = 500
 /** A job queue marks its jobs as complete after the last handler has run. */
 const CLEANUP_MS = 50
+
+const SLOW_WARM_UP_EVENTS = 8_000
+const SLOW_RAMP_UP_EVENTS = 500
+const SLOW_SAMPLE_EVENTS = 5_000
 
 /** The benchmark of event delivery. */
 export const events: Benchmark = {
@@ -28,6 +39,11 @@ export const events: Benchmark = {
     ...cpuMetrics('event'),
     { name: 'p50Ms', unit: "ms of latency at p50, at half the subject's rate", better: 'lower' },
     { name: 'p99Ms', unit: "ms of latency at p99, at half the subject's rate", better: 'lower' },
+    {
+      name: 'shareOfLimit',
+      unit: `rate as a share of the limit of ${SLOW_HANDLER.connections} connections`,
+      better: 'higher',
+    },
   ],
   samplesPerRound: 1,
   usesPeers: true,
@@ -37,9 +53,12 @@ export const events: Benchmark = {
     subject('pg-boss', 'peer'),
     subject('graphile-worker', 'peer'),
     subject('holdfast', 'other'),
+    subject('holdfast, defer', 'other'),
     subject('holdfast, batch subscription', 'other'),
+    subject('holdfast, batch subscription, defer', 'other'),
     subject('holdfast, idempotency key', 'other'),
-    subject('hand-written', 'baseline'),
+    subject('hand-written outbox', 'baseline'),
+    { name: `holdfast, ${SLOW_HANDLER.ms} ms handler`, role: 'other', start: startSlowHandler },
   ],
 }
 
@@ -68,5 +87,17 @@ function subject(name: string, role: Role): Subject {
         return { ...burst, ...latency }
       }
     },
+  }
+}
+
+async function startSlowHandler(resources: AsyncDisposableStack): Promise<Sampler> {
+  const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
+  const urls = [await postgres.fresh('source'), await postgres.fresh('target')]
+  const child = await startChild(resources, SLOW_WORKER, urls)
+  await child.run('drain', SLOW_WARM_UP_EVENTS)
+  return async () => {
+    // An unmeasured backlog reopens idle connections.
+    await child.run('drain', SLOW_RAMP_UP_EVENTS)
+    return measureCpu([postgres], () => child.run('drain', SLOW_SAMPLE_EVENTS))
   }
 }

@@ -10,8 +10,9 @@ import {
   contract,
   type Emit,
   event,
+  type HandlerExecutor,
+  type Service,
   service,
-  type SqlExecutor,
   system,
   subscribe,
   subscribeBatch,
@@ -27,53 +28,61 @@ const orders = contract('orders', {
   placed: event({ payload: Order, orderingKey: ({ orderId }) => orderId }),
 })
 
+const shipments = contract('shipments', {})
+
+/** What distinguishes Holdfast's rows. */
+export interface Variant {
+  readonly operation: 'place' | 'placeOnce'
+  readonly subscription: 'single' | 'batch'
+  /** The method of `tx` with which the handlers write. */
+  readonly writes: 'query' | 'defer'
+}
+
 interface PlaceContext {
-  readonly tx: SqlExecutor
+  readonly tx: HandlerExecutor
   readonly input: z.infer<typeof Order>
   readonly emit: Emit<typeof orders>
 }
 
-const place = async ({ tx, input, emit }: PlaceContext): Promise<void> => {
-  await tx.query("insert into orders values ($1, 'ada', 500)", [input.orderId])
-  emit.placed(input)
-}
-
-const ordersService = service(orders, noMigrations, { handlers: { place, placeOnce: place } })
-
-const shipments = contract('shipments', {})
-
 /** Holds the events that were handled but are not yet reported as committed. */
 const orderIdByEventId = new Map<string, string>()
 
-const consumers = {
-  single: service(shipments, noMigrations, {
-    handlers: {},
-    subscriptions: [
-      subscribe(orders.placed, async ({ tx, event: order, id }) => {
-        orderIdByEventId.set(id, order.orderId)
-        await tx.query('insert into shipments values ($1)', [order.orderId])
-      }),
-    ],
-  }),
-  batch: service(shipments, noMigrations, {
+function createProducer({ writes }: Variant): Service {
+  const place = async ({ tx, input, emit }: PlaceContext): Promise<void> => {
+    await tx[writes]("insert into orders values ($1, 'ada', 500)", [input.orderId])
+    emit.placed(input)
+  }
+  return service(orders, noMigrations, { handlers: { place, placeOnce: place } })
+}
+
+function createConsumer({ subscription, writes }: Variant): Service {
+  if (subscription === 'single') {
+    return service(shipments, noMigrations, {
+      handlers: {},
+      subscriptions: [
+        subscribe(orders.placed, async ({ tx, event: order, id }) => {
+          orderIdByEventId.set(id, order.orderId)
+          await tx[writes]('insert into shipments values ($1)', [order.orderId])
+        }),
+      ],
+    })
+  }
+  return service(shipments, noMigrations, {
     handlers: {},
     subscriptions: [
       subscribeBatch(orders.placed, async ({ tx, events }) => {
         for (const { id, event: order } of events) orderIdByEventId.set(id, order.orderId)
         const orderIds = events.map(({ event: order }) => order.orderId)
-        await tx.query('insert into shipments select unnest($1::text[])', [orderIds])
+        await tx[writes]('insert into shipments select unnest($1::text[])', [orderIds])
       }),
     ],
-  }),
+  })
 }
 
-/** Returns the pipeline for one command and one kind of subscription. */
-export function holdfastPipeline(
-  operation: 'place' | 'placeOnce',
-  subscription: 'single' | 'batch',
-): StartPipeline {
+/** Returns the pipeline of one variant. */
+export function holdfastPipeline(variant: Variant): StartPipeline {
   return async ({ source, target }, onConsumed) => {
-    const consumer = consumers[subscription]
+    const [ordersService, consumer] = [createProducer(variant), createConsumer(variant)]
     const start = createServiceStarter({
       system: system('bench', {
         services: [ordersService, consumer],
@@ -87,6 +96,6 @@ export function holdfastPipeline(
     })
     await start(consumer, target, SHIPMENTS_TABLE)
     const producer = await start(ordersService, source, ORDERS_TABLE)
-    return { send: (orderId) => post(producer, `/orders/${operation}`, { orderId }) }
+    return { send: (orderId) => post(producer, `/orders/${variant.operation}`, { orderId }) }
   }
 }

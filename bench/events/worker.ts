@@ -69,14 +69,15 @@ serve({
 async function loadSubject(): Promise<StartPipeline> {
   if (name.startsWith('holdfast')) {
     const { holdfastPipeline } = await import('./holdfast.ts')
-    return holdfastPipeline(
-      name === 'holdfast, idempotency key' ? 'placeOnce' : 'place',
-      name === 'holdfast, batch subscription' ? 'batch' : 'single',
-    )
+    return holdfastPipeline({
+      operation: name.includes('idempotency key') ? 'placeOnce' : 'place',
+      subscription: name.includes('batch subscription') ? 'batch' : 'single',
+      writes: name.includes('defer') ? 'defer' : 'query',
+    })
   }
   await execute(source, ORDERS_TABLE)
   await execute(target, SHIPMENTS_TABLE + INBOX_TABLE)
-  if (name === 'hand-written') return (await import('./baseline.ts')).startBaseline
+  if (name === 'hand-written outbox') return (await import('./baseline.ts')).startBaseline
   return loadPeer('events.js', 'pipelines', name)
 }
 

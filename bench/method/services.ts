@@ -56,6 +56,7 @@ interface ServiceStarterOptions {
   readonly poolSize: number
   /** Called once for each event, after its handler has committed. */
   readonly onConsumed: (eventId: string) => void
+  readonly onSagaCompleted?: () => void
 }
 
 /** Returns a function that starts a service of the system on its own database. Events travel over the network. */
@@ -63,11 +64,13 @@ export function createServiceStarter({
   system,
   poolSize,
   onConsumed,
+  onSagaCompleted,
 }: ServiceStarterOptions): (service: Service, url: string, schema: string) => Promise<ServiceHost> {
   const world = nodeWorld(httpNetwork())
   const origins = new Map<string, string>()
   const onTelemetry: TelemetryListener = (event) => {
     if (event.type === 'event.consumed' && !event.duplicate) onConsumed(event.id)
+    if (event.type === 'saga' && event.change === 'completed') onSagaCompleted?.()
     // Failures distort the measurement, so they must be visible.
     if (event.type === 'error' || event.type === 'event.delivery_failed') console.error(event)
   }

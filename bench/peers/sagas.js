@@ -1,7 +1,10 @@
 /**
- * The peers of the `sagas` benchmark: durable workflow libraries on PostgreSQL. Each starts its workflows in the fastest
- * way that it offers, and neither waits for a polling interval.
+ * The peers of the `sagas` benchmark: durable workflow libraries on PostgreSQL, and engines with a server of their
+ * own. Each starts its workflows in the fastest way that it offers, and none waits for a polling interval.
  */
+import { once } from 'node:events'
+import { createServer } from 'node:http2'
+import { fileURLToPath } from 'node:url'
 import postgres from 'postgres'
 import { Pool } from 'undici'
 
@@ -38,7 +41,6 @@ export const engines = {
     return engine
   },
 
-  /** It has no transactional steps, so a local step is a single statement that a crash can repeat. */
   async openworkflow({ databaseUrl, endpointOrigin, poolSize }) {
     const { OpenWorkflow } = await import('openworkflow')
     const { BackendPostgres } = await import('openworkflow/postgres')
@@ -69,11 +71,63 @@ export const engines = {
         onCompleted.delete(id)
       }
     }
-    const insert = async (id, step) => void (await sql`insert into effects values (${id}, ${step})`)
     return {
-      local: register('local', insert),
+      local: register('local', createInserter(sql)),
       calls: register('calls', createCaller(endpointOrigin)),
     }
+  },
+
+  /** The server calls the service over HTTP/2, so a saga runs without being suspended and replayed. */
+  async restate({ databaseUrl, endpointOrigin, poolSize, serverPort }) {
+    // By default the SDK logs the start and the end of every invocation.
+    process.env.RESTATE_LOGGING = 'ERROR'
+    const restate = await import('@restatedev/restate-sdk')
+    const define = (name, runStep) =>
+      restate.workflow({
+        name,
+        handlers: {
+          async run(context) {
+            for (const step of STEPS) await context.run(step, () => runStep(context.key, step))
+          },
+        },
+      })
+    const services = [
+      define('local', createInserter(postgres(databaseUrl, { max: poolSize }))),
+      define('calls', createCaller(endpointOrigin)),
+    ]
+    const server = createServer(restate.createEndpointHandler({ services }))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const uri = `http://127.0.0.1:${server.address().port}`
+    await postJson(new Pool(`http://127.0.0.1:${serverPort + 1}`), '/deployments', { uri })
+    // One request starts a workflow and waits for it. The SDK's client would take two, with the slower `fetch`.
+    const ingress = new Pool(`http://127.0.0.1:${serverPort}`)
+    const run = (name) => (id) => postJson(ingress, `/${name}/${id}/run`, {})
+    return { local: run('local'), calls: run('calls') }
+  },
+
+  /** Workflows and activities start eagerly, which saves a trip through the task queue for each. */
+  async temporal({ databaseUrl, endpointOrigin, poolSize, serverPort }) {
+    const { Client } = await import('@temporalio/client')
+    const { DefaultLogger, NativeConnection, Runtime, Worker } = await import('@temporalio/worker')
+    Runtime.install({ logger: new DefaultLogger('ERROR'), shutdownSignals: [] })
+    const connection = await NativeConnection.connect({ address: `127.0.0.1:${serverPort}` })
+    const taskQueue = 'bench'
+    const worker = await Worker.create({
+      connection,
+      taskQueue,
+      workflowsPath: fileURLToPath(new URL('./temporal-workflows.js', import.meta.url)),
+      activities: {
+        insert: createInserter(postgres(databaseUrl, { max: poolSize })),
+        call: createCaller(endpointOrigin),
+      },
+      workflowTaskPollerBehavior: { type: 'autoscaling' },
+      activityTaskPollerBehavior: { type: 'autoscaling' },
+    })
+    void worker.run()
+    const { workflow } = new Client({ connection })
+    const run = (name) => (id) =>
+      workflow.execute(name, { taskQueue, workflowId: id, args: [id], requestEagerStart: true })
+    return { local: run('local'), calls: run('calls') }
   },
 }
 
@@ -105,16 +159,25 @@ async function registerDbosTransaction(sql, work) {
   return sources.registerTransaction('app', work, { name: 'transaction' })
 }
 
+/** The local step of an engine without transactional steps: a single statement, which a crash can repeat. */
+function createInserter(sql) {
+  return async (id, step) => void (await sql`insert into effects values (${id}, ${step})`)
+}
+
 function createCaller(origin) {
   const pool = new Pool(origin)
-  return async (id, step) => {
-    const { statusCode, body } = await pool.request({
-      method: 'POST',
-      path: '/provider/apply',
-      headers: { 'content-type': 'application/json', 'idempotency-key': `${id}/${step}` },
-      body: JSON.stringify({ id }),
-    })
-    if (statusCode !== 200) throw new Error(`The endpoint responded with ${statusCode}.`)
-    return body.json()
-  }
+  return (id, step) =>
+    postJson(pool, '/provider/apply', { id }, { 'idempotency-key': `${id}/${step}` })
+}
+
+async function postJson(pool, path, input, headers = {}) {
+  const { statusCode, body } = await pool.request({
+    method: 'POST',
+    path,
+    headers: { 'content-type': 'application/json', ...headers },
+    body: JSON.stringify(input),
+  })
+  const text = await body.text()
+  if (statusCode >= 300) throw new Error(`POST ${path} responded with ${statusCode}: ${text}`)
+  return text === '' ? undefined : JSON.parse(text)
 }

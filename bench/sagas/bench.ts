@@ -18,15 +18,18 @@ import { type Child, FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
 import { connected, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { MIB } from '../method/usage.ts'
+import { warmUp } from '../method/warm-up.ts'
 import { addSleepingSagas, countCommits, takeEffectCount } from './database.ts'
 import { CONCURRENCY, EFFECTS_TABLE, STEPS, type Workload } from './engine.ts'
+import { startRestate, type StartServer, startTemporal } from './servers.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 const ENDPOINT = new URL('./endpoint.ts', import.meta.url)
 
-const WARM_UP_MS = 4_000
+const WARM_UP_BURST_MS = 700
 const BURST_MS = 1_500
 
+const WORKLOADS = ['local', 'calls'] as const
 const LABELS = { local: 'with local steps', calls: 'with calls' }
 
 /** The benchmark of saga throughput. */
@@ -42,17 +45,20 @@ export const sagas: Benchmark = {
   samplesPerRound: 1,
   usesPeers: true,
   subjects: [
-    subject('dbos', 'peer', { engine: 'dbos' }),
-    subject('openworkflow', 'peer', { engine: 'openworkflow' }),
-    subject('holdfast', 'other', { engine: 'holdfast' }),
-    subject('holdfast, a million sleeping', 'other', { engine: 'holdfast', sleeping: 1_000_000 }),
+    subject('temporal', 'peer', { startServer: startTemporal }),
+    subject('restate', 'peer', { startServer: startRestate }),
+    subject('dbos', 'peer'),
+    subject('openworkflow', 'peer'),
+    subject('holdfast', 'other'),
+    subject('holdfast, defer', 'other'),
+    subject('holdfast, a million sleeping', 'other', { sleeping: 1_000_000 }),
   ],
 }
 
 function costMetrics(workload: Workload): readonly Metric[] {
   return prefixMetrics(workload, LABELS[workload], [
-    ...cpuMetrics('saga'),
-    { name: 'commits', unit: 'commits per saga', better: 'lower' },
+    ...cpuMetrics('saga', "PostgreSQL and the engine's server"),
+    { name: 'commits', unit: 'commits in PostgreSQL per saga', better: 'lower' },
   ])
 }
 
@@ -67,12 +73,16 @@ interface Processes {
 function subject(
   name: string,
   role: Role,
-  { engine, sleeping = 0 }: { readonly engine: string; readonly sleeping?: number },
+  {
+    startServer,
+    sleeping = 0,
+  }: { readonly startServer?: StartServer; readonly sleeping?: number } = {},
 ): Subject {
   return {
     name,
     role,
     async start(resources) {
+      const server = await startServer?.(resources)
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const url = await postgres.fresh('sagas')
       const client = resources.adopt(await connected(url), (each) => each.end())
@@ -80,17 +90,21 @@ function subject(
       const endpoint = await startChild(resources, ENDPOINT, [])
       const origin = `http://127.0.0.1:${valueOf(await endpoint.run('address'), 'port')}`
       const flags = [...FIXED_HEAP_FLAGS, '--expose-gc']
-      const worker = await startChild(resources, WORKER, [engine, url, origin], flags)
-      const processes = { worker, endpoint, client, servers: [postgres] }
-      await measure(processes, 'local', WARM_UP_MS)
-      await measure(processes, 'calls', WARM_UP_MS)
+      const args = [name, url, origin, String(server?.port ?? 0)]
+      const worker = await startChild(resources, WORKER, args, flags)
+      const servers = server === undefined ? [postgres] : [postgres, server]
+      const processes = { worker, endpoint, client, servers }
+      for (const workload of WORKLOADS) {
+        const rates = await warmUp(() => measure(processes, workload, WARM_UP_BURST_MS))
+        console.error(`  warm-up ${LABELS[workload]}: ${rates.map(Math.round).join(', ')} sagas/s`)
+      }
       if (sleeping > 0) await addSleepingSagas(client, sleeping)
       return async () => {
         const samples: Sample[] = []
-        for (const workload of ['local', 'calls'] as const) {
+        for (const workload of WORKLOADS) {
           // A few unmeasured sagas reopen idle connections.
           await measure(processes, workload, 100)
-          samples.push(await measure(processes, workload, BURST_MS))
+          samples.push(prefixSample(workload, await measure(processes, workload, BURST_MS)))
         }
         const heapMib = valueOf(await worker.run('memory'), 'heapUsed') / MIB
         return Object.assign({ heapMib }, ...samples)
@@ -115,9 +129,5 @@ async function measure(
       : valueOf(await endpoint.run('takeCount'), 'count')
   if (effects !== count * STEPS)
     throw new Error(`${count} sagas of ${STEPS} steps had ${effects} effects.`)
-  return prefixSample(workload, {
-    ...burst,
-    rate: count / valueOf(burst, 'seconds'),
-    commits: commits / count,
-  })
+  return { ...burst, rate: count / valueOf(burst, 'seconds'), commits: commits / count }
 }

@@ -13,6 +13,8 @@ export interface EngineOptions {
   readonly databaseUrl: string
   readonly endpointOrigin: string
   readonly poolSize: number
+  /** The port of the engine's own server on loopback, or 0 if it has none. */
+  readonly serverPort: number
 }
 
 /** Starts a saga, and resolves once its completion is committed. */

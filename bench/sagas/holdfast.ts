@@ -11,9 +11,9 @@ import {
   compensation,
   contract,
   edge,
+  type HandlerExecutor,
   saga,
   service,
-  type SqlExecutor,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import { benchClient, noMigrations, post } from '../method/services.ts'
@@ -28,7 +28,7 @@ const provider = contract('provider', {
 })
 
 const start = command({ input: Order })
-const orders = contract('orders', { local: start, calls: start, sleeping: start })
+const orders = contract('orders', { local: start, deferred: start, calls: start, sleeping: start })
 
 const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
 
@@ -37,10 +37,13 @@ const common = {
   id: ({ id }: { readonly id: string }) => id,
 }
 
+/** The method of `tx` with which a local step writes. */
+type Writes = 'query' | 'defer'
+
 const insert =
-  (step: string) =>
-  async ({ tx, id }: { readonly tx: SqlExecutor; readonly id: string }): Promise<void> => {
-    await tx.query('insert into effects values ($1, $2)', [id, step])
+  (step: string, writes: Writes) =>
+  async ({ tx, id }: { readonly tx: HandlerExecutor; readonly id: string }): Promise<void> => {
+    await tx[writes]('insert into effects values ($1, $2)', [id, step])
   }
 
 const call = {
@@ -49,11 +52,19 @@ const call = {
   compensate: toProvider.undo,
 }
 
-const local = saga(orders, noMigrations, {
-  ...common,
-  name: 'local',
-  steps: (steps) => steps.local('a', insert('a')).local('b', insert('b')).local('c', insert('c')),
-})
+const localSaga = (name: string, writes: Writes) =>
+  saga(orders, noMigrations, {
+    ...common,
+    name,
+    steps: (steps) =>
+      steps
+        .local('a', insert('a', writes))
+        .local('b', insert('b', writes))
+        .local('c', insert('c', writes)),
+  })
+
+const local = localSaga('local', 'query')
+const deferred = localSaga('deferred', 'defer')
 
 const calls = saga(orders, noMigrations, {
   ...common,
@@ -74,9 +85,10 @@ const sleeping = saga(orders, noMigrations, {
 
 const ordersService = service(orders, noMigrations, {
   uses: [toProvider],
-  sagas: [local, calls, sleeping],
+  sagas: [local, deferred, calls, sleeping],
   handlers: {
     local: async ({ sagas, input }) => void (await sagas.start(local, input)),
+    deferred: async ({ sagas, input }) => void (await sagas.start(deferred, input)),
     calls: async ({ sagas, input }) => void (await sagas.start(calls, input)),
     sleeping: async ({ sagas, input }) => void (await sagas.start(sleeping, input)),
   },
@@ -88,7 +100,7 @@ const providerService = service(provider, noMigrations, {
 })
 
 /** Starts the service, and one saga that sleeps for a day. */
-export async function startHoldfast(options: EngineOptions): Promise<Engine> {
+export async function startHoldfast(options: EngineOptions, writes: Writes): Promise<Engine> {
   const onCompleted = new Map<string, () => void>()
   const host = assembleHost({
     service: ordersService,
@@ -116,5 +128,8 @@ export async function startHoldfast(options: EngineOptions): Promise<Engine> {
     await promise
     onCompleted.delete(id)
   }
-  return { local: run('/orders/local'), calls: run('/orders/calls') }
+  return {
+    local: run(writes === 'defer' ? '/orders/deferred' : '/orders/local'),
+    calls: run('/orders/calls'),
+  }
 }

@@ -1,17 +1,23 @@
-/** Runs one subject of the `sagas` benchmark. Arguments: the engine, the database's URL and the endpoint's origin. */
+/**
+ * Runs one subject of the `sagas` benchmark. Arguments: its name, the database's URL, the endpoint's origin and the
+ * port of the engine's server.
+ */
 import { randomUUID } from 'node:crypto'
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
 import { cpuUs, memoryUsage } from '../method/usage.ts'
 import { CONCURRENCY, POOL_SIZE, type StartEngine, type Workload } from './engine.ts'
 
-const [, , name = '', databaseUrl = '', endpointOrigin = ''] = process.argv
+const [, , name = '', databaseUrl = '', endpointOrigin = '', serverPort] = process.argv
 
-const startEngine =
-  name === 'holdfast'
-    ? (await import('./holdfast.ts')).startHoldfast
-    : await loadPeer<StartEngine>('sagas.js', 'engines', name)
-const engine = await startEngine({ databaseUrl, endpointOrigin, poolSize: POOL_SIZE })
+const options = { databaseUrl, endpointOrigin, poolSize: POOL_SIZE, serverPort: Number(serverPort) }
+const engine = name.startsWith('holdfast')
+  ? await (
+      await import('./holdfast.ts')
+    ).startHoldfast(options, name.endsWith('defer') ? 'defer' : 'query')
+  : await (
+      await loadPeer<StartEngine>('sagas.js', 'engines', name)
+    )(options)
 
 serve({
   local: (ms = 0) => burst('local', ms),
