@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { benchmarks } from '../benchmarks.ts'
+import { comparisons } from '../comparisons.ts'
 import { targets } from '../targets.ts'
-import { type Target, updatePage } from './page.ts'
-import { PAGE_FILE, readResults, type Results } from './results.ts'
+import { type Comparison, renderComparisonChart, type Target, updatePage } from './page.ts'
+import { CHART_FILE, PAGE_FILE, readResults, type Results } from './results.ts'
 
 const page = readFileSync(PAGE_FILE, 'utf8')
 
@@ -32,7 +33,9 @@ function results(cpu: readonly number[]): Results {
 }
 
 function row(of: Target, saved: Results): string | undefined {
-  return /^\| `call` \| CPU \| (.*) \|$/m.exec(updatePage(page, [of], saved))?.[1]
+  return /^\| `call` \| CPU \| (.*) \|$/m.exec(
+    updatePage(page, { comparisons: [], targets: [of] }, saved),
+  )?.[1]
 }
 
 test('a target without a saved result is shown as not measured', () => {
@@ -53,8 +56,34 @@ test('a lower bound is compared with the advantage over the reference', () => {
   assert.equal(row(twice, results([400, 400, 400])), '≥ 2× | 0.25 | **missed**')
 })
 
-test('every target names an existing benchmark, metric and subjects', () => {
-  for (const { description, benchmark, metric, subject, reference } of targets) {
+test('a comparison shows throughput as an advantage, and CPU time as a cost', () => {
+  const comparison: Comparison = {
+    title: 'A call',
+    benchmark: 'call',
+    rate: 'cpu',
+    cpu: 'cpu',
+    rows: [
+      { label: 'by hand', subject: 'holdfast', reference: 'baseline' },
+      { label: 'a peer', subject: 'holdfast', reference: 'best peer' },
+    ],
+  }
+  const saved = results([200, 200, 200])
+
+  const updated = updatePage(page, { comparisons: [comparison], targets: [] }, saved)
+
+  assert.ok(
+    updated.includes('| A call | by hand | 0.5 | 2 |\n|  | a peer | not measured | not measured |'),
+  )
+  assert.match(renderComparisonChart([comparison], saved), />0\.50×<.*>not measured</s)
+})
+
+test('every target and comparison names an existing benchmark, metric and subjects', () => {
+  const compared = comparisons.flatMap(({ title, benchmark, rate, cpu, rows }) =>
+    rows.flatMap((each) =>
+      [rate, cpu].map((metric) => ({ ...each, description: title, benchmark, metric })),
+    ),
+  )
+  for (const { description, benchmark, metric, subject, reference } of [...targets, ...compared]) {
     const { metrics = [], subjects = [] } = benchmarks.get(benchmark) ?? {}
     const names = new Set([...metrics, ...subjects].map(({ name }) => name))
     const needed = [metric, subject, ...(typeof reference === 'object' ? [reference.subject] : [])]
@@ -70,7 +99,12 @@ test('every target names an existing benchmark, metric and subjects', () => {
 const withoutPadding = (text: string): string => text.replaceAll(/ +|-{3,}/g, '')
 
 test('the performance page matches the saved results', () => {
-  const expected = updatePage(page, targets, readResults())
+  const expected = updatePage(page, { comparisons, targets }, readResults())
 
   assert.equal(withoutPadding(page), withoutPadding(expected), 'Run `npm run bench:page`.')
+  assert.equal(
+    readFileSync(CHART_FILE, 'utf8'),
+    renderComparisonChart(comparisons, readResults()),
+    'Run `npm run bench:page`.',
+  )
 })

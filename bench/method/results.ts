@@ -2,9 +2,10 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
+import { comparisons } from '../comparisons.ts'
 import { targets } from '../targets.ts'
-import { updatePage } from './page.ts'
+import { CHART_NAME, renderComparisonChart, updatePage } from './page.ts'
 import { ROOT } from './paths.ts'
 import { round } from './report.ts'
 import type { Run } from './rounds.ts'
@@ -22,6 +23,9 @@ const RESULTS_FILE = join(ROOT, 'bench', 'results.json')
 
 /** The page that presents the results. */
 export const PAGE_FILE = join(ROOT, 'docs', 'design', 'performance.md')
+
+/** The chart with which the page starts. */
+export const CHART_FILE = join(dirname(PAGE_FILE), CHART_NAME)
 
 /** Returns the saved runs. */
 export function readResults(): Results {
@@ -43,9 +47,14 @@ export function saveRun(name: string, run: Run): void {
   writePage()
 }
 
-/** Regenerates the table in `docs/design/performance.md` from the saved runs. */
+/** Regenerates the chart and the tables of `docs/design/performance.md` from the saved runs. */
 export function writePage(): void {
-  writeFileSync(PAGE_FILE, updatePage(readFileSync(PAGE_FILE, 'utf8'), targets, readResults()))
+  const results = readResults()
+  writeFileSync(CHART_FILE, renderComparisonChart(comparisons, results))
+  writeFileSync(
+    PAGE_FILE,
+    updatePage(readFileSync(PAGE_FILE, 'utf8'), { comparisons, targets }, results),
+  )
   execute('oxfmt', PAGE_FILE)
 }
 
