@@ -54,15 +54,7 @@ export const startRestate: StartServer = async (resources) => {
 
 /** Starts the development server on a SQLite file that is flushed at each commit, as the other subjects' logs are. */
 export const startTemporal: StartServer = async (resources) => {
-  const program = [join(TEMPORAL_DIR, 'bin', 'temporal'), 'temporal'].find(
-    (each) => spawnSync(each, ['--version']).status === 0,
-  )
-  if (program === undefined) {
-    throw new Error(
-      'The Temporal CLI is not installed. Add `temporal` to PATH, or run ' +
-        `\`micromamba create --yes --prefix ${TEMPORAL_DIR} --channel conda-forge temporalio-cli\`.`,
-    )
-  }
+  const program = findOrInstallTemporal()
   const port = await freePorts(2)
   const pid = await startServer(resources, program, {
     args: [
@@ -84,6 +76,28 @@ export const startTemporal: StartServer = async (resources) => {
     readyUrl: `http://127.0.0.1:${port + 1}/api/v1/namespaces/default`,
   })
   return { pid, port }
+}
+
+function findOrInstallTemporal(): string {
+  const installed = join(TEMPORAL_DIR, 'bin', 'temporal')
+  const found = [installed, 'temporal'].find((each) => spawnSync(each, ['--version']).status === 0)
+  if (found !== undefined) return found
+  console.error(`installing the Temporal CLI in ${TEMPORAL_DIR}`)
+  const channel = ['--override-channels', '--channel', 'conda-forge']
+  const args = [
+    'create',
+    '--quiet',
+    '--yes',
+    '--prefix',
+    TEMPORAL_DIR,
+    ...channel,
+    'temporalio-cli',
+  ]
+  if (spawnSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] }).status === 0)
+    return installed
+  throw new Error(
+    'Could not install the Temporal CLI from conda-forge. Add `temporal` or `micromamba` to PATH, or select other subjects with --only.',
+  )
 }
 
 interface ServerOptions {
