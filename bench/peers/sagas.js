@@ -120,8 +120,6 @@ export const engines = {
         insert: createInserter(postgres(databaseUrl, { max: poolSize })),
         call: createCaller(endpointOrigin),
       },
-      workflowTaskPollerBehavior: { type: 'autoscaling' },
-      activityTaskPollerBehavior: { type: 'autoscaling' },
     })
     void worker.run()
     const { workflow } = new Client({ connection })
