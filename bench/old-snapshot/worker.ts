@@ -41,7 +41,7 @@ const shopService = service(shop, noMigrations, {
   subscriptions: [subscribe(shop.reminded, () => {})],
   handlers: {
     start: async ({ sagas, input }) => void (await sagas.start(flow, input)),
-    remind: ({ emit, input }) => void emit.reminded(input, { delay: '1ms' }),
+    remind: ({ emit, input }) => emit.reminded(input, { delay: '1ms' }),
   },
 })
 
@@ -68,8 +68,8 @@ async function run(path: string, count: number): Promise<Sample> {
       await post(host, path, { id: randomUUID() })
     }
   }
-  while (sent < count) {
-    const end = Math.min(count, sent + BURST_MAX)
+  for (let start = 0; start < count; start += BURST_MAX) {
+    const end = Math.min(count, start + BURST_MAX)
     await Promise.all(Array.from({ length: CALLERS }, () => sendUpTo(end)))
     await finished.waitFor(before + end)
   }

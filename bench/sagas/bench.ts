@@ -83,7 +83,7 @@ function subject(
     role,
     async start(resources) {
       const server = await startServer?.(resources)
-      const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
+      const postgres = resources.adopt(await startPostgres(), (each) => each.stop())
       const url = await postgres.fresh('sagas')
       const client = resources.adopt(await connected(url), (each) => each.end())
       await client.query(EFFECTS_TABLE)
