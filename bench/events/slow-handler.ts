@@ -42,10 +42,14 @@ const producer = service(orders, noMigrations, {
 const consumer = service(contract('shipments', {}), noMigrations, {
   handlers: {},
   subscriptions: [
-    subscribe(orders.placed, async ({ tx, event: { orderId } }) => {
-      const seconds = SLOW_HANDLER.ms / 1_000
-      await tx.query('insert into shipments select $1 from pg_sleep($2)', [orderId, seconds])
-    }),
+    subscribe(
+      orders.placed,
+      async ({ tx, event: { orderId } }) => {
+        const seconds = SLOW_HANDLER.ms / 1_000
+        await tx.query('insert into shipments select $1 from pg_sleep($2)', [orderId, seconds])
+      },
+      { concurrency: SLOW_HANDLER.connections },
+    ),
   ],
 })
 
