@@ -1,6 +1,6 @@
 /**
  * Tests the inbox on every engine. Concurrent duplicates are tested in
- * `database-concurrency.test.ts`.
+ * `inbox-races.test.ts` and `database-concurrency.test.ts`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -63,8 +63,8 @@ export const frameworkBugs: readonly Bug[] = [
     'M10: the response is not stored, so a retried command gets an empty one.',
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-      original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
-      replacement: 'void storeResponseStatement',
+      original: 'insertRecordStatement(keyClaim, stored)',
+      replacement: 'insertRecordStatement(keyClaim)',
     },
   ),
   frameworkBug(
@@ -81,8 +81,8 @@ export const frameworkBugs: readonly Bug[] = [
     'The writes that a handler made before it refused are committed.',
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-      original: 'keep: !result.isRefused',
-      replacement: 'keep: true',
+      original: 'if (!result.isRefused) {',
+      replacement: 'if (true) {',
     },
   ),
   frameworkBug('consumer-without-inbox', 'The consumer does not deduplicate events.', {
@@ -100,8 +100,20 @@ export const frameworkBugs: readonly Bug[] = [
     'The idempotency key is claimed in a separate transaction, before the effect.',
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-      original: 'claim(tx, keyClaim)',
-      replacement: 'claim(serviceContext.database, keyClaim)',
+      original: 'const running = runningKeys.get(world) ?? new Set()',
+      replacement: `const running = runningKeys.get(world) ?? new Set()
+  if (!(await database.transaction(options, (tx) => claimKey(tx, keyClaim))))
+    return database.transaction(options, (tx) => replay(tx, keyClaim))`,
+    },
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'if (record !== undefined) return toStoredResponse(record, keyClaim)',
+      replacement: '',
+    },
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'insertRecordStatement(keyClaim, stored)',
+      replacement: 'storeResponseStatement(keyClaim, stored)',
     },
   ),
   frameworkBug(

@@ -205,14 +205,17 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  return rowCount === 1\n',
-        replacement: '  return rowCount === 1 || before.rows.length === 0\n',
+        original: 'else pg_advisory_xact_lock(${LOCK_KEY}) is not null end as waited',
+        replacement: 'else pg_advisory_xact_lock(${LOCK_KEY}) is null end as waited',
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  const { rowCount } = await tx.query(\n',
-        replacement: `  const before = await tx.query('select 1 from hf.inbox where scope = $1 and id = $2', [scope, id])
-  const { rowCount } = await tx.query(\n`,
+        original: `const [lock, found] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    findRecordStatement(keyClaim),`,
+        replacement: `const [found, lock] = await tx.queryAll([
+    findRecordStatement(keyClaim),
+    lockKeyStatement(keyClaim),`,
       },
     ],
     killedBy: {
@@ -249,18 +252,16 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: `const { rowCount } = await tx.query(
-    'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
-        replacement: `const { rows } = await tx.query<{ n: number }>(
-    \`with won as (insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
-       on conflict do nothing returning 1 as n)
-     select n from won union all select 2 from hf.inbox where scope = $1 and id = $2\`,`,
-      },
-      {
-        file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  return rowCount === 1\n',
-        // No row is returned, because the snapshot predates the transaction that won the claim.
-        replacement: '  return rows[0]?.n !== 2\n',
+        original: `const [lock, found] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    findRecordStatement(keyClaim),`,
+        // No row is returned, because the snapshot predates the transaction that held the lock.
+        replacement: `const find = findRecordStatement(keyClaim)
+  const taken = lockKeyStatement(keyClaim)
+  const [found, lock] = await tx.queryAll([
+    { ...find, text: \`with taken as materialized (\${taken.text.replaceAll('$1', taken.params[0])})
+      select found.* from taken left join (\${find.text}) as found on true
+      where waited is not null and (found.state is not null or waited is null)\` },`,
       },
     ],
     killedBy: {
@@ -274,8 +275,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
-        replacement: 'void storeResponseStatement',
+        original: 'insertRecordStatement(keyClaim, stored)',
+        replacement: 'insertRecordStatement(keyClaim)',
       },
     ],
     killedBy: {
@@ -289,9 +290,10 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
+        original: 'tx.beforeCommit(insertRecordStatement(keyClaim, stored))',
         replacement: `{
-          const { text, params } = storeResponseStatement(keyClaim, { status, body })
+          tx.beforeCommit(insertRecordStatement(keyClaim))
+          const { text, params } = storeResponseStatement(keyClaim, stored)
           setTimeout(() => void serviceContext.database.query(text, params).catch(() => 0), 60_000).unref()
         }`,
       },
@@ -351,10 +353,9 @@ function totalBytes(`,
     description: 'a canceled command is executed when it arrives',
     patches: [
       {
-        file: 'packages/holdfast/src/execution/inbox.ts',
-        original: `'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
-        replacement: `\`insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
-      on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled'\`,`,
+        file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+        original: 'if (record !== undefined) return',
+        replacement: "if (record?.state === 'done') return",
       },
     ],
     killedBy: {

@@ -135,6 +135,10 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
           frameworkQuery: (text, params) => tx.frameworkQuery(text, params),
           frameworkQueryAll: (all) => tx.frameworkQueryAll(all),
           savepoint: (inside) => tx.savepoint(inside),
+          restart: () => {
+            early.length = 0
+            return tx.restart()
+          },
           beforeCommit: (statement) => {
             if (isEarly) early.push(statement)
             else tx.beforeCommit(statement)

@@ -123,6 +123,7 @@ const transaction: Transaction = {
   frameworkQuery: unsupported,
   frameworkQueryAll: unsupported,
   savepoint: unsupported,
+  restart: unsupported,
 }
 
 const database: Database = {

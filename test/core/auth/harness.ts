@@ -128,6 +128,7 @@ const noSql: Database = {
       frameworkQuery: unsupported,
       frameworkQueryAll: unsupported,
       savepoint: unsupported,
+      restart: unsupported,
     }),
   close: async () => {},
 }

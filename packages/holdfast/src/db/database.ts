@@ -52,6 +52,11 @@ export interface Transaction extends SqlExecutor {
    * transaction stays open.
    */
   savepoint<T>(work: () => Promise<{ readonly keep: boolean; readonly value: T }>): Promise<T>
+  /**
+   * Rolls back everything so far and keeps the connection. The next statement begins a new
+   * transaction with the same options and deadline. The earlier `application` stops working.
+   */
+  restart(): Promise<void>
 }
 
 /** Sets the timeouts, access mode and isolation level of a transaction. */

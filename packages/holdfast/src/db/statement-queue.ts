@@ -120,6 +120,16 @@ export class StatementQueue {
     this.#entries.length = this.#entries.findLastIndex(({ origin }) => origin !== undefined) + 1
   }
 
+  /** Rolls back, after which the next statement begins a new transaction. Queue nothing meanwhile. */
+  async rollBack(): Promise<void> {
+    await this.whenIdle()
+    this.#entries = []
+    if (this.hasBegun) await this.send([{ text: 'rollback' }])
+    this.hasBegun = false
+    this.failure = undefined
+    this.clientError = undefined
+  }
+
   readonly #next = (): void => {
     if (this.fatalError !== undefined) this.#rejectAll(this.#entries.splice(0), this.fatalError)
     if (this.#waiting === 0) {

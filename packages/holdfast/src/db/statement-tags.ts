@@ -10,6 +10,8 @@
  *
  * - `emit`: inserts events into the outbox after locking their ordering keys.
  * - `enter-bucket`: is the fence of a transaction on a bucket.
+ * - `lock-key`: takes the advisory lock of an idempotency key.
+ * - `find-key`: reads the inbox row of a key, and locks it if there is one.
  * - `fence`: fences a leader's transaction. Its parameters are the lease's name, token and holder.
  * - `acquire-leases`: returns the name and token of each lease that the holder `$2` now has.
  * - `application-data`: uses a table of the framework that holds the application's data.
@@ -20,6 +22,8 @@
 export type StatementTag =
   | 'emit'
   | 'enter-bucket'
+  | 'lock-key'
+  | 'find-key'
   | 'fence'
   | 'acquire-leases'
   | 'application-data'

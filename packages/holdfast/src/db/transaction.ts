@@ -193,28 +193,37 @@ const NO_ROWS = { rows: [], rowCount: 0 }
 class OpenTransaction implements Transaction {
   readonly '~schema' = DEFAULT_SCHEMA
   readonly schema: string
-  readonly application: HandlerExecutor
+  application: HandlerExecutor
   readonly commitCallbacks: (() => void)[] = []
   readonly checks: Promise<unknown>[] = []
   isCommitSent = false
   readonly #queue: StatementQueue
   readonly #beforeCommit: Statement[] = []
   #isOpen = true
+  #isRestarting = false
   #savepoints = 0
   #mayHaveSetRole = false
 
   constructor(queue: StatementQueue, schema: string) {
     this.#queue = queue
     this.schema = schema
-    this.application = {
-      '~schema': schema,
+    this.application = this.#openApplication()
+  }
+
+  #openApplication(): HandlerExecutor {
+    const executor: HandlerExecutor = {
+      '~schema': this.schema,
       query: (text, params, rowMode) =>
-        this.#query({ text, params: params ?? [], rowMode, isApplication: true }),
+        this.application === executor
+          ? this.#query({ text, params: params ?? [], rowMode, isApplication: true })
+          : Promise.reject(endedError()),
       defer: (text, params = []) => {
+        if (this.application !== executor) throw endedError()
         this.#noteRole(text, params)
         this.deferAll([{ text, params, isApplication: true }])
       },
     }
+    return executor
   }
 
   end(): void {
@@ -322,6 +331,18 @@ class OpenTransaction implements Transaction {
     }
   }
 
+  async restart(): Promise<void> {
+    await Promise.all(this.checks)
+    if (!this.#isOpen) throw endedError()
+    // Work that the handler left running must not continue in the next transaction.
+    this.#isRestarting = true
+    this.application = this.#openApplication()
+    await this.#queue.rollBack()
+    this.#beforeCommit.length = 0
+    this.commitCallbacks.length = 0
+    this.#isRestarting = false
+  }
+
   /** @throws the error of a failed statement that `work` ignored, or HF_DB_COMMIT_UNKNOWN */
   async commit(deadline: Deadline): Promise<void> {
     const queue = this.#queue
@@ -380,8 +401,7 @@ class OpenTransaction implements Transaction {
   }
 
   #assertUsable(text: string): void {
-    if (!this.#isOpen)
-      throw outsideTransactionError('the transaction has ended and cannot run more statements')
+    if (!this.#isOpen || this.#isRestarting) throw endedError()
     assertNotTransactionControl(text)
   }
 }
@@ -395,6 +415,10 @@ function assertNotTransactionControl(text: string): void {
   throw outsideTransactionError(
     `'${text.trim().slice(0, 20)}' is not allowed because Holdfast begins and ends the transaction`,
   )
+}
+
+function endedError(): HoldfastError {
+  return outsideTransactionError('the transaction has ended and cannot run more statements')
 }
 
 function outsideTransactionError(detail: string): HoldfastError {

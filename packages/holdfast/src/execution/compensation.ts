@@ -14,8 +14,8 @@
  * | cancelled | 404    | null     | The compensation has finished, and no call had succeeded |
  *
  * Invariants:
- *   U1. `lockCompensated` is the first statement of a compensation's transaction. It waits for an
- *       original or a compensation in progress, so each sees the result of the one before.
+ *   U1. A compensation's transaction begins with `lockCompensated`. It waits for an original or a
+ *       compensation in progress, so each sees the result of the one before.
  *   U2. It always writes the row, so the commit waits for replication even if the compensation has
  *       nothing to do (I4 in `inbox.ts`). With a snapshot from before another writer's commit,
  *       PostgreSQL raises a serialization failure and the transaction is retried.
@@ -26,7 +26,7 @@ import { assert } from '../base/errors/index.ts'
 import type { Statement, Transaction } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
 import { runClaim } from './idempotent-transaction.ts'
-import type { Claim } from './inbox.ts'
+import { type Claim, lockKeyStatement } from './inbox.ts'
 
 /** What a compensation finds under the original call's key. */
 export type CompensatedCall =
@@ -60,8 +60,10 @@ const LOCK_SQL = `
  * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if the original does not finish within the lock timeout.
  */
 export async function lockCompensated(tx: Transaction, claim: Claim): Promise<CompensatedCall> {
-  const { rows } = await runClaim(() => tx.query<Row>(LOCK_SQL, [claim.scope, claim.id]), claim.id)
-  const [row] = rows
+  const statements = [lockKeyStatement(claim), { text: LOCK_SQL, params: [claim.scope, claim.id] }]
+  const [, locked] = await runClaim(() => tx.queryAll(statements), claim.id)
+  // The returning clause determines the row type.
+  const [row] = (locked?.rows ?? []) as readonly Row[]
   assert(row !== undefined, 'an upsert returns its row')
   const { fingerprint, status, response } = row
   if (status === null) return { kind: 'absent' }

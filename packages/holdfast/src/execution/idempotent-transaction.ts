@@ -1,14 +1,20 @@
 /**
  * Runs a handler in its own transaction, at most once per idempotency key or event ID.
  *
- * Commands and event handlers both use this module. One transaction writes, in this order, the
- * inbox row that claims the key or ID, the handler's changes, the emitted events and the stored
- * response. A duplicate runs no handler code and gets the stored response.
+ * Commands and event handlers both use this module. One transaction claims the key or ID, and writes
+ * the handler's changes, the emitted events and the stored response. A duplicate runs no handler
+ * code and gets the stored response.
+ *
+ * A command usually runs without a savepoint, and inserts its inbox row with COMMIT. A business
+ * error then rolls back, which releases the key's lock, and a second transaction stores it. A request
+ * that may be a duplicate of such a command first gives it time to do that. It then inserts its row
+ * and runs the handler in a savepoint, as every serializable command does (ADR 0084).
  *
  * Invariants:
  *   O1. The claim is the first statement, and the handler does not start until the claim has
  *       succeeded.
- *   O2. A business error rolls back the handler's writes. The response that reports it is stored.
+ *   O2. A business error rolls back the handler's writes. The response that reports it is stored,
+ *       unless another request has taken the key since the rollback. Both then get that one's response.
  *   O3. Events enter the outbox in the handler's transaction, so they exist if and only if it
  *       commits.
  *   O4. An exception rolls back everything, including the claim.
@@ -17,12 +23,15 @@
  *       be (I4 in `execution/inbox.ts`).
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { sleep } from '../base/world/index.ts'
 import { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 import {
   type Claim,
   type InboxRecord,
-  claim,
   claimAll,
+  claimKey,
+  insertRecordStatement,
+  lockKey,
   storeResponseStatement,
   lockClaims,
   findRecord,
@@ -74,30 +83,110 @@ export interface ExecuteOptions {
   readonly timeoutMs: number
 }
 
+type CommandHandler = (tx: Transaction) => Promise<HandlerResult>
+
+/** How long a possible duplicate waits for the original to store a business error, in ms. */
+const STEP_BACK_MS = 50
+
+/** The keys of the commands that each instance is executing. */
+const runningKeys = new WeakMap<ServiceContext['world'], Set<string>>()
+
 /** Runs a command's handler in one transaction, once per claim. */
 export async function executeCommand(
   serviceContext: ServiceContext,
   { claim: keyClaim, timeoutMs }: ExecuteOptions,
-  handler: (tx: Transaction) => Promise<HandlerResult>,
+  handler: CommandHandler,
 ): Promise<CommandResponse> {
-  return serviceContext.database.transaction(
-    buildTransactionOptions(serviceContext, timeoutMs),
-    async (tx) => {
-      if (keyClaim !== undefined && !(await runClaim(() => claim(tx, keyClaim), keyClaim.id))) {
-        return replay(tx, keyClaim)
-      }
-      const result = await runInSavepoint(tx, handler)
-      const flushed = result.isRefused
-        ? undefined
-        : prepareOutboxWrite(serviceContext, result.events)
-      if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
-      const { status, body } = result
-      if (keyClaim !== undefined && body !== undefined)
-        tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
-      tx.afterCommit(() => flushed?.afterCommit())
-      return { status, body: body ?? '', isReplayed: false }
-    },
-  )
+  const { database, world } = serviceContext
+  const options = buildTransactionOptions(serviceContext, timeoutMs)
+  if (keyClaim === undefined)
+    return database.transaction(options, (tx) => runWithoutKey(serviceContext, tx, handler))
+  if (options.isolation !== 'read committed')
+    return database.transaction(options, (tx) =>
+      insertAndRun(serviceContext, tx, keyClaim, handler),
+    )
+  const running = runningKeys.get(world) ?? new Set()
+  runningKeys.set(world, running)
+  const key = `${keyClaim.scope}\0${keyClaim.id}`
+  const isDuplicate = running.has(key)
+  running.add(key)
+  try {
+    return await database.transaction(options, async (tx) => {
+      const { record, hasWaited } = await runClaim(() => lockKey(tx, keyClaim), keyClaim.id)
+      if (record !== undefined) return toStoredResponse(record, keyClaim)
+      if (!hasWaited && !isDuplicate) return runAndInsert(serviceContext, tx, keyClaim, handler)
+      // The original has rolled back, and may be about to store a business error.
+      await tx.restart()
+      await sleep(world.timers, STEP_BACK_MS)
+      return insertAndRun(serviceContext, tx, keyClaim, handler)
+    })
+  } finally {
+    if (!isDuplicate) running.delete(key)
+  }
+}
+
+/** Runs the handler of a key that is locked and has no row. */
+async function runAndInsert(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  keyClaim: Claim,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  const result = await handler(tx)
+  const stored = result.body === undefined ? undefined : { ...result, body: result.body }
+  if (!result.isRefused) {
+    const response = completeCommand(serviceContext, tx, result)
+    tx.beforeCommit(insertRecordStatement(keyClaim, stored))
+    return response
+  }
+  // The connection is kept, because duplicates may be waiting for it in the pool.
+  await tx.restart()
+  const isStored = await runClaim(() => claimKey(tx, keyClaim, stored), keyClaim.id)
+  return isStored ? completeCommand(serviceContext, tx, result) : replay(tx, keyClaim)
+}
+
+/** Holds the key from before the handler until the commit, also after a business error. */
+async function insertAndRun(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  keyClaim: Claim,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  if (!(await runClaim(() => claimKey(tx, keyClaim), keyClaim.id))) return replay(tx, keyClaim)
+  const result = await runInSavepoint(tx, handler)
+  const response = completeCommand(serviceContext, tx, result)
+  const { status, body } = result
+  if (body !== undefined) tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
+  return response
+}
+
+async function runWithoutKey(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  // Only a commit confirms that what the handler has read is serializable.
+  if (serviceContext.service.db.isolation === 'serializable')
+    return completeCommand(serviceContext, tx, await runInSavepoint(tx, handler))
+  const result = await handler(tx)
+  if (result.isRefused) {
+    await tx.restart()
+    // The response reveals what the handler has read, so it needs a commit's quorum and position.
+    tx.beforeCommit({ text: 'select 1', params: [] })
+  }
+  return completeCommand(serviceContext, tx, result)
+}
+
+/** Adds the handler's events to the commit (O3), and returns its response. */
+function completeCommand(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  { status, body = '', events, isRefused }: HandlerResult,
+): CommandResponse {
+  const flushed = isRefused ? undefined : prepareOutboxWrite(serviceContext, events)
+  if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
+  tx.afterCommit(() => flushed?.afterCommit())
+  return { status, body, isReplayed: false }
 }
 
 /** Identifies the events of one handler invocation: one ID, or several for a batch subscription. */
@@ -219,10 +308,7 @@ function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandResponse
   return { status: record.status ?? 200, body: record.body ?? '', isReplayed: true }
 }
 
-async function runInSavepoint(
-  tx: Transaction,
-  handler: (tx: Transaction) => Promise<HandlerResult>,
-): Promise<HandlerResult> {
+async function runInSavepoint(tx: Transaction, handler: CommandHandler): Promise<HandlerResult> {
   return tx.savepoint(async () => {
     const result = await handler(tx)
     return { keep: !result.isRefused, value: result }

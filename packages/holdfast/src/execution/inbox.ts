@@ -2,25 +2,36 @@
  * The inbox table, which deduplicates commands and events with one row per idempotency key or event
  * ID.
  *
- * The row is inserted before the handler runs and commits with the handler's writes, so the unique
- * constraint decides which request runs. A concurrent duplicate blocks on the constraint. If the
- * original commits, the duplicate reads its stored response. If the original rolls back, the
- * duplicate runs instead. There is no "in progress" state, so a crash leaves nothing to clean up.
+ * The row commits with the handler's writes, so the primary key decides which request takes effect.
+ * A concurrent duplicate waits for the original. If the original commits, the duplicate reads its
+ * stored response. If the original rolls back, the duplicate runs instead. There is no "in progress"
+ * state, so a crash leaves nothing to clean up.
+ *
+ * An event's duplicate waits on the primary key, because the row is inserted first. A command's row
+ * needs the response, so it is usually inserted last, and the duplicate waits on an advisory lock.
  *
  * Invariants:
- *   I1. `claim` is the first statement of the handler's transaction.
- *   I2. `findRecord` is a separate statement. Combined with the insert, it would read a snapshot
- *       from before the original committed and find nothing.
+ *   I1. A handler's transaction begins by locking its key or inserting its row.
+ *   I2. The row is read in a separate statement. Combined with the lock or the insert, it would read
+ *       a snapshot from before the original committed and find nothing.
  *   I3. A response is stored exactly as it was sent, so a replay is identical byte for byte.
  *   I4. A transaction that reports an earlier claim locks that claim's row. With synchronous
  *       replication, a row can be visible on the primary before any standby has it: after a restart
  *       of the primary, or after the original's wait was canceled. A read-only commit does not wait
  *       for the standby. A row lock writes WAL, so the commit waits, and a standby that confirms it
  *       also has the earlier WAL of the original.
+ *   I5. A transaction that inserts or cancels a command's row holds the key's lock.
  *
- * Source: IETF draft idempotency-key-header; ADR 0017.
+ * Source: IETF draft idempotency-key-header; ADR 0017 and ADR 0084.
  */
-import type { Database, Executor, Statement } from '../db/index.ts'
+import { createHash } from 'node:crypto'
+import {
+  type Database,
+  type Executor,
+  sqlTag,
+  type Statement,
+  type Transaction,
+} from '../db/index.ts'
 import type { IdempotencyScope } from '../model/index.ts'
 
 /** Identifies an inbox row. `id` is unique within `scope` while the row is retained. */
@@ -48,16 +59,76 @@ export interface InboxRecord {
   readonly body: string | undefined
 }
 
+// The table's OID keeps the locks of services that share a database apart.
+const LOCK_KEY = `$1::bigint # 'hf.inbox'::regclass::oid::bigint`
+
+const LOCK_SQL = `select ${sqlTag('lock-key')} case when pg_try_advisory_xact_lock(${LOCK_KEY}) then false
+  else pg_advisory_xact_lock(${LOCK_KEY}) is not null end as waited`
+
 /**
- * Claims the ID, or returns false if it is already claimed. Waits for a concurrent claim, up to the
- * lock timeout.
+ * Builds the statement that locks a command's key until the transaction ends (I5). The lock is
+ * named by 64 bits of a SHA-256, so a client cannot find a key that blocks another client's.
  */
-export async function claim(tx: Executor, { scope, id, fingerprint }: Claim): Promise<boolean> {
-  const { rowCount } = await tx.query(
-    'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',
-    [scope, id, fingerprint ?? null],
-  )
+export function lockKeyStatement({ scope, id }: Claim): Statement {
+  const lock = createHash('sha256').update(`${scope}\0${id}`).digest().readBigInt64BE()
+  return { text: LOCK_SQL, params: [String(lock)], isPlannedOnce: true }
+}
+
+/** What a transaction finds when it gets the lock of a key. */
+export interface LockedKey {
+  readonly record: InboxRecord | undefined
+  /** True if another transaction held the lock first. */
+  readonly hasWaited: boolean
+}
+
+/**
+ * Locks a command's key and then its row (I4), in one round trip. It needs read committed, because
+ * at a higher level the row is read with a snapshot from before the wait.
+ */
+export async function lockKey(tx: Transaction, keyClaim: Claim): Promise<LockedKey> {
+  const [lock, found] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    findRecordStatement(keyClaim),
+  ])
+  // The select lists determine the row types.
+  const [{ waited } = { waited: false }] = (lock?.rows ?? []) as readonly { waited: boolean }[]
+  return { record: toRecord((found?.rows ?? []) as readonly InboxRow[]), hasWaited: waited }
+}
+
+const INSERT_SQL = `insert into hf.inbox (scope, id, fingerprint, status, response)
+  values ($1, $2, $3, $4, $5)`
+
+/** Builds the statement that inserts a row. It fails its transaction if the row exists. */
+export function insertRecordStatement(
+  { scope, id, fingerprint }: Claim,
+  response?: StoredResponse,
+): Statement & { readonly params: readonly unknown[] } {
+  const params = [scope, id, fingerprint ?? null, response?.status ?? null, response?.body ?? null]
+  return { text: INSERT_SQL, params }
+}
+
+const CLAIM_SQL = `${INSERT_SQL} on conflict do nothing`
+
+/**
+ * Claims an ID that is not a command's key, or returns false if it is already claimed. Waits for a
+ * concurrent claim, up to the lock timeout.
+ */
+export async function claim(tx: Executor, keyClaim: Claim): Promise<boolean> {
+  const { rowCount } = await tx.query(CLAIM_SQL, insertRecordStatement(keyClaim).params)
   return rowCount === 1
+}
+
+/** Works like `claim` for a command's key, which it locks in the same round trip (I5). */
+export async function claimKey(
+  tx: Transaction,
+  keyClaim: Claim,
+  response?: StoredResponse,
+): Promise<boolean> {
+  const [, inserted] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    { ...insertRecordStatement(keyClaim, response), text: CLAIM_SQL },
+  ])
+  return inserted?.rowCount === 1
 }
 
 /**
@@ -145,7 +216,7 @@ function findRecordStatement({
   id,
 }: Claim): Statement & { readonly params: readonly unknown[] } {
   return {
-    text: 'select state, fingerprint, status, response from hf.inbox where scope = $1 and id = $2 for key share',
+    text: `select ${sqlTag('find-key')} state, fingerprint, status, response from hf.inbox where scope = $1 and id = $2 for key share`,
     params: [scope, id],
   }
 }

@@ -190,6 +190,8 @@ function classify(original: string): StatementInfo {
     rollsBackToSavepoint: ROLLBACK_TO_SAVEPOINT.test(text),
     claimsInboxKey:
       INSERT_TARGET.exec(text)?.[1] === INBOX_TABLE ||
+      hasTag(original, 'lock-key') ||
+      hasTag(original, 'find-key') ||
       (hasTag(original, 'enter-bucket') && !isScript),
     writes:
       isUnsafeToReplay ||

@@ -49,7 +49,7 @@ import { CHANGES_ROLE, createSuperuserRunner } from './roles.ts'
 import { readSequenceValues, withSequenceValues } from './sequences.ts'
 import { MvccSnapshots } from './mvcc-snapshots.ts'
 import { SERIALIZATION_FAILURE, DEADLOCK, type InjectedError, buildRaiseSql } from './sql-error.ts'
-import { classifyStatement } from './classify-statement.ts'
+import { classifyStatement, hasTag } from './classify-statement.ts'
 import {
   type QueryResult,
   type LoggedStatement,
@@ -412,7 +412,7 @@ export class Interleaver {
    */
   #suspend(owner: TransactionState, { waits } = { waits: false }): boolean {
     if (owner.keepsBackend || (owner.isFailed && owner.hasSavepoint)) return false
-    if (owner.hasUnconfirmedWrites && !holdsLocks(this.#run)) owner.markReadOnly()
+    if (owner.hasUnconfirmedWrites && !holdsLocks(this.#run, owner)) owner.markReadOnly()
     owner.hasUnconfirmedWrites = false
     const isUnsafeToReplay = owner.isSerializable || owner.isUnsafeToReplay
     const isIdle = this.#nowUs() - owner.activeAtUs > IDLE_US
@@ -438,7 +438,11 @@ export class Interleaver {
    * Returns false if the commit is immediate.
    */
   #startCommit(transaction: TransactionState): boolean {
-    if (transaction.hasUnconfirmedWrites && !transaction.isFailed && !holdsLocks(this.#run))
+    if (
+      transaction.hasUnconfirmedWrites &&
+      !transaction.isFailed &&
+      !holdsLocks(this.#run, transaction)
+    )
       transaction.markReadOnly()
     if (
       !transaction.isUnsafeToReplay ||
@@ -585,14 +589,16 @@ const HELD_LOCKS_SQL = `
   where l.pid = pg_backend_pid() and (l.locktype = 'advisory'
      or l.locktype = 'relation' and l.mode <> 'AccessShareLock'
         and not coalesce(starts_with(n.nspname || '.' || c.relname, '${INBOX_TABLE}'), false))
-  limit 1`
+  limit 2`
 
 /**
  * Returns true if the open transaction holds more than read locks and inbox claims. The query costs
  * as much as ten other statements.
  */
-function holdsLocks(run: QueryRunner): boolean {
-  return run({ text: HELD_LOCKS_SQL, params: [] }).rows.length > 0
+function holdsLocks(run: QueryRunner, { log }: TransactionState): boolean {
+  // The lock of an idempotency key looks like any other advisory lock.
+  const keyLocks = log.some(({ query }) => hasTag(query.text, 'lock-key')) ? 1 : 0
+  return run({ text: HELD_LOCKS_SQL, params: [] }).rows.length > keyLocks
 }
 
 /**

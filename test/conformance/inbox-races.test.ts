@@ -1,0 +1,270 @@
+/**
+ * Races requests with one idempotency key against each other on PostgreSQL: duplicates, business
+ * errors and compensations, at both isolation levels.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import type { Database, Transaction } from '../../packages/holdfast/src/db/index.ts'
+import {
+  beginCompensationStatement,
+  type CommandResponse,
+  executeCommand,
+  executeTransaction,
+  type HandlerResult,
+  lockCompensated,
+} from '../../packages/holdfast/src/execution/index.ts'
+import { insertRecordStatement } from '../../packages/holdfast/src/execution/inbox.ts'
+import type { TransactionIsolation } from '../../packages/holdfast/src/model/index.ts'
+import { nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { postgres } from '../support/databases.ts'
+import {
+  createTestContext,
+  eventDatabase,
+  eventSystem,
+  manualWorld,
+} from '../support/event-world.ts'
+
+type Handler = (tx: Transaction) => Promise<HandlerResult>
+
+const claim = { scope: 'call:orders.touch:c', id: 'k' }
+const DONE: HandlerResult = { status: 200, body: 'done', events: [], isRefused: false }
+const REFUSED: HandlerResult = { status: 422, body: 'refused', events: [], isRefused: true }
+const WRITE = `insert into seen (key, n) values ('k', 1)`
+const WAITERS = `select from pg_locks where locktype = 'advisory' and not granted
+  and database = (select oid from pg_database where datname = current_database())`
+
+const succeed: Handler = async (tx) => tx.query(WRITE).then(() => DONE)
+const refuse: Handler = async (tx) => tx.query(WRITE).then(() => REFUSED)
+
+/** Opens a database on which each instance has its own memory, and counts the handlers that run. */
+async function openRig(isolation: TransactionIsolation) {
+  const fresh = await postgres.fresh()
+  const database = await eventDatabase(fresh)
+  const { system, orders } = eventSystem()
+  const service = { ...orders, db: { ...orders.db, isolation } }
+  // A request that steps back continues when the test allows it, however slow the machine is.
+  const steppedBack: (() => void)[] = []
+  let isHolding = true
+  const timers = {
+    ...nodeTimers,
+    after: (_: number, callback: () => void) => {
+      if (isHolding) steppedBack.push(callback)
+      else queueMicrotask(callback)
+      return () => {}
+    },
+  }
+  const newInstance = (on: Database = database) =>
+    createTestContext({ system, service }, { world: { ...manualWorld(), timers }, database: on })
+  const rig = {
+    database,
+    runs: 0,
+    steppedBack,
+    newInstance,
+    send: (handler: Handler, instance = newInstance(), timeoutMs = 20_000) =>
+      executeCommand(instance, { claim, timeoutMs }, (tx) => {
+        rig.runs += 1
+        return handler(tx)
+      }),
+    /** Starts a request, and returns once its handler has run. It ends when `finish` is called. */
+    async hold(handler: Handler, instance = newInstance()) {
+      const [hasRun, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const response = rig.send(async (tx) => {
+        const result = await handler(tx)
+        hasRun.resolve()
+        return mayEnd.promise.then(() => result)
+      }, instance)
+      await hasRun.promise
+      const finish = (): Promise<CommandResponse> => {
+        mayEnd.resolve()
+        return response
+      }
+      return { finish }
+    },
+    cancel: () =>
+      executeTransaction(newInstance(), 20_000, async (tx) => {
+        const { kind } = await lockCompensated(tx, claim)
+        tx.beforeCommit(beginCompensationStatement(claim))
+        return kind
+      }),
+    resume(): void {
+      isHolding = false
+      for (const callback of steppedBack.splice(0)) callback()
+    },
+    async untilWaiting(count: number): Promise<void> {
+      while ((await database.query(WAITERS)).rows.length < count) continue
+    },
+    countWrites: async () => (await database.query('select from seen')).rows.length,
+    [Symbol.asyncDispose]: () => fresh[Symbol.asyncDispose](),
+  }
+  return rig
+}
+
+const hasCode = (code: Parameters<typeof isHoldfastError>[1]) => (error: unknown) =>
+  isHoldfastError(error, code)
+
+/** Refuses after a failed statement, which has already released the transaction's locks. */
+const refuseAfterError: Handler = async (tx) =>
+  tx.query('select 1 / 0').then(
+    () => DONE,
+    () => REFUSED,
+  )
+
+for (const isolation of ['read committed', 'serializable'] as const) {
+  for (const [name, handler, { body }, writes] of [
+    ['success', succeed, DONE, 1],
+    ['business error', refuse, REFUSED, 0],
+  ] as const) {
+    test(`${isolation}: duplicates on other instances run no handler, and replay a ${name}`, async () => {
+      await using rig = await openRig(isolation)
+      const original = await rig.hold(handler)
+      const duplicates = Array.from({ length: 3 }, () => rig.send(succeed))
+      await rig.untilWaiting(3)
+
+      const first = await original.finish()
+      rig.resume()
+
+      assert.deepEqual([first.body, first.isReplayed], [body, false])
+      for (const each of await Promise.all(duplicates))
+        assert.deepEqual(each, { ...first, isReplayed: true })
+      assert.deepEqual([rig.runs, await rig.countWrites()], [1, writes])
+    })
+  }
+
+  test(`${isolation}: one waiting duplicate runs if the original throws`, async () => {
+    await using rig = await openRig(isolation)
+    const original = await rig.hold(async () => ({
+      ...DONE,
+      get isRefused(): never {
+        throw new RangeError('crashed')
+      },
+    }))
+    const duplicates = Array.from({ length: 3 }, () => rig.send(refuse))
+    await rig.untilWaiting(3)
+
+    await assert.rejects(original.finish(), RangeError)
+    rig.resume()
+
+    const responses = await Promise.all(duplicates)
+    assert.equal(responses.filter(({ isReplayed }) => !isReplayed).length, 1)
+    assert.deepEqual([rig.runs, await rig.countWrites()], [2, 0])
+  })
+
+  test(`${isolation}: a duplicate that outwaits the lock timeout is in progress`, async () => {
+    await using rig = await openRig(isolation)
+    const original = await rig.hold(succeed)
+    const impatient: Database = Object.assign(Object.create(rig.database), {
+      transaction: ((options, work) =>
+        rig.database.transaction(
+          { ...options, lockTimeoutMs: 20 },
+          work,
+        )) satisfies Database['transaction'],
+    })
+
+    const duplicate = rig.send(succeed, rig.newInstance(impatient))
+
+    await assert.rejects(duplicate, hasCode('HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
+    await original.finish()
+    assert.equal(rig.runs, 1)
+  })
+
+  test(`${isolation}: I5: a compensation waits for the original, and sees its commit`, async () => {
+    await using rig = await openRig(isolation)
+    const original = await rig.hold(succeed)
+    const found = rig.cancel()
+    await rig.untilWaiting(1)
+
+    await original.finish()
+
+    assert.equal(await found, 'committed')
+  })
+
+  test(`${isolation}: I5: a command waits for a tombstone that is being written, and does not run`, async () => {
+    await using rig = await openRig(isolation)
+    const [isLocked, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const cancellation = executeTransaction(rig.newInstance(), 20_000, async (tx) => {
+      await lockCompensated(tx, claim)
+      isLocked.resolve()
+      await mayEnd.promise
+    })
+    await isLocked.promise
+    const late = assert.rejects(rig.send(succeed), hasCode('HF_IDEMPOTENCY_KEY_CANCELLED'))
+    await rig.untilWaiting(1)
+
+    mayEnd.resolve()
+
+    await Promise.all([cancellation, late])
+    assert.equal(rig.runs, 0)
+  })
+}
+
+test('a duplicate on the same instance runs no handler while a business error is not yet stored', async () => {
+  await using rig = await openRig('read committed')
+  const instance = rig.newInstance()
+  const original = await rig.hold(refuseAfterError, instance)
+  const duplicate = rig.send(succeed, instance)
+  while (rig.steppedBack.length === 0 && rig.runs === 1) await rig.countWrites()
+
+  const first = await original.finish()
+  rig.resume()
+
+  assert.deepEqual([first.body, (await duplicate).body, rig.runs], ['refused', 'refused', 1])
+})
+
+test('O2: if another instance takes the key before a business error is stored, both get its response', async () => {
+  await using rig = await openRig('read committed')
+  const original = await rig.hold(refuseAfterError)
+
+  const winner = await rig.send(succeed)
+
+  assert.deepEqual(await original.finish(), { ...winner, isReplayed: true })
+  assert.equal(await rig.countWrites(), 1)
+})
+
+test('a tombstone that arrives before a business error is stored stays in place', async () => {
+  await using rig = await openRig('read committed')
+  const original = await rig.hold(refuseAfterError)
+
+  assert.equal(await rig.cancel(), 'absent')
+
+  await assert.rejects(original.finish(), hasCode('HF_IDEMPOTENCY_KEY_CANCELLED'))
+  await assert.rejects(rig.send(succeed), hasCode('HF_IDEMPOTENCY_KEY_CANCELLED'))
+})
+
+test('the primary key rolls a command back if its row was written without the lock', async () => {
+  await using rig = await openRig('read committed')
+  const original = await rig.hold(succeed)
+  const { text, params } = insertRecordStatement(claim, { status: 200, body: 'other' })
+  await rig.database.query(text, params)
+
+  await assert.rejects(original.finish(), { effect: 'none' })
+
+  assert.deepEqual([(await rig.send(succeed)).body, await rig.countWrites()], ['other', 0])
+})
+
+test('O2: a business error of a command without a key rolls back its writes', async () => {
+  await using rig = await openRig('read committed')
+
+  const options = { claim: undefined, timeoutMs: 20_000 }
+  const { status } = await executeCommand(rig.newInstance(), options, refuse)
+
+  assert.deepEqual([status, await rig.countWrites()], [422, 0])
+})
+
+test('O2: a handler that has refused can add no write to the transaction that stores its response', async () => {
+  await using rig = await openRig('read committed')
+  let leftRunning: Promise<unknown> = Promise.resolve()
+
+  await rig.send(async ({ application }) => {
+    const writeForever = async (): Promise<never> => {
+      for (;;) await application.query(WRITE)
+    }
+    await application.query(WRITE)
+    leftRunning = assert.rejects(writeForever(), hasCode('HF_DB_OUTSIDE_TRANSACTION'))
+    application.defer(WRITE)
+    return REFUSED
+  })
+
+  await leftRunning
+  assert.equal(await rig.countWrites(), 0)
+})
