@@ -39,6 +39,7 @@ const noopTransaction: Transaction = {
   afterCommit: () => {},
   frameworkQuery: noRows,
   frameworkQueryAll: async () => [],
+  restart: async () => {},
   savepoint: async (work) => (await work()).value,
 }
 

@@ -43,7 +43,7 @@ async function sample(): Promise<Sample> {
   const result = { drainUs: await measureDrain(), commandUs: await measureCommands() }
   // Restore the size of both tables for the next sample.
   await fillOutbox(shop.consumed.count - before)
-  await target.query("delete from hf.inbox where scope = 'event:orders>shipments0'")
+  await target.query("delete from hf.inbox where kind = hf.inbox_kind('event')")
   return result
 }
 
@@ -91,8 +91,9 @@ async function fillOutbox(count: number): Promise<void> {
 async function fillInbox(): Promise<void> {
   await sendCommand()
   await target.query(
-    `insert into hf.inbox (scope, id, status, response)
-     select scope, $1 + generate_series(1, $2::int), status, response from hf.inbox`,
+    `insert into hf.inbox (id, kind, status, fingerprint, response)
+     select hf.inbox_id('filler', ($1 + n)::text), kind, status, fingerprint, response
+     from hf.inbox, generate_series(1, $2::int) as n`,
     [FIRST_KEY, rows],
   )
   await target.query('vacuum analyze hf.inbox')

@@ -197,7 +197,7 @@ for (const library of await openSqlLibraries(url)) {
 
     test('X2: rowCount counts the affected rows, even when none are returned', async () => {
       const counts = await library.transaction(async (tx) => {
-        const claim = `insert into hf.inbox (scope, id) select 's', n::text
+        const claim = `insert into hf.inbox (id, kind) select hf.inbox_id('s', n::text), n
           from generate_series(1, 3) as n on conflict do nothing`
         const written = await tx.query(claim)
         const again = await tx.query(claim)

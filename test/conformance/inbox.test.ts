@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { executeCommand } from '../../packages/holdfast/src/execution/index.ts'
+import { executeCommand, inboxId, inboxKind } from '../../packages/holdfast/src/execution/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
@@ -21,6 +21,23 @@ const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
 
 for (const engine of engines) {
+  test(`${engine.name}: the SQL functions find the row of a key, and a UUID keeps its time order`, async () => {
+    await using fresh = await engine.fresh()
+    const database = openDatabase(fresh, world)
+    await migrate(database, [])
+    const scope = 'call:a.b:@é:c'
+    const timed = '0190c2f1-7a3b-7c00-8000-000000000001'
+
+    for (const key of ['k', '🌊 \\x00', timed, timed.replace('-7c', '-4c')]) {
+      const { rows } = await database.query(
+        `select replace(hf.inbox_id($1, $2)::text, '-', '') as id, hf.inbox_kind($3) as kind`,
+        [scope, key, 'call:a.b:transient'],
+      )
+      assert.deepEqual(rows, [{ id: inboxId(scope, key), kind: inboxKind(scope, 'transient') }])
+    }
+    assert.match(inboxId(scope, timed), /^0190c2f17a3b[0-9a-f]{20}$/)
+  })
+
   test(`${engine.name}: I3: a stored response is returned byte for byte`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
@@ -70,10 +87,10 @@ for (const engine of engines) {
     )
     const claimed = { scope: 'call:orders.touch:c', id: 'k' }
     let runs = 0
-    await database.query(`insert into hf.inbox (scope, id, state) values ($1, $2, 'cancelled')`, [
-      claimed.scope,
-      claimed.id,
-    ])
+    await database.query(
+      `insert into hf.inbox (id, kind, state) values (hf.inbox_id($1, $2), 0, 'cancelled')`,
+      [claimed.scope, claimed.id],
+    )
 
     const late = executeCommand(serviceContext, { claim: claimed, timeoutMs: 5_000 }, async () => {
       runs += 1

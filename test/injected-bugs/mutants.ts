@@ -229,15 +229,16 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  return new Set(rows.map(({ id }) => id))\n',
-        replacement: `  const had = new Set(before.rows.map(({ id }) => id))
-  return new Set(ids.filter((id) => !had.has(id) || rows.length < 0))\n`,
+        original: 'return new Set(rows.flatMap(',
+        replacement: `const had = new Set(before.rows.map(({ id }) => id.replaceAll('-', '')))
+  const absent = [...eventIds.keys()].filter((id) => !had.has(id)).map((id) => ({ id }))
+  return new Set(absent.flatMap(`,
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         original: '  const { rows } = await tx.query<{ id: string }>(\n',
         replacement: `  const before = await tx.query<{ id: string }>(
-    'select id from hf.inbox where scope = $1 and id = any($2::text[])', [scope, ids])
+    'select id from hf.inbox where id = any($1::uuid[])', [[...eventIds.keys()]])
   const { rows } = await tx.query<{ id: string }>(\n`,
       },
     ],
@@ -370,7 +371,7 @@ function totalBytes(`,
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         original: 'on conflict do nothing returning id`',
-        replacement: `on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
+        replacement: `on conflict (id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
       },
     ],
     killedBy: {

@@ -73,7 +73,7 @@ test('T1, T2: rolling back a transaction or a savepoint discards its writes', as
   await prisma.$transaction(async (tx) => {
     const executor = fromPrisma(tx)
     await executor.query('savepoint mine')
-    await executor.query("insert into hf.inbox (scope, id) values ('s', '1')")
+    await executor.query('insert into hf.inbox (id, kind) values (gen_random_uuid(), 1)')
     await executor.query('rollback to savepoint mine')
   })
 
@@ -94,7 +94,7 @@ test('X1, X2: parameter values round-trip unchanged, and affected rows are count
   )
   const inserted = await prisma.$transaction((tx) =>
     fromPrisma(tx).query(
-      "insert into hf.inbox (scope, id) select 's', n::text from generate_series(1, 3) as n",
+      'insert into hf.inbox (id, kind) select gen_random_uuid(), n from generate_series(1, 3) as n',
     ),
   )
 

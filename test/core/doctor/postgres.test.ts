@@ -69,6 +69,7 @@ test('a healthy deployment passes every check', async () => {
     'certificate pass',
     'connection-budget pass',
     'database pass',
+    'inbox pass',
     'long-transactions pass',
     'migrations pass',
     'node-version pass',
@@ -155,6 +156,22 @@ test('an unreachable database fails without showing the password', async () => {
   assert.equal(code, 1)
   assert.match(out, /"check":"database","subject":"vault","status":"fail"/)
   assert.ok(!`${out}${errors}`.includes(PASSWORD))
+})
+
+test('an inbox whose cleanup is behind fails, and one that is growing shows its final size', async () => {
+  const fill = (age: string): Promise<unknown> =>
+    queryOnce(
+      primary.url,
+      `truncate hf.inbox; insert into hf.inbox (id, kind, created_at)
+       select gen_random_uuid(), hf.inbox_kind('event'), now() - interval '${age}' from generate_series(1, 10000)`,
+    )
+
+  await fill('9 days')
+  assert.match(await check('inbox'), /^fail: cleanup is behind: 100% of the rows/)
+
+  await fill('1 hour')
+  const [now = 0, later = 0] = (await check('inbox')).match(/[\d.]+(?= MB)/g)?.map(Number) ?? []
+  assert.equal(Math.round(later / now), 7)
 })
 
 test('a restore without its constraints fails', async () => {

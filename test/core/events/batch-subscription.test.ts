@@ -123,7 +123,7 @@ for (const engine of engines) {
       const { batches, deliver } = createConsumer()
       await deliver([message(1)])
       await database.query(
-        `insert into hf.inbox (scope, id, state) values ('event:orders>inventory', 'event-3', 'cancelled')`,
+        `insert into hf.inbox (id, kind, state) values (hf.inbox_id('event:orders>inventory', 'event-3'), 0, 'cancelled')`,
       )
 
       await deliver([1, 2, 2, 3, 4].map((n) => message(n)))

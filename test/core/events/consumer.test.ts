@@ -85,10 +85,10 @@ for (const engine of engines) {
 
     test('an event that was canceled before it arrived is acknowledged and has no effect', async () => {
       const serviceContext = inventory()
-      await database.query(`insert into hf.inbox (scope, id, state) values ($1, $2, 'cancelled')`, [
-        `event:${placed.edge}`,
-        placed.id,
-      ])
+      await database.query(
+        `insert into hf.inbox (id, kind, state) values (hf.inbox_id($1, $2), 0, 'cancelled')`,
+        [`event:${placed.edge}`, placed.id],
+      )
 
       const response = await post(serviceContext, placed)
 

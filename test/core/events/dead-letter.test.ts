@@ -56,7 +56,8 @@ for (const engine of engines) {
 
   const audit = async (): Promise<Record<string, unknown>[]> => {
     const { rows } = await database.query<{ reply: string }>(
-      `select response as reply from hf.inbox where scope = 'dead:${EDGE}'`,
+      `select (response::jsonb - 'edge' - 'id')::text as reply from hf.inbox
+       where state = 'dead' and response::jsonb ->> 'edge' = '${EDGE}'`,
     )
     return rows.map(({ reply }): Record<string, unknown> => JSON.parse(reply))
   }

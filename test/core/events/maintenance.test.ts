@@ -61,10 +61,9 @@ function blocksSearched({ Plans = [], ...node }: Plan): number {
 
 test('a maintenance run scans each inbox block once, however many rows are retained', async () => {
   await database.query(
-    `insert into hf.inbox (scope, id, created_at)
-     select case when n <= 30000 then 'call:orders.pay:web' when n = 35000 then 'dead:orders>inventory'
-         else 'event:orders>inventory' end,
-       n, clock_timestamp() - case when n < 35000 then interval '8 days' else interval '2 years' end
+    `insert into hf.inbox (kind, id, created_at)
+     select hf.inbox_kind(case when n <= 30000 then 'call:orders.pay' when n = 35000 then 'dead' else 'event' end),
+       gen_random_uuid(), clock_timestamp() - case when n < 35000 then interval '8 days' else interval '2 years' end
      from generate_series(1, 35000) as n`,
   )
   const blocks = await queryNumber(`pg_relation_size('hf.inbox') / 8192`)
@@ -84,6 +83,33 @@ test('a maintenance run scans each inbox block once, however many rows are retai
   await maintenance.stop()
 
   assert.ok(searched <= blocks, `the run scanned ${searched} blocks, but the inbox has ${blocks}`)
+})
+
+test('P4: a round continues past its limit while the ranges have many expired rows', async () => {
+  const purgeRanges = async (deletedPerRange: number): Promise<number> => {
+    let ranges = 0
+    const query = async (text: string, params?: readonly unknown[]) => {
+      if (text.includes('pg_relation_size')) return { rows: [{ blocks: 3_000 * 128 }], rowCount: 1 }
+      if (!text.startsWith('delete from hf.inbox')) return database.query(text, params)
+      ranges += 1
+      return { rows: [], rowCount: deletedPerRange }
+    }
+    const world = manualWorld()
+    const { system, orders: service } = eventSystem()
+    const large = { ...database, query: query as Database['query'] }
+    const serviceContext = createTestContext({ system, service }, { world, database: large })
+    const maintenance = new Maintenance(serviceContext, {
+      onError: (error) => assert.ifError(error),
+      onParkedEdge: () => {},
+    })
+    maintenance.start()
+    world.advance(1_200_000)
+    await until(world, async () => (await queryNumber('1')) === 1 && ranges > 0)
+    await maintenance.stop()
+    return ranges
+  }
+
+  assert.deepEqual([await purgeRanges(10), await purgeRanges(5_000)], [1_000, 3_000])
 })
 
 test('orphaned events are reported with their edge and count', async () => {

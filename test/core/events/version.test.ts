@@ -195,7 +195,9 @@ for (const engine of engines) {
     test('G2: the inbox purges events after seven days, and idempotency keys after their retention', async () => {
       await post(consumer(), { version: 3 })
       await database.query(
-        `insert into hf.inbox (scope, id, created_at) values
+        `insert into hf.inbox (id, kind, response, created_at)
+         select hf.inbox_id(scope, id), hf.inbox_kind(regexp_replace(scope, ':(web|orders>inventory)$', '')),
+           scope || ' ' || id, created_at from (values
            ('event:orders>inventory', 'old', clock_timestamp() - interval '7 days 1 minute'),
            ('event:orders>inventory', 'young', clock_timestamp() - interval '6 days 23 hours'),
            ('call:orders.place', 'old', clock_timestamp() - interval '8 days'),
@@ -204,7 +206,12 @@ for (const engine of engines) {
            ('call:orders.pay:web', 'old', clock_timestamp() - interval '365 days'),
            ('call:orders.pay:web', 'older', clock_timestamp() - interval '367 days'),
            ('once', 'old', clock_timestamp() - interval '365 days'),
-           ('once', 'older', clock_timestamp() - interval '367 days')`,
+           ('call:orders.pay:generated', 'old', clock_timestamp() - interval '365 days'),
+           ('call:orders.pay:generated', 'older', clock_timestamp() - interval '367 days'),
+           ('call:orders.pay:transient', 'young', clock_timestamp() - interval '23 hours'),
+           ('call:orders.pay:transient', 'old', clock_timestamp() - interval '25 hours'),
+           ('call:orders.unknown', 'older', clock_timestamp() - interval '2 years'),
+           ('once', 'older', clock_timestamp() - interval '367 days')) as given(scope, id, created_at)`,
       )
       const input = z.object({ id: z.string() })
       const retaining = contract('orders', {
@@ -216,15 +223,18 @@ for (const engine of engines) {
       const count = await purgeInboxRange(database, retaining, 0)
 
       const { rows } = await database.query(
-        `select scope || ' ' || id as row from hf.inbox where id in ('old', 'older', 'young') order by 1`,
+        `select response collate "C" as row from hf.inbox where response is not null order by 1`,
       )
-      assert.equal(count, 4)
+      assert.equal(count, 6)
       assert.deepEqual(
         rows.map(({ row }) => row),
         [
+          'call:orders.pay:generated old',
+          'call:orders.pay:transient young',
           'call:orders.pay:web old',
           'call:orders.place young',
           'call:orders.placeAll old',
+          'call:orders.unknown older',
           'event:orders>inventory young',
           'once old',
         ],

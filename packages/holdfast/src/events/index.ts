@@ -38,3 +38,4 @@ export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/
 export { withSendSpans } from './broker/traced-broker.ts'
 export type { Relay } from './relay/relay.ts'
 export { EVENT_MEDIA_TYPE, writeEnvelope } from './envelope/envelope.ts'
+export { type InboxUsage, measureInbox } from './envelope/retention.ts'

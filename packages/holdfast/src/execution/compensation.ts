@@ -26,7 +26,8 @@ import { assert } from '../base/errors/index.ts'
 import type { Statement, Transaction } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
 import { runClaim } from './idempotent-transaction.ts'
-import { type Claim, lockKeyStatement } from './inbox.ts'
+import { inboxId } from './inbox-id.ts'
+import { type Claim, idAndKind, lockKeyStatement } from './inbox.ts'
 
 /** What a compensation finds under the original call's key. */
 export type CompensatedCall =
@@ -50,8 +51,8 @@ interface Row {
 }
 
 const LOCK_SQL = `
-  insert into hf.inbox as inbox (scope, id, state) values ($1, $2, 'cancelled')
-  on conflict (scope, id) do update set state = inbox.state
+  insert into hf.inbox as inbox (id, kind, state) values ($1, $2, 'cancelled')
+  on conflict (id) do update set state = inbox.state
   returning fingerprint, status, response`
 
 /**
@@ -60,7 +61,7 @@ const LOCK_SQL = `
  * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if the original does not finish within the lock timeout.
  */
 export async function lockCompensated(tx: Transaction, claim: Claim): Promise<CompensatedCall> {
-  const statements = [lockKeyStatement(claim), { text: LOCK_SQL, params: [claim.scope, claim.id] }]
+  const statements = [lockKeyStatement(claim), { text: LOCK_SQL, params: idAndKind(claim) }]
   const [, locked] = await runClaim(() => tx.queryAll(statements), claim.id)
   // The returning clause determines the row type.
   const [row] = (locked?.rows ?? []) as readonly Row[]
@@ -76,9 +77,8 @@ export async function lockCompensated(tx: Transaction, claim: Claim): Promise<Co
 /** Builds the statement that cancels a locked key and keeps the response for a later undo. */
 export function beginCompensationStatement({ scope, id }: Claim): Statement {
   return {
-    text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp()
-           where scope = $1 and id = $2`,
-    params: [scope, id],
+    text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp() where id = $1`,
+    params: [inboxId(scope, id)],
   }
 }
 
@@ -89,8 +89,12 @@ export function finishCompensationStatement(
 ): Statement {
   return {
     text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp(),
-             status = $4, response = null, fingerprint = $3
-           where scope = $1 and id = $2`,
-    params: [scope, id, fingerprint ?? null, wasUndone ? UNDONE_STATUS : NOTHING_UNDONE_STATUS],
+             status = $3, response = null, fingerprint = $2
+           where id = $1`,
+    params: [
+      inboxId(scope, id),
+      fingerprint ?? null,
+      wasUndone ? UNDONE_STATUS : NOTHING_UNDONE_STATUS,
+    ],
   }
 }

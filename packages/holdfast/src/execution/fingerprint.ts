@@ -16,8 +16,10 @@
 import { createHash, scrypt, scryptSync } from 'node:crypto'
 import { canonicalJson, isRepresentableAsJson } from '../model/serialization/index.ts'
 
-/** The length of a SHA-256 digest. */
-const DIGEST_BYTES = 32
+/** The stored part of a digest. Only the key's owner could use a collision, against its own request. */
+const DIGEST_BYTES = 16
+
+const SLOW_HASH_BYTES = 32
 
 /** 16 MiB and tens of milliseconds. A change would make retries differ from the stored inputs. */
 const SCRYPT_COST = { N: 2 ** 14, r: 8, p: 1 }
@@ -52,7 +54,7 @@ function slowHash(text: string, salt: string): Promise<Buffer> {
 
 /** Hashes a text that holds a guessable secret, for a caller that cannot wait. */
 export function slowHashSync(text: string, salt: string): Buffer {
-  return scryptSync(text, salt, DIGEST_BYTES, SCRYPT_COST)
+  return scryptSync(text, salt, SLOW_HASH_BYTES, SCRYPT_COST)
 }
 
 function formsOf(raw: unknown, parsed: unknown): readonly string[] {
@@ -70,5 +72,5 @@ export function isSameInput(one: Uint8Array | undefined, other: Uint8Array | und
 }
 
 function sha256(text: string): Buffer {
-  return createHash('sha256').update(text).digest()
+  return createHash('sha256').update(text).digest().subarray(0, DIGEST_BYTES)
 }

@@ -88,7 +88,7 @@ type CommandHandler = (tx: Transaction) => Promise<HandlerResult>
 /** How long a possible duplicate waits for the original to store a business error, in ms. */
 const STEP_BACK_MS = 50
 
-/** The keys of the commands that each instance is executing. */
+/** The keys whose handlers each instance has started without a savepoint, until their requests end. */
 const runningKeys = new WeakMap<ServiceContext['world'], Set<string>>()
 
 /** Runs a command's handler in one transaction, once per claim. */
@@ -108,20 +108,23 @@ export async function executeCommand(
   const running = runningKeys.get(world) ?? new Set()
   runningKeys.set(world, running)
   const key = `${keyClaim.scope}\0${keyClaim.id}`
-  const isDuplicate = running.has(key)
-  running.add(key)
+  let isOriginal = false
   try {
     return await database.transaction(options, async (tx) => {
       const { record, hasWaited } = await runClaim(() => lockKey(tx, keyClaim), keyClaim.id)
       if (record !== undefined) return toStoredResponse(record, keyClaim)
-      if (!hasWaited && !isDuplicate) return runAndInsert(serviceContext, tx, keyClaim, handler)
+      if (!hasWaited && (isOriginal || !running.has(key))) {
+        isOriginal = true
+        running.add(key)
+        return runAndInsert(serviceContext, tx, keyClaim, handler)
+      }
       // The original has rolled back, and may be about to store a business error.
       await tx.restart()
       await sleep(world.timers, STEP_BACK_MS)
       return insertAndRun(serviceContext, tx, keyClaim, handler)
     })
   } finally {
-    if (!isDuplicate) running.delete(key)
+    if (isOriginal) running.delete(key)
   }
 }
 

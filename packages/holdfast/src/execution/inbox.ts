@@ -24,7 +24,6 @@
  *
  * Source: IETF draft idempotency-key-header; ADR 0017 and ADR 0084.
  */
-import { createHash } from 'node:crypto'
 import {
   type Database,
   type Executor,
@@ -33,12 +32,14 @@ import {
   type Transaction,
 } from '../db/index.ts'
 import type { IdempotencyScope } from '../model/index.ts'
+import { inboxId, inboxKind, type KeyOrigin } from './inbox-id.ts'
 
 /** Identifies an inbox row. `id` is unique within `scope` while the row is retained. */
 export interface Claim {
   /** `call:<service>.<operation>:<caller>` or `event:<edge>`. */
   readonly scope: string
   readonly id: string
+  readonly origin?: KeyOrigin | undefined
   /** The input's fingerprint. Set it if a different input with the same ID must be rejected. */
   readonly fingerprint?: Uint8Array | undefined
   /** Which requests share the ID, if that is more than those of one principal. */
@@ -59,6 +60,11 @@ export interface InboxRecord {
   readonly body: string | undefined
 }
 
+/** Returns the values of the columns `id` and `kind`. */
+export function idAndKind({ scope, id, origin }: Claim): readonly [id: string, kind: number] {
+  return [inboxId(scope, id), inboxKind(scope, origin)]
+}
+
 // The table's OID keeps the locks of services that share a database apart.
 const LOCK_KEY = `$1::bigint # 'hf.inbox'::regclass::oid::bigint`
 
@@ -70,7 +76,7 @@ const LOCK_SQL = `select ${sqlTag('lock-key')} case when pg_try_advisory_xact_lo
  * named by 64 bits of a SHA-256, so a client cannot find a key that blocks another client's.
  */
 export function lockKeyStatement({ scope, id }: Claim): Statement {
-  const lock = createHash('sha256').update(`${scope}\0${id}`).digest().readBigInt64BE()
+  const lock = BigInt.asIntN(64, BigInt(`0x${inboxId(scope, id)}`))
   return { text: LOCK_SQL, params: [String(lock)], isPlannedOnce: true }
 }
 
@@ -95,16 +101,16 @@ export async function lockKey(tx: Transaction, keyClaim: Claim): Promise<LockedK
   return { record: toRecord((found?.rows ?? []) as readonly InboxRow[]), hasWaited: waited }
 }
 
-const INSERT_SQL = `insert into hf.inbox (scope, id, fingerprint, status, response)
-  values ($1, $2, $3, $4, $5)`
+const INSERT_SQL = `insert into hf.inbox (id, kind, fingerprint, status, response)
+  values ($1::uuid, $2, $3, $4, $5)`
 
 /** Builds the statement that inserts a row. It fails its transaction if the row exists. */
 export function insertRecordStatement(
-  { scope, id, fingerprint }: Claim,
+  keyClaim: Claim,
   response?: StoredResponse,
 ): Statement & { readonly params: readonly unknown[] } {
-  const params = [scope, id, fingerprint ?? null, response?.status ?? null, response?.body ?? null]
-  return { text: INSERT_SQL, params }
+  const values = [keyClaim.fingerprint ?? null, response?.status ?? null, response?.body ?? null]
+  return { text: INSERT_SQL, params: [...idAndKind(keyClaim), ...values], isPlannedOnce: true }
 }
 
 const CLAIM_SQL = `${INSERT_SQL} on conflict do nothing`
@@ -135,10 +141,10 @@ export async function claimKey(
  * Marks the ID as canceled, so that a later request with it does not run. Returns false if it is
  * already claimed.
  */
-export async function insertTombstone(tx: Executor, { scope, id }: Claim): Promise<boolean> {
+export async function insertTombstone(tx: Executor, keyClaim: Claim): Promise<boolean> {
   const inserted = await tx.query(
-    "insert into hf.inbox (scope, id, state) values ($1, $2, 'cancelled') on conflict do nothing",
-    [scope, id],
+    "insert into hf.inbox (id, kind, state) values ($1::uuid, $2, 'cancelled') on conflict do nothing",
+    idAndKind(keyClaim),
   )
   return inserted.rowCount > 0
 }
@@ -153,19 +159,20 @@ export async function claimAll(
   // The single-row insert is the common case, and is cheaper for the server.
   if (only !== undefined && ids.length === 1)
     return new Set((await claim(tx, { scope, id: only })) ? ids : [])
+  const eventIds = new Map(ids.map((id) => [inboxId(scope, id), id]))
   const { rows } = await tx.query<{ id: string }>(
-    `insert into hf.inbox (scope, id) select $1, id from unnest($2::text[]) as wanted(id)
+    `insert into hf.inbox (id, kind) select id, $2 from unnest($1::uuid[]) as wanted(id)
      on conflict do nothing returning id`,
-    [scope, ids],
+    [[...eventIds.keys()], inboxKind(scope)],
   )
-  return new Set(rows.map(({ id }) => id))
+  return new Set(rows.flatMap(({ id }) => eventIds.get(id.replaceAll('-', '')) ?? []))
 }
 
 /** Builds the statement that makes a commit wait until these earlier claims are replicated (I4). */
 export function lockClaims(scope: string, ids: readonly string[]): Statement {
   return {
-    text: 'select 1 from hf.inbox where scope = $1 and id = any($2::text[]) for key share',
-    params: [scope, ids],
+    text: 'select 1 from hf.inbox where id = any($1::uuid[]) for key share',
+    params: [ids.map((id) => inboxId(scope, id))],
   }
 }
 
@@ -216,8 +223,8 @@ function findRecordStatement({
   id,
 }: Claim): Statement & { readonly params: readonly unknown[] } {
   return {
-    text: `select ${sqlTag('find-key')} state, fingerprint, status, response from hf.inbox where scope = $1 and id = $2 for key share`,
-    params: [scope, id],
+    text: `select ${sqlTag('find-key')} state, fingerprint, status, response from hf.inbox where id = $1::uuid for key share`,
+    params: [inboxId(scope, id)],
   }
 }
 
@@ -253,12 +260,12 @@ interface StoredResponse {
  * replanned each time.
  */
 export function storeResponseStatement(
-  { scope, id }: Claim,
+  keyClaim: Claim,
   { status, body }: StoredResponse,
 ): Statement {
-  return { text: STORE_RESPONSE_SQL, params: [scope, id, status, body] }
+  return { text: STORE_RESPONSE_SQL, params: [...idAndKind(keyClaim), status, body] }
 }
 
 const STORE_RESPONSE_SQL = `
-  insert into hf.inbox (scope, id, status, response) values ($1, $2, $3, $4)
-  on conflict (scope, id) do update set status = excluded.status, response = excluded.response`
+  insert into hf.inbox (id, kind, status, response) values ($1::uuid, $2, $3, $4)
+  on conflict (id) do update set status = excluded.status, response = excluded.response`

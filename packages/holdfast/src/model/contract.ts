@@ -260,7 +260,8 @@ interface IdempotencyOptions<I extends Schema> {
   readonly idempotencyScope?: IdempotencyScope
   /**
    * How long the idempotency key and the stored response are retained. Choose a period longer than
-   * any retry, including the redrive of a dead letter.
+   * any retry, including the redrive of a dead letter. A random key that Holdfast generates for a
+   * single call is retained for one day at most.
    *
    * @defaultValue 366 days
    */

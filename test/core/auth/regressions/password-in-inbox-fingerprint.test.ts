@@ -55,11 +55,12 @@ for (const engine of engines) {
     assert.equal(await signUp({ email: 'ben' }), 200)
 
     const { rows } = await database.query(
-      `select encode(fingerprint, 'hex') as hex from hf.inbox order by id`,
+      `select encode(fingerprint, 'hex') as hex from hf.inbox
+       order by id = hf.inbox_id('call:accounts.signUp', 'ben')`,
     )
     assert.deepEqual(rows, [
-      { hex: slowHash(JSON.stringify(ada), `call:accounts.signUp\0${ada.email}\0`) },
-      { hex: hash('sha256', 'call:accounts.signUp\0ben\0{"email":"ben"}') },
+      { hex: slowHash(JSON.stringify(ada), `call:accounts.signUp\0${ada.email}\0`).slice(0, 32) },
+      { hex: hash('sha256', 'call:accounts.signUp\0ben\0{"email":"ben"}').slice(0, 32) },
     ])
   })
 
@@ -78,8 +79,8 @@ for (const engine of engines) {
       `select encode(fingerprint, 'hex') as hex from hf.saga order by id`,
     )
     assert.deepEqual(rows, [
-      { hex: slowHash(JSON.stringify(ada), `onboarding\0${ada.email}\0`) },
-      { hex: hash('sha256', 'onboarding\0ben\0{"email":"ben"}') },
+      { hex: slowHash(JSON.stringify(ada), `onboarding\0${ada.email}\0`).slice(0, 32) },
+      { hex: hash('sha256', 'onboarding\0ben\0{"email":"ben"}').slice(0, 32) },
     ])
   })
 }

@@ -108,7 +108,7 @@ test('a move sends only the earlier idempotency records that the target lacks', 
   const insert = (id: string, age: string): Promise<unknown> =>
     rig.column(
       'a',
-      `insert into hf.inbox (scope, id, created_at) values ('old', $1, now() - $2::interval)`,
+      `insert into hf.inbox (id, kind, response, created_at) values (hf.inbox_id('old', $1), 0, $1, now() - $2::interval)`,
       [id, age],
     )
   const sentIn = async (bucket: number): Promise<readonly string[]> => {

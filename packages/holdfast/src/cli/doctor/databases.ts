@@ -27,6 +27,7 @@ import {
   type Demand,
   readLimits,
 } from './connection-budget.ts'
+import { checkInbox } from './inbox.ts'
 import { readRow } from './read-rows.ts'
 import {
   checkClock,
@@ -149,6 +150,7 @@ async function checkServer(
     // These come last, because a running migration can make them wait for a lock.
     run('restore', () => checkRestore(database)),
     run('migrations', () => checkMigrations(database, service, features)),
+    run('inbox', () => checkInbox(database, service)),
   ])
   results.push(...(await checkSagas(database, service, features)))
   const { tenancy } = service

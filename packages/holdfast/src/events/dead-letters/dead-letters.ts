@@ -233,15 +233,12 @@ const DECISIONS_MAX = 1_000
 
 /** Returns up to 1,000 decisions about a service's dead letters, newest first. */
 export async function listDecisions(database: Database): Promise<readonly DecisionRecord[]> {
-  // The range condition holds for these scopes in every collation and can use the index, which
-  // `like` cannot.
   const { rows } = await database.query<DecisionRecord>(
-    `select substr(scope, 6) as edge, split_part(id, '/', 1) as id, to_json(created_at) #>> '{}' as "decidedAt",
+    `select record_json ->> 'edge' as edge, record_json ->> 'id' as id, to_json(created_at) #>> '{}' as "decidedAt",
        record_json ->> 'action' as action, record_json ->> 'by' as by, record_json ->> 'reason' as reason,
        record_json ->> 'key' as key, record_json ->> 'event' as event
-     from (select scope, id, created_at, response::jsonb as record_json from hf.inbox
-       where scope > 'dead' and scope < 'e' and scope like 'dead:%'
-       order by created_at desc limit ${DECISIONS_MAX}) as decided`,
+     from (select created_at, response::jsonb as record_json from hf.inbox
+       where state = 'dead' order by created_at desc limit ${DECISIONS_MAX}) as decided`,
   )
   return rows
 }
@@ -386,8 +383,9 @@ export function buildAuditInsert(
   source: string,
   [action, by, reason]: readonly [string, string, string],
 ): string {
-  return `insert into hf.inbox (bucket, scope, id, state, response)
-  select bucket, 'dead:' || edge, id || '/' || nextval('hf.seq'), 'dead', jsonb_build_object(
+  return `insert into hf.inbox (bucket, id, kind, state, response)
+  select bucket, hf.inbox_id('dead:' || edge, id || '/' || nextval('hf.seq')), hf.inbox_kind('dead'), 'dead',
+    jsonb_build_object('edge', edge, 'id', id,
     'action', ${action}::text, 'by', ${by}::text, 'reason', ${reason}::text, 'key', key,
     'event', headers ->> 'event', 'payload', case ${action}::text when 'skip' then payload end)::text
   from ${source}`

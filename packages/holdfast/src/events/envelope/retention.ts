@@ -24,23 +24,34 @@
  *   G2. An event's row is retained for EVENT_RETENTION_MS, and an idempotency key for its command's
  *       `retention`. The keys of `runOnce` and the records of dead-letter decisions are retained
  *       for a year.
+ *   G3. A transient key (`execution/inbox-id.ts`) is retained for TRANSIENT_RETENTION_MS at most.
+ *   G4. A row of an unknown kind is retained, because it may be of a newer release's command.
  */
 import { getHybridClock, parseHlc } from '../../base/time/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { type Contract, RETENTION_MS_DEFAULT } from '../../model/index.ts'
-import { type Database, isHeldSql } from '../../db/index.ts'
+import { type Database, type Executor, isHeldSql } from '../../db/index.ts'
 import { parseDateMs } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { inboxKind, KEY_ORIGINS } from '../../execution/index.ts'
 import type { Envelope } from './envelope.ts'
 
 /** How long the inbox retains an event. It is longer than any outage short of a disaster. */
 const EVENT_RETENTION_MS = 7 * 86_400_000
+
+/** A call lasts a minute at most. The rest is for a request that a paused process delivers late. */
+const TRANSIENT_RETENTION_MS = 86_400_000
 
 /** The maximum difference between clocks. It is more than the hybrid logical clock accepts. */
 const CLOCK_SKEW_MS_MAX = 120_000
 
 /** The number of blocks in one cleanup range. That is 1 MB, or about 10,000 rows. */
 const BLOCKS_PER_RANGE = 128
+
+const BLOCKS_SQL = `(pg_relation_size('hf.inbox') / current_setting('block_size')::int)::int`
+
+/** A row's retention, given `retentionParams`. It is null for an unknown kind (G4). */
+const RETENTION_SQL = `($2::float8[])[array_position($1::int[], kind)] * interval '1 millisecond'`
 
 /**
  * Merges the message's HLC timestamp into the local clock and rejects the message if it has
@@ -66,9 +77,7 @@ export function checkEventAge(
 
 /** Returns the number of block ranges in the inbox table. */
 export async function countInboxRanges(database: Database): Promise<number> {
-  const { rows } = await database.query<{ blocks: number }>(
-    `select (pg_relation_size('hf.inbox') / current_setting('block_size')::int)::int as blocks`,
-  )
+  const { rows } = await database.query<{ blocks: number }>(`select ${BLOCKS_SQL} as blocks`)
   return Math.ceil((rows[0]?.blocks ?? 0) / BLOCKS_PER_RANGE)
 }
 
@@ -81,21 +90,11 @@ export async function purgeInboxRange(
   contract: Contract,
   range: number,
 ): Promise<number> {
-  const retentions = [
-    { scope: 'event', retentionMs: EVENT_RETENTION_MS },
-    { scope: 'once', retentionMs: RETENTION_MS_DEFAULT },
-    { scope: 'dead', retentionMs: RETENTION_MS_DEFAULT },
-    ...listCommandRetentions(contract),
-  ]
   const { rowCount } = await database.query(
-    `delete from hf.inbox as done using unnest($1::text[], $2::float8[]) as kept(scope, ms)
-     where done.ctid >= $3::tid and done.ctid < $4::tid
-       and (done.scope = kept.scope or starts_with(done.scope, kept.scope || ':'))
-       and case when done.created_at < clock_timestamp() - kept.ms * interval '1 millisecond'
-         then ${isHeldSql()} end`,
+    `delete from hf.inbox where ctid >= $3::tid and ctid < $4::tid
+       and case when created_at + ${RETENTION_SQL} < clock_timestamp() then ${isHeldSql()} end`,
     [
-      retentions.map(({ scope }) => scope),
-      retentions.map(({ retentionMs }) => retentionMs),
+      ...retentionParams(contract),
       `(${range * BLOCKS_PER_RANGE},0)`,
       `(${(range + 1) * BLOCKS_PER_RANGE},0)`,
     ],
@@ -103,13 +102,51 @@ export async function purgeInboxRange(
   return rowCount
 }
 
-/** Returns the retention of each command's idempotency keys. */
-function listCommandRetentions({
-  '~contract': { name: owner, operations },
-}: Contract): readonly { readonly scope: string; readonly retentionMs: number }[] {
-  return Object.values(operations).flatMap((each) =>
-    each.kind === 'command' && each.keyed
-      ? { scope: `call:${owner}.${each.name}`, retentionMs: each.retentionMs }
-      : [],
+/** Describes the inbox. The shares are estimated from a sample of its rows. */
+export interface InboxUsage {
+  /** The size of the table with its indexes. */
+  readonly bytes: number
+  readonly sampledRows: number
+  /** The share of the rows that expired more than a day ago. */
+  readonly overdueShare: number
+  /** The number of rows at which the last day's rate would level off, relative to the current number. */
+  readonly growthFactor: number
+}
+
+/** The number of blocks that `measureInbox` reads. */
+const SAMPLE_BLOCKS = 2_000
+
+/** Measures the inbox, reading a bounded part of it. */
+export async function measureInbox(executor: Executor, contract: Contract): Promise<InboxUsage> {
+  const { rows } = await executor.query<InboxUsage>(
+    `select pg_total_relation_size('hf.inbox')::float8 as bytes, count(*)::int as "sampledRows",
+       coalesce(avg((coalesce(age > retention + interval '1 day', false))::int), 0)::float8 as "overdueShare",
+       coalesce(avg(case when age < interval '1 day' then extract(epoch from retention) / 86400 else 0 end), 0)::float8
+         as "growthFactor"
+     from (select now() - created_at as age, ${RETENTION_SQL} as retention from hf.inbox
+       tablesample system (100.0 * ${SAMPLE_BLOCKS} / greatest(${SAMPLE_BLOCKS}, ${BLOCKS_SQL}))) as sample`,
+    retentionParams(contract),
   )
+  const [usage] = rows
+  assert(usage !== undefined, 'an aggregate returns one row')
+  return usage
+}
+
+/** Returns the parameters of `RETENTION_SQL`. If two kinds are equal, the longer retention comes first. */
+function retentionParams({ '~contract': { name, operations } }: Contract): readonly unknown[] {
+  const commands = Object.values(operations).filter((each) => each.kind === 'command')
+  const retentions = [
+    { kind: inboxKind('event'), ms: EVENT_RETENTION_MS },
+    { kind: inboxKind('once'), ms: RETENTION_MS_DEFAULT },
+    { kind: inboxKind('dead'), ms: RETENTION_MS_DEFAULT },
+    ...commands
+      .filter(({ keyed }) => keyed)
+      .flatMap(({ name: command, retentionMs }) =>
+        [undefined, ...KEY_ORIGINS].map((origin) => ({
+          kind: inboxKind(`call:${name}.${command}`, origin),
+          ms: origin === 'transient' ? Math.min(retentionMs, TRANSIENT_RETENTION_MS) : retentionMs,
+        })),
+      ),
+  ].toSorted((one, other) => other.ms - one.ms)
+  return [retentions.map(({ kind }) => kind), retentions.map(({ ms }) => ms)]
 }

@@ -7,6 +7,8 @@
  *   P2. It runs one statement at a time, each on a bounded part of a table, so that it does not
  *       delay other work.
  *   P3. A round continues where the previous one ended and never scans a range twice.
+ *   P4. A round limits only the ranges in which little has expired, so cleanup speeds up with the
+ *       rate of writes.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
@@ -24,10 +26,13 @@ import { BackgroundLoop } from '../../execution/background/index.ts'
 const ROUND_INTERVAL_MS_MIN = 600_000
 
 /**
- * The number of inbox ranges per round (1 GB), which keeps cleanup from dominating the database's
- * load.
+ * The number of inbox ranges with few expired rows that a round scans (1 GB), which keeps the search
+ * from dominating the database's load.
  */
 const RANGES_PER_ROUND_MAX = 1_000
+
+/** A range with fewer expired rows counts toward that limit. It is about 5% of a range of small rows. */
+const PRODUCTIVE_ROWS_MIN = 500
 
 /** The callbacks that receive the findings of maintenance. */
 export interface MaintenanceOptions {
@@ -104,13 +109,15 @@ export class Maintenance {
       if (this.#loop.isStopping || !(await purgeCancelable(database))) break
     }
     const rangeCount = await countInboxRanges(database)
-    for (let count = 0; count < Math.min(rangeCount, RANGES_PER_ROUND_MAX); count += 1) {
+    let unproductive = 0
+    for (let count = 0; count < rangeCount && unproductive < RANGES_PER_ROUND_MAX; count += 1) {
       if (this.#loop.isStopping) return
       // The first range is random. Otherwise, short-lived processes would never reach the end of a
       // large inbox.
       this.#lastRange =
         ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
-      await purgeInboxRange(database, service.contract, this.#lastRange)
+      const deleted = await purgeInboxRange(database, service.contract, this.#lastRange)
+      if (deleted < PRODUCTIVE_ROWS_MIN) unproductive += 1
     }
   }
 }

@@ -22,8 +22,9 @@ export interface RoutingTarget extends Pick<Placement, 'bucket'> {
 export interface KeyBinding {
   /** The bucket that stores the record. */
   readonly home: number
-  readonly scope: string
+  /** The `id` and `kind` of the record's inbox row. */
   readonly id: string
+  readonly kind: number
   /** The bucket of the request. */
   readonly bucket: number
 }

@@ -96,12 +96,11 @@ comment on table hf.move_outbox           is 'The rows of hf.outbox whose bucket
 comment on table hf.move_cancelable_event is 'The rows of hf.cancelable_event whose bucket is in a cut-over';
 
 create table hf.move_key_binding (
-  scope      text not null,
-  id         text not null,
+  id         uuid primary key,
+  kind       int  not null,
   status     int  not null,
   bucket     smallint not null,
-  created_at timestamptz not null default clock_timestamp(),
-  primary key (scope, id)
+  created_at timestamptz not null default clock_timestamp()
 );
 comment on table hf.move_key_binding is 'Rows for hf.inbox that bind an idempotency key, written while their bucket is sealed';
 

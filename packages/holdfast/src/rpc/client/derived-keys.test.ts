@@ -19,7 +19,16 @@ function run(...calls: readonly CallOptions[]): readonly CallOptions[] {
 test('only a key that Holdfast derives is marked as generated', () => {
   const marks = run({}, { idempotencyKey: 'forwarded' }).map(internalOptionsOf)
 
-  assert.deepEqual(marks, [{ isKeyGenerated: true }, {}])
+  assert.deepEqual(marks, [{ isKeyGenerated: true, isKeyTransient: false }, {}])
+})
+
+test("K7: a derived key is transient only if the handler's key is", () => {
+  const marks = ([undefined, 'generated', 'webhook', 'transient'] as const).map((origin) => {
+    const keys = new IdempotencyKeyDeriver({ scope: 'call:shop.buy', id: '1', origin })
+    return internalOptionsOf(keys.withKey(pay, {}, {})).isKeyTransient
+  })
+
+  assert.deepEqual(marks, [false, false, false, true])
 })
 
 test('K5: calls for different principals keep their own keys in any order', () => {

@@ -18,6 +18,7 @@
  *   K5. Calls that name different principals never share a key. The callee does not scope a
  *       generated key by principal.
  *   K6. The callee stores the key, so the key of an input with a guessable secret is a slow hash.
+ *   K7. A key is transient only if the handler's own key is, because a repeated run repeats the call.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
@@ -63,7 +64,7 @@ export class IdempotencyKeyDeriver {
     const counter = compensates === undefined ? request : `undo ${request}`
     this.#counts ??= new Map()
     const occurrence = (this.#counts.get(counter) ?? 0) + 1
-    const { scope, id, isCompensation = false } = this.#claim
+    const { scope, id, origin, isCompensation = false } = this.#claim
     const isUnmatched = compensates !== undefined && occurrence > (this.#counts.get(request) ?? 0)
     // No call can have had this key, so the `key` stage must reject the compensation.
     if (isUnmatched && !isCompensation) return options
@@ -73,7 +74,8 @@ export class IdempotencyKeyDeriver {
       ? slowHashSync(hashInput, id)
       : createHash('sha256').update(hashInput).digest()
     const idempotencyKey = digest.toString('hex')
-    return withInternalOptions({ ...options, idempotencyKey }, { isKeyGenerated: true })
+    const internal = { isKeyGenerated: true, isKeyTransient: origin === 'transient' }
+    return withInternalOptions({ ...options, idempotencyKey }, internal)
   }
 
   /** @throws HF_DECLARATION_INVALID if the call would break K4. */

@@ -8,6 +8,8 @@ import type { CallOptions } from '../../model/index.ts'
 export interface InternalOptions {
   /** True if Holdfast generated the idempotency key, so that no user can have chosen it. */
   readonly isKeyGenerated?: boolean
+  /** True if the generated key cannot be sent again after the current request has ended. */
+  readonly isKeyTransient?: boolean
   /** The JSON that a Holdfast service receives, whatever the current schema makes of the input. */
   readonly stored?: { readonly json?: unknown } | undefined
 }

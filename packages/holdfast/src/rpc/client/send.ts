@@ -71,8 +71,8 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       if (call.trace.traceBaggage !== undefined)
         addBaggageHeaders(fields, call.trace.traceBaggage, isInternal)
       if (text !== undefined) fields['content-type'] = 'application/json'
-      if (call.key !== undefined && hasGeneratedKeys && isKeyGenerated(call))
-        fields['holdfast-key-generated'] = 'true'
+      const generated = hasGeneratedKeys ? describeGeneratedKey(call) : undefined
+      if (generated !== undefined) fields['holdfast-key-generated'] = generated
       // Headers that change with every call go last, so that a mux connection's peer parses the
       // common prefix only once.
       addTraceHeaders(fields, call, world.random)
@@ -94,8 +94,12 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
   }
 }
 
-function isKeyGenerated({ options }: CallContext): boolean {
-  return options.idempotencyKey === undefined || internalOptionsOf(options).isKeyGenerated === true
+/** A random key is transient, because only the attempts of its call know it. */
+function describeGeneratedKey({ key, options }: CallContext): 'true' | 'transient' | undefined {
+  if (key === undefined) return undefined
+  const { isKeyGenerated, isKeyTransient } = internalOptionsOf(options)
+  if (options.idempotencyKey === undefined || isKeyTransient === true) return 'transient'
+  return isKeyGenerated === true ? 'true' : undefined
 }
 
 /**

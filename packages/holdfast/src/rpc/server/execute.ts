@@ -30,7 +30,7 @@ import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
 import { createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
-import { inboxScopeOf } from './idempotency-scope.ts'
+import { inboxScopeOf, keyOriginOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
@@ -134,7 +134,7 @@ async function handleCommand(
 ): Promise<Reply> {
   const { serviceContext } = server
   const claim = await buildClaim(server, incoming)
-  if (claim !== undefined && needsBinding(serviceContext, incoming))
+  if (claim !== undefined && needsBinding(serviceContext, claim))
     await bindKey(serviceContext, incoming, claim)
   if (claim !== undefined && handler.prepare !== undefined) {
     const stored = await findStoredResponse(serviceContext, claim, incoming.deadline.remainingMs())
@@ -162,7 +162,7 @@ async function handleCompensation(
   const operation = operationOf(incoming)
   const claim = await buildClaim(server, incoming, compensates)
   assert(claim !== undefined, 'C3: a compensation has an idempotency key')
-  if (needsBinding(serviceContext, incoming)) await bindKey(serviceContext, incoming, claim)
+  if (needsBinding(serviceContext, claim)) await bindKey(serviceContext, incoming, claim)
   const response = await compensate(serviceContext, {
     compensates,
     operation: operationNameOf(incoming),
@@ -212,13 +212,14 @@ async function buildClaim(
   if (key === undefined || operation.kind !== 'command') return undefined
   const scope = inboxScopeOf({ ...operation, name: compensates ?? operation.name }, incoming)
   const sharedBy = operation.idempotencyScope
+  const origin = keyOriginOf(operation, incoming)
   // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
-  if (operation.http?.webhook !== undefined) return { scope, id: key, sharedBy }
+  if (operation.http?.webhook !== undefined) return { scope, id: key, origin, sharedBy }
   const salt = `${scope}\0${key}\0`
   const digest = holdsSecret(operation.input, rawInput, input)
     ? await slowHashes.run(incoming.deadline, () => slowFingerprint(rawInput, input, salt))
     : fingerprint(rawInput, input, salt)
-  return { scope, id: key, fingerprint: digest, sharedBy }
+  return { scope, id: key, origin, fingerprint: digest, sharedBy }
 }
 
 /** Runs a command handler once, inside its transaction. */

@@ -11,32 +11,32 @@
  * separate, so that a key which a service forwards from a user cannot collide with it.
  */
 import { ownerOf } from '../../execution/auth/index.ts'
+import type { KeyOrigin } from '../../execution/index.ts'
 import type { Command, NamedOperation } from '../../model/index.ts'
 import { header } from '../protocol/headers.ts'
 import type { RequestContext } from './types.ts'
 
 /** Precedes the caller in the scope of a generated key. A caller's name cannot contain a colon. */
-export const GENERATED = 'generated'
+const GENERATED = 'generated'
 
 /** Replaces the caller in the scope of a webhook's event ID. */
-export const WEBHOOK_SENDER = 'public:webhook:'
+const WEBHOOK_SENDER = 'public:webhook:'
+
+type Sender = Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'> &
+  Partial<Pick<RequestContext, 'webhook' | 'request' | 'route'>>
 
 /**
  * Returns the inbox scope that `command` has for the sender of this request. Retention relies on
- * its prefix (`events/envelope/retention.ts`).
+ * its prefix (`execution/inbox-id.ts`).
  */
-export function inboxScopeOf(
-  command: NamedOperation<Command>,
-  incoming: Pick<RequestContext, 'caller' | 'publicAddress' | 'principal'> &
-    Partial<Pick<RequestContext, 'webhook' | 'request' | 'route'>>,
-): string {
+export function inboxScopeOf(command: NamedOperation<Command>, incoming: Sender): string {
   const { caller, publicAddress, principal } = incoming
   const parts = [`call:${command.contract}.${command.name}`]
-  if (hasGeneratedKey(command, incoming)) return [...parts, GENERATED, caller].join(':')
+  const origin = keyOriginOf(command, incoming)
   // An event ID is the same through whichever port or proxy the webhook arrives, and whichever
   // tenant is derived from a redelivery.
-  if (incoming.webhook !== undefined && command.idempotencyKey === 'from-caller')
-    return [...parts, WEBHOOK_SENDER].join(':')
+  if (origin === 'webhook') return [...parts, WEBHOOK_SENDER].join(':')
+  if (origin !== undefined) return [...parts, GENERATED, caller].join(':')
   if (principal !== undefined && command.idempotencyScope !== 'service') {
     const { tenant } = principal
     const isPerTenant = command.idempotencyScope === 'tenant' && tenant !== undefined
@@ -49,19 +49,15 @@ export function inboxScopeOf(
   return parts.join(':')
 }
 
-/** Returns true if Holdfast generated the request's key. Only an internal caller can claim that. */
-export function hasGeneratedKey(
+/** Returns who chose the request's key. Only an internal caller can claim that Holdfast did. */
+export function keyOriginOf(
   { idempotencyKey }: Pick<Command, 'idempotencyKey'>,
-  {
-    publicAddress,
-    route,
-    request,
-  }: Pick<RequestContext, 'publicAddress'> & Partial<Pick<RequestContext, 'request' | 'route'>>,
-): boolean {
+  { publicAddress, route, request, webhook }: Sender,
+): KeyOrigin | undefined {
+  if (idempotencyKey !== 'from-caller') return undefined
   const isInternal = publicAddress === undefined && route?.kind === 'operation' && !route.isPublic
-  return (
-    isInternal &&
-    idempotencyKey === 'from-caller' &&
-    request?.headers[header.keyGenerated] === 'true'
-  )
+  const generated = isInternal ? request?.headers[header.keyGenerated] : undefined
+  if (generated === 'true') return 'generated'
+  if (generated === 'transient') return 'transient'
+  return webhook === undefined ? undefined : 'webhook'
 }

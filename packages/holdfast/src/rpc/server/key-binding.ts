@@ -15,10 +15,9 @@
 import { createHash } from 'node:crypto'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Claim } from '../../execution/index.ts'
+import { type Claim, inboxId, inboxKind } from '../../execution/index.ts'
 import { reportError } from '../../telemetry/index.ts'
-import { hasGeneratedKey } from './idempotency-scope.ts'
-import { operationNameOf, operationOf, type RequestContext } from './types.ts'
+import { operationNameOf, type RequestContext } from './types.ts'
 
 /** The part of the remaining time that the record may take. */
 const DEADLINE_RATIO = 0.5
@@ -27,25 +26,27 @@ const DEADLINE_RATIO = 0.5
 const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|READ_ONLY|FULL|NO_QUORUM|COMMIT_UNKNOWN)$/
 
 /** Returns true if the claim of this request must be bound before the request runs (B3). */
-export function needsBinding({ bucket }: ServiceContext, incoming: RequestContext): boolean {
-  const operation = operationOf(incoming)
-  return (
-    bucket !== undefined && operation.kind === 'command' && !hasGeneratedKey(operation, incoming)
-  )
+export function needsBinding({ bucket }: ServiceContext, { origin }: Claim): boolean {
+  return bucket !== undefined && origin !== 'generated' && origin !== 'transient'
 }
 
 /** @throws HF_IDEMPOTENCY_KEY_MISMATCH (effect none) if the key is bound to another bucket. */
 export async function bindKey(
   { shards, bucket, service, onTelemetry }: ServiceContext,
   incoming: RequestContext,
-  { scope, id }: Claim,
+  { scope, id, origin }: Claim,
 ): Promise<void> {
   if (shards === undefined || bucket === undefined) return
   const digest = createHash('sha256').update(`${scope}\0${id}`).digest()
   const home = digest.readUInt16BE(0) % shards.sharding.buckets
   const timeoutMs = incoming.deadline.remainingMs() * DEADLINE_RATIO
   try {
-    const binding = { home, scope: `${scope}:#bucket`, id, bucket }
+    const binding = {
+      home,
+      id: inboxId(`${scope}:#bucket`, id),
+      kind: inboxKind(scope, origin),
+      bucket,
+    }
     if ((await shards.bindKey(binding, timeoutMs)) === bucket) return
   } catch (cause) {
     if (!isHoldfastError(cause) || !OUTAGE.test(cause.code)) throw cause

@@ -6,9 +6,9 @@
  * would still miss the new rows, and a scope cannot be computed once the principal is not sent.
  */
 import type { Database } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { keyScopeOf, type Service } from '../../model/index.ts'
-import { GENERATED, WEBHOOK_SENDER } from './idempotency-scope.ts'
+import { inboxKind, KEY_ORIGINS } from '../../execution/index.ts'
 
 interface ScopeChange {
   readonly command: string
@@ -25,13 +25,7 @@ const RECORD_SQL = `
   from declared join hf.idempotency_scope as stored using (command)
   where stored.scope <> declared.scope order by command`
 
-// Generated keys and the event IDs of webhooks have the same scope with and without a principal.
-const FIND_KEY_SQL = `
-  select 1 from hf.inbox
-  where (scope = $1::text or starts_with(scope, $1::text || ':'))
-    and not ($2::boolean and (starts_with(scope, $1::text || ':${GENERATED}:')
-                              or scope = $1::text || ':${WEBHOOK_SENDER}'))
-  limit 1`
+const FIND_KEY_SQL = 'select 1 from hf.inbox where kind = any($1::int[]) limit 1'
 
 /** Records the scope of each command's keys. @throws HF_CONFIG_INVALID if one must not change. */
 export async function verifyKeyScopes(
@@ -58,8 +52,16 @@ export async function verifyKeyScopes(
 
 async function affectsKeys(database: Database, change: ScopeChange): Promise<boolean> {
   const isFromCaller = [change.previous, change.current].every((each) => each.startsWith('caller'))
-  const { rowCount } = await database.query(FIND_KEY_SQL, [`call:${change.command}`, isFromCaller])
-  return rowCount > 0
+  // Generated keys and the event IDs of webhooks have the same scope with and without a principal.
+  const origins = [undefined, ...(isFromCaller ? [] : KEY_ORIGINS)]
+  const kinds = origins.map((origin) => inboxKind(`call:${change.command}`, origin))
+  try {
+    return (await database.query(FIND_KEY_SQL, [kinds])).rowCount > 0
+  } catch (error) {
+    // No index has the kind, so a large inbox cannot be shown to be free of such keys.
+    if (isHoldfastError(error, 'HF_DB_TIMEOUT')) return true
+    throw error
+  }
 }
 
 function refusal(changes: readonly ScopeChange[]): HoldfastError {

@@ -120,7 +120,7 @@ export class IdempotencyMonitor implements Monitor {
     { target, request: { headers } }: ObservedMessage,
     { acceptsPrincipal, idempotencyScope }: Operation & { readonly kind: 'command' },
   ): string {
-    if (headers[header.keyGenerated] === 'true') return 'generated'
+    if (['true', 'transient'].includes(headers[header.keyGenerated] ?? '')) return 'generated'
     if (acceptsPrincipal !== true || idempotencyScope === 'service') return ''
     const principal = decodePrincipal(headers[header.principal] ?? '') ?? {}
     const tenant: unknown = Reflect.get(principal, 'tenant')

@@ -99,9 +99,8 @@ const UPDATE_OUTBOX = `
   from unnest($1::text[], $2::int[], $3::text[]) as r(id, payload_version, payload)
   where o.partition = $4 and o.id = r.id`
 
-// The record of a skipped dead letter has its payload (`dead-letters.ts`). Naming each edge lets the
-// statement use the inbox's primary key.
+// The record of a skipped dead letter has its payload (`dead-letters.ts`). The responses of other
+// rows need not be JSON, and only CASE guarantees that they are not parsed.
 const UPDATE_SKIPPED = `
   update hf.inbox set response = (response::jsonb || '{"payload": null}')::text
-  where scope = any(array(select 'dead:' || edge from hf.subscription))
-    and split_part(id, '/', 1) = any($1::text[])`
+  where state = 'dead' and case state when 'dead' then response::jsonb ->> 'id' end = any($1::text[])`

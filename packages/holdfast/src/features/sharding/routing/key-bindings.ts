@@ -18,30 +18,30 @@ import { BUCKET_LOCK_SPACE, type Executor, type Transaction } from '../../../db/
 import type { KeyBinding } from '../../../execution/context/index.ts'
 
 // `status` holds the bucket. A retry renews the record, because its earlier attempts may have failed.
-const RENEW = `on conflict (scope, id) do update set created_at =
+const RENEW = `on conflict (id) do update set created_at =
   case when record.status = excluded.status then excluded.created_at else record.created_at end`
 
 const BIND = `
-  insert into hf.inbox as record (scope, id, status) values ($1, $2, $3) ${RENEW} returning status`
+  insert into hf.inbox as record (id, kind, status) values ($1, $2, $3) ${RENEW} returning status`
 
 const HOLD = `
-  insert into hf.move_key_binding as record (scope, id, status, bucket)
-  select $1, $2, coalesce((select status from hf.inbox where scope = $1 and id = $2), $3), $4::int
+  insert into hf.move_key_binding as record (id, kind, status, bucket)
+  select $1::uuid, $2, coalesce((select status from hf.inbox where id = $1), $3), $4::int
   where exists (select from hf.move_part
     where phase = 'sealed' and $4::int = any(buckets) and pause_ends_at > clock_timestamp())
   ${RENEW} returning status`
 
 const ADD = `
-  insert into hf.inbox as record (scope, id, status, bucket)
-  select * from json_to_recordset($1::text::json) as held(scope text, id text, status int, bucket int)
+  insert into hf.inbox as record (id, kind, status, bucket)
+  select * from json_to_recordset($1::text::json) as held(id uuid, kind int, status int, bucket int)
   ${RENEW}`
 
 /** Writes a record in a transaction on its home bucket, and returns the key's bucket. */
 export async function writeBinding(
   tx: Transaction,
-  { scope, id, bucket }: KeyBinding,
+  { id, kind, bucket }: KeyBinding,
 ): Promise<number> {
-  const [row] = (await tx.query<{ status: number }>(BIND, [scope, id, bucket])).rows
+  const [row] = (await tx.query<{ status: number }>(BIND, [id, kind, bucket])).rows
   assert(row !== undefined, 'an upsert returns its row')
   return row.status
 }
@@ -49,12 +49,12 @@ export async function writeBinding(
 /** Like `writeBinding`, without a fence. Returns `undefined` unless the shard has sealed the home bucket. */
 export async function holdBinding(
   tx: Transaction,
-  { home, scope, id, bucket }: KeyBinding,
+  { home, id, kind, bucket }: KeyBinding,
 ): Promise<number | undefined> {
   await tx.query(`select count(pg_advisory_xact_lock_shared(${BUCKET_LOCK_SPACE}, $1::int))`, [
     home,
   ])
-  return (await tx.query<{ status: number }>(HOLD, [scope, id, bucket, home])).rows[0]?.status
+  return (await tx.query<{ status: number }>(HOLD, [id, kind, bucket, home])).rows[0]?.status
 }
 
 /** Returns the held records of buckets that are no longer sealed (G1), as JSON. */

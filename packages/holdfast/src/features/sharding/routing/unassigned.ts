@@ -74,7 +74,7 @@ async function assignAll(source: Source, mode: AssignMode): Promise<void> {
 
 /** Copies the old inbox rows that compensations have changed. Call it after the seal (U2). */
 export async function syncUnassignedInbox(source: Database, target: Database): Promise<void> {
-  await copyInbox(source, target, `state <> 'done' and state <> 'dead'`)
+  await copyInbox(source, target, `state = 'cancelled'`)
 }
 
 interface SagaRow {
@@ -222,24 +222,24 @@ function unassignedError(
 
 // Only a compensation changes such a row. One that has finished is never overwritten.
 const UPSERT_INBOX = `
-  insert into hf.inbox as inbox (scope, id, state, fingerprint, status, response, created_at)
-  select scope, id, state, decode(fingerprint, 'hex'), status, response, created_at
-  from json_to_recordset($1::text::json) as given(scope text, id text, state text, fingerprint text,
+  insert into hf.inbox as inbox (id, kind, state, fingerprint, status, response, created_at)
+  select id, kind, state, decode(fingerprint, 'hex'), status, response, created_at
+  from json_to_recordset($1::text::json) as given(id uuid, kind int, state text, fingerprint text,
     status int, response text, created_at timestamptz)
-  on conflict (scope, id) do update set (state, fingerprint, status, response, created_at) =
+  on conflict (id) do update set (state, fingerprint, status, response, created_at) =
     (excluded.state, excluded.fingerprint, excluded.status, excluded.response, excluded.created_at)
   where inbox.${IS_UNASSIGNED} and excluded.state <> 'done'
     and (inbox.state = 'done' or inbox.response is not null or inbox.status is null)`
 
-const HOUR = `(extract(epoch from created_at)::bigint / 3600)::int`
+/** Groups the rows that expire together. */
+const GROUP = `kind || ' ' || extract(epoch from created_at)::bigint / 3600`
 
 const SELECT_DIGESTS = `
-  select scope, ${HOUR} as hour, sum(hashtextextended(id, 0))::text as digest
-  from hf.inbox where ${IS_UNASSIGNED} and state <> 'dead' group by 1, 2 order by 1, 2`
+  select ${GROUP} as name, sum(uuid_hash_extended(id, 0))::text as digest
+  from hf.inbox where ${IS_UNASSIGNED} and state <> 'dead' group by 1 order by 1`
 
 interface Digest {
-  readonly scope: string
-  readonly hour: number
+  readonly name: string
   readonly digest: string
 }
 
@@ -251,10 +251,9 @@ async function copyMissingInbox(source: Database, target: Database): Promise<voi
   const [wanted, present] = await Promise.all([readDigests(source), readDigests(target)])
   const known = new Set(present.map((row) => JSON.stringify(row)))
   const missing = wanted.filter((row) => !known.has(JSON.stringify(row)))
-  // `id >= $2` lets each page start in the index where the previous one ended.
-  const condition = `state <> 'dead' and scope = $3 and id >= $2 and ${HOUR} = any($4::int[])`
-  for (const [scope, digests] of Map.groupBy(missing, (row) => row.scope))
-    await copyInbox(source, target, condition, [scope, digests.map(({ hour }) => hour)])
+  if (missing.length === 0) return
+  const condition = `state <> 'dead' and ${GROUP} in (select unnest($2::text[]))`
+  await copyInbox(source, target, condition, [missing.map(({ name }) => name)])
 }
 
 async function readDigests(database: Database): Promise<readonly Digest[]> {
@@ -268,19 +267,15 @@ async function copyInbox(
   params: readonly unknown[] = [],
 ): Promise<void> {
   const select = `
-    select scope, id, state, encode(fingerprint, 'hex') as fingerprint, status, response,
+    select id, kind, state, encode(fingerprint, 'hex') as fingerprint, status, response,
       to_json(created_at) #>> '{}' as created_at
-    from hf.inbox where ${IS_UNASSIGNED} and ${condition} and (scope, id) > ($1, $2)
-    order by scope, id limit ${PAGE_ROWS}`
-  for (let after: readonly string[] = ['', '']; ;) {
-    const { rows } = await source.query<{ scope: string; id: string }>(
-      select,
-      [...after, ...params],
-      TIMEOUT,
-    )
+    from hf.inbox where ${IS_UNASSIGNED} and ${condition} and id > $1::uuid
+    order by id limit ${PAGE_ROWS}`
+  for (let after = '0'.repeat(32); ;) {
+    const { rows } = await source.query<{ id: string }>(select, [after, ...params], TIMEOUT)
     const last = rows.at(-1)
     if (last !== undefined) await target.query(UPSERT_INBOX, [JSON.stringify(rows)], TIMEOUT)
     if (last === undefined || rows.length < PAGE_ROWS) return
-    after = [last.scope, last.id]
+    after = last.id
   }
 }
