@@ -14,8 +14,14 @@
  *       that then wait make the service end the cut-over.
  */
 import { assert } from '../../../base/errors/index.ts'
-import { BUCKET_LOCK_SPACE, type Executor, type Transaction } from '../../../db/index.ts'
+import {
+  BUCKET_LOCK_SPACE,
+  type Database,
+  type Executor,
+  type Transaction,
+} from '../../../db/index.ts'
 import type { KeyBinding } from '../../../execution/context/index.ts'
+import type { Rows } from '../../../model/index.ts'
 
 // `status` holds the bucket. A retry renews the record, because its earlier attempts may have failed.
 const RENEW = `on conflict (id) do update set created_at =
@@ -23,6 +29,11 @@ const RENEW = `on conflict (id) do update set created_at =
 
 const BIND = `
   insert into hf.inbox as record (id, kind, status) values ($1, $2, $3) ${RENEW} returning status`
+
+// The statement is its own fence, so it needs no transaction around it.
+const TRY_BIND = `
+  insert into hf.inbox as record (id, kind, status, bucket)
+  select $1::uuid, $2::int, $3::int, $4::int where hf.try_hold_bucket($4::int) ${RENEW} returning status`
 
 const HOLD = `
   insert into hf.move_key_binding as record (id, kind, status, bucket)
@@ -35,6 +46,21 @@ const ADD = `
   insert into hf.inbox as record (id, kind, status, bucket)
   select * from json_to_recordset($1::text::json) as held(id uuid, kind int, status int, bucket int)
   ${RENEW}`
+
+/**
+ * Writes a record in one round trip, and returns the key's bucket. Returns `undefined` if the shard
+ * does not own the home bucket, or is about to seal it.
+ */
+export async function tryBinding(
+  shard: Database,
+  { home, id, kind, bucket }: KeyBinding,
+  timeoutMs: number,
+): Promise<number | undefined> {
+  const statement = { text: TRY_BIND, params: [id, kind, bucket, home], isPlannedOnce: true }
+  const [written] = await shard.queryAll([statement], { timeoutMs })
+  // The returning clause determines the row type.
+  return (written as Rows<{ status: number }>).rows[0]?.status
+}
 
 /** Writes a record in a transaction on its home bucket, and returns the key's bucket. */
 export async function writeBinding(

@@ -31,7 +31,7 @@ import { LoadMeter } from '../load/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import type { World } from '../../../base/world/index.ts'
 import { assertNotTruncated, bucketOf, canonicalKey } from './bucket.ts'
-import { holdBinding, writeBinding } from './key-bindings.ts'
+import { holdBinding, tryBinding, writeBinding } from './key-bindings.ts'
 import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'
@@ -118,9 +118,15 @@ export class ShardSet implements ShardRouter<ServiceContext> {
   }
 
   async bindKey(binding: KeyBinding, timeoutMs: number): Promise<number> {
+    const deadline = Deadline.in(this.#world.clock, timeoutMs)
+    const link = this.#linkOf(binding.home)
+    const bound =
+      link &&
+      (await this.#use(link, binding.home, (shard) => tryBinding(shard, binding, timeoutMs)))
+    if (bound !== undefined) return bound
     return this.#runOnOwner(
       { bucket: binding.home, isUnmetered: true },
-      { timeoutMs },
+      { timeoutMs: deadline.remainingMs() },
       (tx) => writeBinding(tx, binding),
       (tx) => holdBinding(tx, binding),
     )
