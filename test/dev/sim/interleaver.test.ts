@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { IDLE_US } from '../../../packages/dev/src/sim/database/interleaver.ts'
 import { TransactionState } from '../../../packages/dev/src/sim/database/transaction-state.ts'
+import { lockKeyStatement } from '../../../packages/holdfast/src/execution/inbox.ts'
 import {
   cents,
   InterleaverFixture,
@@ -400,5 +401,26 @@ describe('interleaving several connections on one backend', () => {
     interleaver.attempt(other, claim)
 
     assert.deepEqual(interleaver.attempt(one, write(1)), { status: 'lost' })
+  })
+
+  test("a key's lock does not keep a transaction from being suspended, also after a function call", () => {
+    const [interleaver, one, other] = [
+      fixture.createInterleaver(),
+      new TransactionState(),
+      new TransactionState(),
+    ]
+    const { text, params } = lockKeyStatement({ scope: 's', id: 'k' })
+    interleaver.attempt(
+      other,
+      script('create function fee() returns int language sql as $$ select 1 $$'),
+    )
+    interleaver.attempt(one, script('begin'))
+    interleaver.attempt(one, { text, params })
+    interleaver.attempt(one, query('select fee()'))
+
+    assert.equal(cents(interleaver.attempt(other, write(70))), 70)
+    assert.equal(cents(interleaver.attempt(one, READ)), 70)
+    interleaver.attempt(one, script('rollback'))
+    interleaver.attempt(other, script('drop function fee'))
   })
 })

@@ -50,8 +50,8 @@ const BLOCKS_PER_RANGE = 128
 
 const BLOCKS_SQL = `(pg_relation_size('hf.inbox') / current_setting('block_size')::int)::int`
 
-/** A row's retention, given `retentionParams`. It is null for an unknown kind (G4). */
-const RETENTION_SQL = `($2::float8[])[array_position($1::int[], kind)] * interval '1 millisecond'`
+/** A row's retention, given `retentionsByKind` as $1. It is null for an unknown kind (G4). */
+const RETENTION_SQL = `($1::jsonb -> kind::text)::float8 * interval '1 millisecond'`
 
 /**
  * Merges the message's HLC timestamp into the local clock and rejects the message if it has
@@ -91,10 +91,10 @@ export async function purgeInboxRange(
   range: number,
 ): Promise<number> {
   const { rowCount } = await database.query(
-    `delete from hf.inbox where ctid >= $3::tid and ctid < $4::tid
+    `delete from hf.inbox where ctid >= $2::tid and ctid < $3::tid
        and case when created_at + ${RETENTION_SQL} < clock_timestamp() then ${isHeldSql()} end`,
     [
-      ...retentionParams(contract),
+      retentionsByKind(contract),
       `(${range * BLOCKS_PER_RANGE},0)`,
       `(${(range + 1) * BLOCKS_PER_RANGE},0)`,
     ],
@@ -125,15 +125,15 @@ export async function measureInbox(executor: Executor, contract: Contract): Prom
          as "growthFactor"
      from (select now() - created_at as age, ${RETENTION_SQL} as retention from hf.inbox
        tablesample system (100.0 * ${SAMPLE_BLOCKS} / greatest(${SAMPLE_BLOCKS}, ${BLOCKS_SQL}))) as sample`,
-    retentionParams(contract),
+    [retentionsByKind(contract)],
   )
   const [usage] = rows
   assert(usage !== undefined, 'an aggregate returns one row')
   return usage
 }
 
-/** Returns the parameters of `RETENTION_SQL`. If two kinds are equal, the longer retention comes first. */
-function retentionParams({ '~contract': { name, operations } }: Contract): readonly unknown[] {
+/** Returns the retentions in ms, as a JSON object. If two kinds are equal, the longer retention wins. */
+function retentionsByKind({ '~contract': { name, operations } }: Contract): string {
   const commands = Object.values(operations).filter((each) => each.kind === 'command')
   const retentions = [
     { kind: inboxKind('event'), ms: EVENT_RETENTION_MS },
@@ -147,6 +147,6 @@ function retentionParams({ '~contract': { name, operations } }: Contract): reado
           ms: origin === 'transient' ? Math.min(retentionMs, TRANSIENT_RETENTION_MS) : retentionMs,
         })),
       ),
-  ].toSorted((one, other) => other.ms - one.ms)
-  return [retentions.map(({ kind }) => kind), retentions.map(({ ms }) => ms)]
+  ].toSorted((one, other) => one.ms - other.ms)
+  return JSON.stringify(Object.fromEntries(retentions.map(({ kind, ms }) => [kind, ms])))
 }
