@@ -201,16 +201,17 @@ test("a sharded command adds only its fence, and a caller's key one more stateme
   ])
 })
 
-test('the random key of a single call is stored as transient, and a chosen key is not', async () => {
-  const kindOfLast = async (options: { readonly idempotencyKey?: string }): Promise<unknown> => {
-    await plain.call(cartsEdge.add, ada, options)
-    const { rows } = await plain.database.query(
-      `select name from (select kind from hf.inbox order by created_at desc limit 1) as last,
+/** Makes a call, and returns the kind of its inbox row. */
+async function kindOfLast(options: { readonly idempotencyKey?: string }): Promise<unknown> {
+  await plain.call(cartsEdge.add, ada, options)
+  const { rows } = await plain.database.query(
+    `select name from (select kind from hf.inbox order by created_at desc limit 1) as last,
          unnest(array['call:carts.add', 'call:carts.add:transient']) as name where kind = hf.inbox_kind(name)`,
-    )
-    return rows[0]?.['name']
-  }
+  )
+  return rows[0]?.['name']
+}
 
+test('the random key of a single call is stored as transient, and a chosen key is not', async () => {
   assert.equal(await kindOfLast({}), 'call:carts.add:transient')
   assert.equal(await kindOfLast({ idempotencyKey: 'chosen' }), 'call:carts.add')
 })

@@ -158,18 +158,18 @@ test('an unreachable database fails without showing the password', async () => {
   assert.ok(!`${out}${errors}`.includes(PASSWORD))
 })
 
-test('an inbox whose cleanup is behind fails, and one that is growing shows its final size', async () => {
-  const fill = (age: string): Promise<unknown> =>
-    queryOnce(
-      primary.url,
-      `truncate hf.inbox; insert into hf.inbox (id, kind, created_at)
+const fillInbox = (age: string): Promise<unknown> =>
+  queryOnce(
+    primary.url,
+    `truncate hf.inbox; insert into hf.inbox (id, kind, created_at)
        select gen_random_uuid(), hf.inbox_kind('event'), now() - interval '${age}' from generate_series(1, 10000)`,
-    )
+  )
 
-  await fill('9 days')
+test('an inbox whose cleanup is behind fails, and one that is growing shows its final size', async () => {
+  await fillInbox('9 days')
   assert.match(await check('inbox'), /^fail: cleanup is behind: 100% of the rows/)
 
-  await fill('1 hour')
+  await fillInbox('1 hour')
   const [now = 0, later = 0] = (await check('inbox')).match(/[\d.]+(?= MB)/g)?.map(Number) ?? []
   assert.equal(Math.round(later / now), 7)
 })

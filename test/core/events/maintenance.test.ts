@@ -85,30 +85,31 @@ test('a maintenance run scans each inbox block once, however many rows are retai
   assert.ok(searched <= blocks, `the run scanned ${searched} blocks, but the inbox has ${blocks}`)
 })
 
-test('P4: a round continues past its limit while the ranges have many expired rows', async () => {
-  const purgeRanges = async (deletedPerRange: number): Promise<number> => {
-    let ranges = 0
-    const query = async (text: string, params?: readonly unknown[]) => {
-      if (text.includes('pg_relation_size')) return { rows: [{ blocks: 3_000 * 128 }], rowCount: 1 }
-      if (!text.startsWith('delete from hf.inbox')) return database.query(text, params)
-      ranges += 1
-      return { rows: [], rowCount: deletedPerRange }
-    }
-    const world = manualWorld()
-    const { system, orders: service } = eventSystem()
-    const large = { ...database, query: query as Database['query'] }
-    const serviceContext = createTestContext({ system, service }, { world, database: large })
-    const maintenance = new Maintenance(serviceContext, {
-      onError: (error) => assert.ifError(error),
-      onParkedEdge: () => {},
-    })
-    maintenance.start()
-    world.advance(1_200_000)
-    await until(world, async () => (await queryNumber('1')) === 1 && ranges > 0)
-    await maintenance.stop()
-    return ranges
+/** Runs one round on an inbox that seems to have 3,000 ranges, and returns how many it scanned. */
+async function purgeRanges(deletedPerRange: number): Promise<number> {
+  let ranges = 0
+  const query = async (text: string, params?: readonly unknown[]) => {
+    if (text.includes('pg_relation_size')) return { rows: [{ blocks: 3_000 * 128 }], rowCount: 1 }
+    if (!text.startsWith('delete from hf.inbox')) return database.query(text, params)
+    ranges += 1
+    return { rows: [], rowCount: deletedPerRange }
   }
+  const world = manualWorld()
+  const { system, orders: service } = eventSystem()
+  const large = { ...database, query: query as Database['query'] }
+  const serviceContext = createTestContext({ system, service }, { world, database: large })
+  const maintenance = new Maintenance(serviceContext, {
+    onError: (error) => assert.ifError(error),
+    onParkedEdge: () => {},
+  })
+  maintenance.start()
+  world.advance(1_200_000)
+  await until(world, async () => (await queryNumber('1')) === 1 && ranges > 0)
+  await maintenance.stop()
+  return ranges
+}
 
+test('P4: a round continues past its limit while the ranges have many expired rows', async () => {
   assert.deepEqual([await purgeRanges(10), await purgeRanges(5_000)], [1_000, 3_000])
 })
 
