@@ -206,14 +206,17 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  return rowCount === 1\n',
-        replacement: '  return rowCount === 1 || before.rows.length === 0\n',
+        original: 'else pg_advisory_xact_lock(${LOCK_KEY}) is not null end as waited',
+        replacement: 'else pg_advisory_xact_lock(${LOCK_KEY}) is null end as waited',
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  const { rowCount } = await tx.query(\n',
-        replacement: `  const before = await tx.query('select 1 from hf.inbox where scope = $1 and id = $2', [scope, id])
-  const { rowCount } = await tx.query(\n`,
+        original: `const [lock, found] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    findRecordStatement(keyClaim),`,
+        replacement: `const [found, lock] = await tx.queryAll([
+    findRecordStatement(keyClaim),
+    lockKeyStatement(keyClaim),`,
       },
     ],
     killedBy: {
@@ -227,15 +230,16 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  return new Set(rows.map(({ id }) => id))\n',
-        replacement: `  const had = new Set(before.rows.map(({ id }) => id))
-  return new Set(ids.filter((id) => !had.has(id) || rows.length < 0))\n`,
+        original: 'return new Set(rows.flatMap(',
+        replacement: `const had = new Set(before.rows.map(({ id }) => id.replaceAll('-', '')))
+  const absent = [...eventIds.keys()].filter((id) => !had.has(id)).map((id) => ({ id }))
+  return new Set(absent.flatMap(`,
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         original: '  const { rows } = await tx.query<{ id: string }>(\n',
         replacement: `  const before = await tx.query<{ id: string }>(
-    'select id from hf.inbox where scope = $1 and id = any($2::text[])', [scope, ids])
+    'select id from hf.inbox where id = any($1::uuid[])', [[...eventIds.keys()]])
   const { rows } = await tx.query<{ id: string }>(\n`,
       },
     ],
@@ -250,18 +254,16 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: `const { rowCount } = await tx.query(
-    'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
-        replacement: `const { rows } = await tx.query<{ n: number }>(
-    \`with won as (insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
-       on conflict do nothing returning 1 as n)
-     select n from won union all select 2 from hf.inbox where scope = $1 and id = $2\`,`,
-      },
-      {
-        file: 'packages/holdfast/src/execution/inbox.ts',
-        original: '  return rowCount === 1\n',
-        // No row is returned, because the snapshot predates the transaction that won the claim.
-        replacement: '  return rows[0]?.n !== 2\n',
+        original: `const [lock, found] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    findRecordStatement(keyClaim),`,
+        // No row is returned, because the snapshot predates the transaction that held the lock.
+        replacement: `const find = findRecordStatement(keyClaim)
+  const taken = lockKeyStatement(keyClaim)
+  const [found, lock] = await tx.queryAll([
+    { ...find, text: \`with taken as materialized (\${taken.text.replaceAll('$1', taken.params[0])})
+      select found.* from taken left join (\${find.text}) as found on true
+      where waited is not null and (found.state is not null or waited is null)\` },`,
       },
     ],
     killedBy: {
@@ -275,8 +277,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
-        replacement: 'void storeResponseStatement',
+        original: 'insertRecordStatement(keyClaim, stored)',
+        replacement: 'insertRecordStatement(keyClaim)',
       },
     ],
     killedBy: {
@@ -290,9 +292,10 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
+        original: 'tx.beforeCommit(insertRecordStatement(keyClaim, stored))',
         replacement: `{
-          const { text, params } = storeResponseStatement(keyClaim, { status, body })
+          tx.beforeCommit(insertRecordStatement(keyClaim))
+          const { text, params } = storeResponseStatement(keyClaim, stored)
           setTimeout(() => void serviceContext.database.query(text, params).catch(() => 0), 60_000).unref()
         }`,
       },
@@ -352,10 +355,9 @@ function totalBytes(`,
     description: 'a canceled command is executed when it arrives',
     patches: [
       {
-        file: 'packages/holdfast/src/execution/inbox.ts',
-        original: `'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
-        replacement: `\`insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
-      on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled'\`,`,
+        file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+        original: 'if (record !== undefined) return',
+        replacement: "if (record?.state === 'done') return",
       },
     ],
     killedBy: {
@@ -370,7 +372,7 @@ function totalBytes(`,
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         original: 'on conflict do nothing returning id`',
-        replacement: `on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
+        replacement: `on conflict (id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
       },
     ],
     killedBy: {

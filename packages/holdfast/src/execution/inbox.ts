@@ -2,32 +2,44 @@
  * The inbox table, which deduplicates commands and events with one row per idempotency key or event
  * ID.
  *
- * The row is inserted before the handler runs and commits with the handler's writes, so the unique
- * constraint decides which request runs. A concurrent duplicate blocks on the constraint. If the
- * original commits, the duplicate reads its stored response. If the original rolls back, the
- * duplicate runs instead. There is no "in progress" state, so a crash leaves nothing to clean up.
+ * The row commits with the handler's writes, so the primary key decides which request takes effect.
+ * A concurrent duplicate waits for the original. If the original commits, the duplicate reads its
+ * stored response. If the original rolls back, the duplicate runs instead. There is no "in progress"
+ * state, so a crash leaves nothing to clean up.
+ *
+ * An event's duplicate waits on the primary key, because the row is inserted first. A command's row
+ * needs the response, so it is usually inserted last, and the duplicate waits on an advisory lock.
  *
  * Invariants:
- *   I1. `claim` is the first statement of the handler's transaction.
- *   I2. `findRecord` is a separate statement. Combined with the insert, it would read a snapshot
- *       from before the original committed and find nothing.
+ *   I1. A handler's transaction begins by locking its key or inserting its row.
+ *   I2. The row is read in a separate statement. Combined with the lock or the insert, it would read
+ *       a snapshot from before the original committed and find nothing.
  *   I3. A response is stored exactly as it was sent, so a replay is identical byte for byte.
  *   I4. A transaction that reports an earlier claim locks that claim's row. With synchronous
  *       replication, a row can be visible on the primary before any standby has it: after a restart
  *       of the primary, or after the original's wait was canceled. A read-only commit does not wait
  *       for the standby. A row lock writes WAL, so the commit waits, and a standby that confirms it
  *       also has the earlier WAL of the original.
+ *   I5. A transaction that inserts or cancels a command's row holds the key's lock.
  *
- * Source: IETF draft idempotency-key-header; ADR 0017.
+ * Source: IETF draft idempotency-key-header; ADR 0017 and ADR 0084.
  */
-import type { Database, Executor, Statement } from '../db/index.ts'
+import {
+  type Database,
+  type Executor,
+  sqlTag,
+  type Statement,
+  type Transaction,
+} from '../db/index.ts'
 import type { IdempotencyScope } from '../model/index.ts'
+import { inboxId, inboxKind, type KeyOrigin } from './inbox-id.ts'
 
 /** Identifies an inbox row. `id` is unique within `scope` while the row is retained. */
 export interface Claim {
   /** `call:<service>.<operation>:<caller>` or `event:<edge>`. */
   readonly scope: string
   readonly id: string
+  readonly origin?: KeyOrigin | undefined
   /** The input's fingerprint. Set it if a different input with the same ID must be rejected. */
   readonly fingerprint?: Uint8Array | undefined
   /** Which requests share the ID, if that is more than those of one principal. */
@@ -48,26 +60,91 @@ export interface InboxRecord {
   readonly body: string | undefined
 }
 
+/** Returns the values of the columns `id` and `kind`. */
+export function idAndKind({ scope, id, origin }: Claim): readonly [id: string, kind: number] {
+  return [inboxId(scope, id), inboxKind(scope, origin)]
+}
+
+// The table's OID keeps the locks of services that share a database apart.
+const LOCK_KEY = `$1::bigint # 'hf.inbox'::regclass::oid::bigint`
+
+const LOCK_SQL = `select ${sqlTag('lock-key')} case when pg_try_advisory_xact_lock(${LOCK_KEY}) then false
+  else pg_advisory_xact_lock(${LOCK_KEY}) is not null end as waited`
+
 /**
- * Claims the ID, or returns false if it is already claimed. Waits for a concurrent claim, up to the
- * lock timeout.
+ * Builds the statement that locks a command's key until the transaction ends (I5). The lock is
+ * named by 64 bits of a SHA-256, so a client cannot find a key that blocks another client's.
  */
-export async function claim(tx: Executor, { scope, id, fingerprint }: Claim): Promise<boolean> {
-  const { rowCount } = await tx.query(
-    'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',
-    [scope, id, fingerprint ?? null],
-  )
+export function lockKeyStatement({ scope, id }: Claim): Statement {
+  const lock = BigInt.asIntN(64, BigInt(`0x${inboxId(scope, id)}`))
+  return { text: LOCK_SQL, params: [String(lock)], isPlannedOnce: true }
+}
+
+/** What a transaction finds when it gets the lock of a key. */
+export interface LockedKey {
+  readonly record: InboxRecord | undefined
+  /** True if another transaction held the lock first. */
+  readonly hasWaited: boolean
+}
+
+/**
+ * Locks a command's key and then its row (I4), in one round trip. It needs read committed, because
+ * at a higher level the row is read with a snapshot from before the wait.
+ */
+export async function lockKey(tx: Transaction, keyClaim: Claim): Promise<LockedKey> {
+  const [lock, found] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    findRecordStatement(keyClaim),
+  ])
+  // The select lists determine the row types.
+  const [{ waited } = { waited: false }] = (lock?.rows ?? []) as readonly { waited: boolean }[]
+  return { record: toRecord((found?.rows ?? []) as readonly InboxRow[]), hasWaited: waited }
+}
+
+const INSERT_SQL = `insert into hf.inbox (id, kind, fingerprint, status, response)
+  values ($1::uuid, $2, $3, $4, $5)`
+
+/** Builds the statement that inserts a row. It fails its transaction if the row exists. */
+export function insertRecordStatement(
+  keyClaim: Claim,
+  response?: StoredResponse,
+): Statement & { readonly params: readonly unknown[] } {
+  const values = [keyClaim.fingerprint ?? null, response?.status ?? null, response?.body ?? null]
+  return { text: INSERT_SQL, params: [...idAndKind(keyClaim), ...values], isPlannedOnce: true }
+}
+
+const CLAIM_SQL = `${INSERT_SQL} on conflict do nothing`
+
+/**
+ * Claims an ID that is not a command's key, or returns false if it is already claimed. Waits for a
+ * concurrent claim, up to the lock timeout.
+ */
+export async function claim(tx: Executor, keyClaim: Claim): Promise<boolean> {
+  const { rowCount } = await tx.query(CLAIM_SQL, insertRecordStatement(keyClaim).params)
   return rowCount === 1
+}
+
+/** Works like `claim` for a command's key, which it locks in the same round trip (I5). */
+export async function claimKey(
+  tx: Transaction,
+  keyClaim: Claim,
+  response?: StoredResponse,
+): Promise<boolean> {
+  const [, inserted] = await tx.queryAll([
+    lockKeyStatement(keyClaim),
+    { ...insertRecordStatement(keyClaim, response), text: CLAIM_SQL },
+  ])
+  return inserted?.rowCount === 1
 }
 
 /**
  * Marks the ID as canceled, so that a later request with it does not run. Returns false if it is
  * already claimed.
  */
-export async function insertTombstone(tx: Executor, { scope, id }: Claim): Promise<boolean> {
+export async function insertTombstone(tx: Executor, keyClaim: Claim): Promise<boolean> {
   const inserted = await tx.query(
-    "insert into hf.inbox (scope, id, state) values ($1, $2, 'cancelled') on conflict do nothing",
-    [scope, id],
+    "insert into hf.inbox (id, kind, state) values ($1::uuid, $2, 'cancelled') on conflict do nothing",
+    idAndKind(keyClaim),
   )
   return inserted.rowCount > 0
 }
@@ -82,19 +159,20 @@ export async function claimAll(
   // The single-row insert is the common case, and is cheaper for the server.
   if (only !== undefined && ids.length === 1)
     return new Set((await claim(tx, { scope, id: only })) ? ids : [])
+  const eventIds = new Map(ids.map((id) => [inboxId(scope, id), id]))
   const { rows } = await tx.query<{ id: string }>(
-    `insert into hf.inbox (scope, id) select $1, id from unnest($2::text[]) as wanted(id)
+    `insert into hf.inbox (id, kind) select id, $2 from unnest($1::uuid[]) as wanted(id)
      on conflict do nothing returning id`,
-    [scope, ids],
+    [[...eventIds.keys()], inboxKind(scope)],
   )
-  return new Set(rows.map(({ id }) => id))
+  return new Set(rows.flatMap(({ id }) => eventIds.get(id.replaceAll('-', '')) ?? []))
 }
 
 /** Builds the statement that makes a commit wait until these earlier claims are replicated (I4). */
 export function lockClaims(scope: string, ids: readonly string[]): Statement {
   return {
-    text: 'select 1 from hf.inbox where scope = $1 and id = any($2::text[]) for key share',
-    params: [scope, ids],
+    text: 'select 1 from hf.inbox where id = any($1::uuid[]) for key share',
+    params: [ids.map((id) => inboxId(scope, id))],
   }
 }
 
@@ -145,8 +223,8 @@ function findRecordStatement({
   id,
 }: Claim): Statement & { readonly params: readonly unknown[] } {
   return {
-    text: 'select state, fingerprint, status, response from hf.inbox where scope = $1 and id = $2 for key share',
-    params: [scope, id],
+    text: `select ${sqlTag('find-key')} state, fingerprint, status, response from hf.inbox where id = $1::uuid for key share`,
+    params: [inboxId(scope, id)],
   }
 }
 
@@ -182,12 +260,12 @@ interface StoredResponse {
  * replanned each time.
  */
 export function storeResponseStatement(
-  { scope, id }: Claim,
+  keyClaim: Claim,
   { status, body }: StoredResponse,
 ): Statement {
-  return { text: STORE_RESPONSE_SQL, params: [scope, id, status, body] }
+  return { text: STORE_RESPONSE_SQL, params: [...idAndKind(keyClaim), status, body] }
 }
 
 const STORE_RESPONSE_SQL = `
-  insert into hf.inbox (scope, id, status, response) values ($1, $2, $3, $4)
-  on conflict (scope, id) do update set status = excluded.status, response = excluded.response`
+  insert into hf.inbox (id, kind, status, response) values ($1::uuid, $2, $3, $4)
+  on conflict (id) do update set status = excluded.status, response = excluded.response`
