@@ -55,6 +55,7 @@ export class PlannedSaga {
     timerAtMs: 0,
     isOverdue: false,
     isAtRetiredStep: false,
+    needsArchive: false,
   }
   signals: readonly StoredSignal[] = []
   nowMs = 0

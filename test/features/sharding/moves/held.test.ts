@@ -71,11 +71,16 @@ for (const engine of engines) {
     const request = await rig.deposit(owner)
     await rig.call('scheduleBonus', { owner })
     await rig.script('a', 'update hf.inbox set bucket = -1; update hf.saga set bucket = -1')
+    await rig.script(
+      'a',
+      `insert into hf.saga_step select name, id, 0, '{}', null, -1 from hf.saga`,
+    )
 
     await rig.move({ buckets: [1], to: 'b' })
 
     await rig.repeat(request)
     assert.deepEqual(await rig.column('b', 'select id from hf.saga'), [owner])
+    assert.deepEqual(await rig.column('b', 'select id from hf.saga_step'), [owner])
     await rig.assertIntact()
   })
 

@@ -11,6 +11,7 @@ import {
 } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { SagaStatus } from '../../model/index.ts'
+import { withArchived } from './archive.ts'
 import { cancelSaga } from './client.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import {
@@ -176,7 +177,8 @@ export async function showSaga(database: Database, name: string, id: string): Pr
   )
   const [row] = rows
   if (row === undefined) throw notFound(name, id)
-  return { ...summarizeSteps(row), audit: await readSagaAudit(database, { name, id }) }
+  const progress = row.progress && (await withArchived(database, row, row.progress))
+  return { ...summarizeSteps(row), progress, audit: await readSagaAudit(database, { name, id }) }
 }
 
 /** Returns the latest 100 changes to a saga and to all sagas with its name, oldest first. */
@@ -257,7 +259,8 @@ export async function abandonSaga(
       [name, id, retentionMs],
     )
     audit(tx, { name, id }, 'abandon', operator)
-    return progress.steps
+    const { steps } = await withArchived(tx, { name, id }, progress)
+    return steps
       .filter((each) => (each.mayHaveEffect ?? each.isInFlight) && each.status !== 'compensated')
       .map(({ path }) => path)
   })

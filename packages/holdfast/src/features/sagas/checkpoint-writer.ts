@@ -14,7 +14,14 @@
  */
 import type { Database } from '../../db/index.ts'
 import { isHoldfastError } from '../../base/errors/index.ts'
-import { type Checkpoint, type Guard, save, saveUnlocked, type Write } from './store.ts'
+import {
+  type Checkpoint,
+  type Guard,
+  isArchiving,
+  save,
+  saveUnlocked,
+  type Write,
+} from './store.ts'
 
 interface PendingWrite extends Write {
   readonly resolve: (isSaved: boolean) => void
@@ -42,6 +49,7 @@ export class CheckpointWriter {
     checkpoint: Checkpoint,
     current: Database = this.#database,
   ): Promise<boolean> {
+    if (isArchiving(checkpoint)) return save(current, { guard, checkpoint })
     const isSaved = await new Promise<boolean>((resolve, reject) => {
       this.#pending.push({ guard, checkpoint, resolve, reject })
       if (!this.#isWriting) void this.#writePending()

@@ -16,6 +16,7 @@ import type {
 import type { SagaChange } from '../../telemetry/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
 import {
+  byPosition,
   type Progress,
   type StepRecord,
   type StoredSignal,
@@ -81,6 +82,7 @@ export class Draft {
   state: State
   readonly #source: DraftSource
   readonly #records: Map<string, StepRecord>
+  readonly #archivedPaths: ReadonlySet<string>
 
   constructor(source: DraftSource) {
     this.#source = source
@@ -97,6 +99,22 @@ export class Draft {
       timeoutMs: timeoutMsOf(source.saga, source.progress),
     }
     this.#records = new Map(steps.map((record) => [record.path, record]))
+    const { ended = [], skipped = [] } = source.progress.archive ?? {}
+    this.#archivedPaths = new Set([...ended, ...skipped])
+  }
+
+  /** True if a step outside of loops, or in their current iterations, has ended and is archived. */
+  isArchived(path: string): boolean {
+    return this.#archivedPaths.has(path)
+  }
+
+  /** Takes back the last archived record that needs a compensation, or notes that none is left. */
+  restore(record: StepRecord | undefined): void {
+    const { progress } = this
+    progress.archive &&= { ...progress.archive, compensateBelow: record?.position ?? 0 }
+    if (record === undefined) return
+    this.#records.set(record.path, record)
+    progress.steps = [...progress.steps, record].toSorted(byPosition)
   }
 
   find(path: string): StepRecord | undefined {
@@ -117,6 +135,7 @@ export class Draft {
   moveToEnd(record: StepRecord): void {
     const { steps } = this.progress
     steps.push(...steps.splice(steps.lastIndexOf(record), 1))
+    delete record.position
   }
 
   /** Builds the context of a step's function. */

@@ -18,7 +18,6 @@ import { types } from 'node:util'
 import { assert } from '../../base/errors/index.ts'
 import {
   type CallStep,
-  childrenOf,
   type EdgeOperation,
   flattenSteps,
   LOCAL_TIMEOUT_MS_DEFAULT,
@@ -56,6 +55,8 @@ export interface Plan {
   readonly isOverdue: boolean
   /** True if the saga has reached one of the `retiredSteps`. */
   readonly isAtRetiredStep: boolean
+  /** True if the next compensation may be archived. Call `Draft.restore`, and plan again. */
+  readonly needsArchive: boolean
 }
 
 /** What the planner needs to know besides the progress. */
@@ -105,6 +106,22 @@ export function hasDeclaredCompensation({ compensation }: CallStep): boolean {
   return compensation !== undefined && compensation.input === undefined
 }
 
+/** True if the step of a record has to be undone when the saga is compensated. */
+export function needsCompensation(saga: Saga, record: StepRecord): boolean {
+  if (record.status === 'compensated') return false
+  const step = stepOf(saga, record)
+  if (record.mayHaveEffect !== true)
+    return record.wasRefused === true && step?.kind === 'call' && hasDeclaredCompensation(step)
+  // Repeating the call to learn its outcome would overrule the operator.
+  if (record.assumedOutcome === 'failed' && step?.kind === 'call' && !hasDeclaredCompensation(step))
+    return record.compensationInput !== undefined
+  return step !== undefined && hasCompensation(step)
+}
+
+function hasCompensation(step: SagaStep): boolean {
+  return 'compensation' in step && step.compensation !== undefined
+}
+
 class Planner {
   readonly #draft: Draft
   readonly #circumstances: Circumstances
@@ -113,6 +130,7 @@ class Planner {
   #ready: Action[] = []
   #wakeAtMs = Infinity
   #isAtRetiredStep = false
+  #needsArchive = false
 
   constructor(draft: Draft, circumstances: Circumstances) {
     this.#draft = draft
@@ -145,6 +163,7 @@ class Planner {
       timerAtMs: this.#wakeAtMs,
       isOverdue,
       isAtRetiredStep,
+      needsArchive: this.#needsArchive,
     }
   }
 
@@ -196,6 +215,7 @@ class Planner {
     for (const step of steps) {
       if (draft.progress.failure !== undefined) return false
       const path = step.name + scope.suffix
+      if (draft.isArchived(path)) continue
       // A release can move a step ahead of a pivot whose outcome is unknown. P4 makes it wait.
       if (draft.progress.pivot === 'started' && step.phase === 'before-pivot') continue
       if (this.#circumstances.retiredSteps?.has(step.name) === true && !draft.find(path)) {
@@ -218,6 +238,7 @@ class Planner {
         return
       }
       record.isEntered = true
+      if (scope.item !== undefined && hasCompensation(step)) record.item = scope.item
       await this.#advance(step, record, scope)
       // Only calls and local steps have attempts whose outcome is still to come.
       const hasRecovered = (record.failures?.retryAtMs ?? Infinity) <= draft.now.earliestMs
@@ -388,8 +409,11 @@ class Planner {
     for (const record of draft.progress.steps) {
       if (record.name === ON_COMPENSATED) continue
       if (record.status === 'running') draft.end(record, 'failed', 'Interrupted')
-      if (this.#needsCompensation(record)) next = record
+      if (needsCompensation(draft.saga, record)) next = record
     }
+    const position = next === undefined ? 0 : (next.position ?? Infinity)
+    this.#needsArchive = position < (draft.progress.archive?.compensateBelow ?? 0)
+    if (this.#needsArchive) return false
     if (next === undefined && draft.saga.onCompensated === undefined) return true
     const record = next ?? draft.reach(ON_COMPENSATED, ON_COMPENSATED)
     if (next !== undefined && next.status !== 'compensating') {
@@ -402,25 +426,10 @@ class Planner {
     return false
   }
 
-  #needsCompensation(record: StepRecord): boolean {
-    if (record.status === 'compensated') return false
-    const step = stepOf(this.#draft.saga, record)
-    if (record.mayHaveEffect !== true)
-      return record.wasRefused === true && step?.kind === 'call' && hasDeclaredCompensation(step)
-    // Repeating the call to learn its outcome would overrule the operator.
-    if (
-      record.assumedOutcome === 'failed' &&
-      step?.kind === 'call' &&
-      !hasDeclaredCompensation(step)
-    )
-      return record.compensationInput !== undefined
-    return step !== undefined && 'compensation' in step && step.compensation !== undefined
-  }
-
   #planCompensation(record: StepRecord): void {
     const step = stepOf(this.#draft.saga, record)
     assert(step?.kind === 'call' || step?.kind === 'local', 'only these steps have effects')
-    const action = { path: record.path, item: this.#itemOf(record) }
+    const action = { path: record.path, item: record.item }
     if (step.kind === 'local') {
       this.#ready.push({ ...action, step, isCompensation: record.name !== ON_COMPENSATED })
     } else if (step.compensation?.input === undefined) {
@@ -443,16 +452,5 @@ class Planner {
     const { mayBeCompensated, compensationSentAtMs = Infinity } = record
     if (mayBeCompensated !== true || operation.kind !== 'command') return true
     return this.#draft.now.latestMs - compensationSentAtMs < operation.retentionMs
-  }
-
-  /** Finds the item of the innermost `each` loop around a step, from the indexes in its path. */
-  #itemOf({ name, path }: StepRecord): unknown {
-    const indexes = path.match(/\[\d+\]/g) ?? []
-    const loops = flattenSteps(this.#draft.saga.steps).filter(
-      (step) => 'max' in step && flattenSteps(childrenOf(step)).some((each) => each.name === name),
-    )
-    const depth = loops.findLastIndex((loop) => loop.kind === 'each')
-    const loop = this.#draft.find(`${loops[depth]?.name}${indexes.slice(0, depth).join('')}`)
-    return loop?.items?.[Number(indexes[depth]?.slice(1, -1))]
   }
 }

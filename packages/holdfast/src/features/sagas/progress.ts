@@ -45,6 +45,8 @@ export interface StepRecord {
   generation?: number
   /** When a sleep ends or a wait times out. */
   dueAtMs?: number
+  /** The item of the innermost `each` loop around a step that has a compensation. */
+  item?: unknown
   /** The items of an `each` loop. */
   items?: readonly unknown[]
   /** The number of finished iterations of a loop. */
@@ -55,6 +57,8 @@ export interface StepRecord {
   assumedOutcome?: AssumedOutcome
   /** True if an operator has recorded that the compensation succeeded. */
   isCompensationAssumed?: true
+  /** Orders the record among the archived ones. Without it, the record follows all that have one. */
+  position?: number
 }
 
 /** The outcome that an operator has established for a failing step, outside of Holdfast. */
@@ -80,6 +84,17 @@ export interface Delays {
   readonly retryAtMs: number
 }
 
+/** What a saga's row keeps about the records that have moved to `hf.saga_step` (`archive.ts`). */
+export interface Archive {
+  readonly nextPosition: number
+  /** For each step's name, the latest path at which it has started and ended. */
+  readonly ended: readonly string[]
+  /** For each step's name, the latest path at which it was skipped. */
+  readonly skipped: readonly string[]
+  /** The archived records that still need a compensation have lower positions. 0 if there are none. */
+  readonly compensateBelow: number
+}
+
 /** The value of `hf.saga.progress`. */
 export interface Progress {
   /** The state as JSON. */
@@ -88,8 +103,9 @@ export interface Progress {
   version: number
   /** The longest `timeout` of the releases that have started or run the saga. */
   timeoutMs?: number
-  /** Steps that may have had an effect are in the order of their effects. */
+  /** The records that are not archived. Steps that may have had an effect are in the order of their effects. */
   steps: StepRecord[]
+  archive?: Archive
   /** `'started'` while the pivot may have taken effect. */
   pivot?: 'started' | 'passed'
   /** Set once the saga has decided to compensate. */
@@ -116,6 +132,22 @@ export const ON_COMPENSATED = '(onCompensated)'
 /** Returns the timeout of a running saga, which a release can extend but not shorten. */
 export function timeoutMsOf(saga: Saga, { timeoutMs = 0 }: Progress): number {
   return Math.max(timeoutMs, saga.timeoutMs)
+}
+
+/** Returns the name of the step at a path. */
+export function nameInPath(path: string): string {
+  return path.replace(/(\[\d+\])+$/, '')
+}
+
+/** Returns true if the saga has started a step, in any iteration. */
+export function hasStarted({ steps, archive }: Progress, name: string): boolean {
+  if (archive?.ended.some((path) => nameInPath(path) === name) === true) return true
+  return steps.some((record) => record.name === name && record.status !== 'skipped')
+}
+
+/** Orders records as `Progress.steps` does. It needs a stable sort. */
+export function byPosition(one: StepRecord, other: StepRecord): number {
+  return (one.position ?? Number.MAX_SAFE_INTEGER) - (other.position ?? Number.MAX_SAFE_INTEGER)
 }
 
 /** Returns true if the step has not finished in its current direction. */

@@ -26,7 +26,8 @@ import {
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { childrenOf, type EdgeOperation, type Saga, type SagaStep } from '../../model/index.ts'
 import { describeShape } from '../../model/serialization/index.ts'
-import type { Progress } from './progress.ts'
+import { STEPS_SQL, withArchived, withoutArchived } from './archive.ts'
+import { hasStarted, type Progress } from './progress.ts'
 import { adaptProgress, type Signatures, type Takeover } from './takeover.ts'
 import { loadState } from './values.ts'
 
@@ -169,6 +170,13 @@ export function findIncompatibilities(
   }))
 }
 
+/** The columns of a saga that decide whether a release can continue it. */
+export interface StoredSaga {
+  readonly id: string
+  readonly definition: string
+  readonly progress: Progress
+}
+
 /** The release that is replacing this one (V4). */
 export interface Successor {
   readonly hash: string
@@ -288,34 +296,38 @@ export class Release {
   }
 
   /** Compares this release with the definition that last ran a saga. */
-  async takeOver(saga: Saga, hash: string, progress: Progress): Promise<Takeover> {
+  async takeOver(saga: Saga, { id, definition: hash, progress }: StoredSaga): Promise<Takeover> {
     const { outline, hash: ownHash } = definitionOf(saga)
-    if (hash === ownHash || progress.steps.length === 0) return { progress }
+    const isNew = progress.steps.length === 0 && progress.archive === undefined
+    if (hash === ownHash || isNew) return { progress }
     const stored = (await this.#find(saga, hash))?.outline
     if (stored === undefined)
       return { problem: `its definition ${hash} is not in hf.saga_definition` }
     const changed = findChangedSteps(stored, outline)
-    const started = changed.find((name) => hasStarted(progress.steps, name))
+    const started = changed.find((name) => hasStarted(progress, name))
     if (started !== undefined) return { problem: describeChange(started, stored, outline) }
-    return adaptProgress(progress, {
+    const all = await withArchived(this.#database, { name: saga.name, id }, progress)
+    const takeover = adaptProgress(all, {
       stored: stored.steps,
       current: outline.steps,
       steps: saga.steps,
     })
+    if (takeover.problem !== undefined) return takeover
+    return { progress: withoutArchived(takeover.progress, all, progress) }
   }
 
   /** Returns the definition `hash` if it is newer than this release and can continue the saga. */
   async findSuccessor(
     saga: Saga,
     hash: string | null,
-    { steps }: Progress,
+    progress: Progress,
   ): Promise<Successor | undefined> {
     const own = definitionOf(saga)
     if (hash === null || hash === own.hash) return undefined
     const other = await this.#find(saga, hash)
     if (other === undefined || other.firstSeenMs < this.#firstSeenMs(saga.name)) return undefined
     const retired = findChangedSteps(own.outline, other.outline)
-    if (other.outline.version < saga.version || retired.some((name) => hasStarted(steps, name)))
+    if (other.outline.version < saga.version || retired.some((name) => hasStarted(progress, name)))
       return undefined
     return { hash, retiredSteps: new Set(retired) }
   }
@@ -382,14 +394,15 @@ export class Release {
   }
 
   async #checkSample(saga: Saga, other: Definition): Promise<readonly string[]> {
-    const { rows } = await this.#database.query<{ id: string; progress: Progress }>(
-      `select id, progress from hf.saga
+    const { rows } = await this.#database.query<StoredSaga>(
+      `select id, definition, progress from hf.saga
        where ${UNFINISHED} and ${isOwnedSql()} and stuck_reason is null limit ${SAMPLE_SIZE}`,
       [other.name, other.hash],
       CHECK_TIMEOUT,
     )
-    for (const { id, progress } of rows) {
-      const { problem } = await this.takeOver(saga, other.hash, progress)
+    for (const row of rows) {
+      const { id, progress } = row
+      const { problem } = await this.takeOver(saga, row)
       if (problem !== undefined) return [`saga '${saga.name}', ID '${id}': ${problem}`]
       try {
         await loadState(saga, progress)
@@ -402,10 +415,6 @@ export class Release {
   }
 }
 
-function hasStarted(records: Progress['steps'], name: string): boolean {
-  return records.some((record) => record.name === name && record.status !== 'skipped')
-}
-
 function isSame(one: Omit<Definition, 'outline'>, other: Omit<Definition, 'outline'>): boolean {
   return one.name === other.name && one.hash === other.hash
 }
@@ -414,7 +423,7 @@ const UNFINISHED = `name = $1 and definition = $2 and expires_at is null and not
   and not exists (select 1 from hf.saga_control where name = $1 and is_paused)`
 
 const HAS_STARTED = `exists (
-  select 1 from jsonb_array_elements(progress->'steps') as step
+  select 1 from jsonb_array_elements(${STEPS_SQL}) as step
   where step->>'name' = $3 and step->>'status' <> 'skipped')`
 
 function nameOf({ target, operation }: EdgeOperation): string {

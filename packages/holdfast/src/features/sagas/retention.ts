@@ -23,6 +23,17 @@ import { BATCH_ROWS, IS_EXPIRED_SQL } from './store.ts'
 
 const AUDIT_CUTOFF = `now() - ${AUDIT_RETENTION}`
 
+/** A batch ends early with the saga at which it has this many archived steps. */
+const BATCH_STEPS = 10_000
+
+const ARCHIVED_STEPS = `coalesce((progress->'archive'->>'nextPosition')::int, 0)`
+
+// `offset 0` keeps the lookup by saga, even if the plan was made for an empty table.
+const DELETE_STEPS_SQL = `
+    delete from hf.saga_step where ctid = any(array(
+      select step.ctid from deleted, lateral (
+        select ctid from hf.saga_step where name = deleted.name and id = deleted.id offset 0) as step))`
+
 const RECORD_DELETED_SQL = `
     insert into hf.audit (kind, name, item, action, actor, reason, is_kept, bucket)
     select 'saga', name, id, 'deleted', 'holdfast', 'The retention of the saga ended', true, bucket from deleted
@@ -32,12 +43,15 @@ const RECORD_DELETED_SQL = `
 
 // No index orders these entries by `at`, so this scans those of all sagas. Only operators add entries.
 const PURGE_SQL = `
-  with deleted as (
+  with expired as (
+    select name, id, ${ARCHIVED_STEPS} as steps from hf.saga where expires_at <= now() and ${isOwnedSql()}
+    order by expires_at limit ${BATCH_ROWS} for update skip locked),
+  deleted as (
     delete from hf.saga using (
-      select name, id from hf.saga where expires_at <= now() and ${isOwnedSql()}
-      order by expires_at limit ${BATCH_ROWS} for update skip locked) as expired
-    where saga.name = expired.name and saga.id = expired.id and ${isHeldSql()}
+      select name, id, sum(steps) over (rows unbounded preceding) - steps as steps_before from expired) as batch
+    where saga.name = batch.name and saga.id = batch.id and steps_before < ${BATCH_STEPS} and ${isHeldSql()}
     returning saga.name, saga.id, saga.bucket),
+  steps as (${DELETE_STEPS_SQL}),
   recorded as (${RECORD_DELETED_SQL}),
   old_deletions as (
     select name, item, at from hf.audit
@@ -55,7 +69,7 @@ const PURGE_SQL = `
         where later.kind = 'saga' and later.name = entry.name and later.item is null
           and later.at > entry.at and later.at < ${AUDIT_CUTOFF})
       limit ${BATCH_ROWS} for update skip locked)) returning 1)
-  select greatest((select count(*) from deleted), (select count(*) from old_deletions),
+  select greatest((select count(*) from expired), (select count(*) from old_deletions),
     (select count(*) from old_settings))::int as count`
 
 /**
@@ -80,6 +94,7 @@ export async function purgeIfExpired(
     `with deleted as (
        delete from hf.saga where name = $1 and id = $2 and ${IS_EXPIRED_SQL} and ${isHeldSql()}
        returning name, id, bucket),
+     steps as (${DELETE_STEPS_SQL}),
      recorded as (${RECORD_DELETED_SQL})
      select 1 from deleted`,
     [name, id],

@@ -14,7 +14,7 @@
  */
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { type Executor, findDatabaseError, type Transaction } from '../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import {
   type Call,
@@ -33,6 +33,7 @@ import {
   type TelemetryEvent,
   type Trace,
 } from '../../telemetry/index.ts'
+import { archiveEnded, readNextToCompensate } from './archive.ts'
 import { PendingCalls, sendCall } from './call-step.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
 import { CRASHES_PARKED, describeCrashes, isSuspect } from './crashes.ts'
@@ -42,11 +43,13 @@ import { recordCall, recordLocal, recordRollback, settle } from './outcomes.ts'
 import { type Action, type Plan, plan } from './planner.ts'
 import { findStuckReason, type Progress, timeoutMsOf } from './progress.ts'
 import { CANNOT_CONTINUE, definitionOf, type Release, type Successor } from './releases.ts'
+import { frameworkExecutor } from './runtime.ts'
 import {
   type Checkpoint,
   CLAIM_MS,
   type ClaimedSaga,
   type Guard,
+  isArchiving,
   lockRequests,
   NOT_SAVED_SQLSTATE,
   readRequests,
@@ -225,8 +228,8 @@ class SagaRun {
   /** Reads the state, or returns the reason why this release cannot run the saga. */
   async #load(): Promise<string | undefined> {
     const { saga, release } = this.#options
-    const { definition, progress } = this.#claimed
-    const takeover = await release.takeOver(saga, definition, progress)
+    const { progress } = this.#claimed
+    const takeover = await release.takeOver(saga, this.#claimed)
     if (takeover.problem !== undefined) return takeover.problem
     this.#progress = takeover.progress
     try {
@@ -278,7 +281,7 @@ class SagaRun {
   }
 
   /** Applies a change to a copy of the progress, and plans the next round. */
-  async #prepare(change: Change): Promise<Prepared> {
+  async #prepare(executor: Executor, change: Change): Promise<Prepared> {
     const { saga, shouldYield } = this.#options
     const { isPaused, cancelReason, signals } = this.#requests
     const draft = this.#draft()
@@ -287,12 +290,17 @@ class SagaRun {
     // While a call of its turn holds the slot anyway, the saga's other branches may continue.
     const hasTurn = this.#hasTurn() || this.#calls.isAnyFromTurn
     const isCalling = draft.progress.steps.some(({ isInFlight }) => isInFlight)
-    const planned = await plan(draft, {
+    const circumstances = {
       startedAtMs: this.#claimed.startedAtMs,
       cancelReason: cancelReason ?? undefined,
       canAct: !isPaused && hasTurn && !shouldYield(),
       retiredSteps: this.#successor?.retiredSteps,
-    })
+    }
+    let planned = await plan(draft, circumstances)
+    while (planned.needsArchive) {
+      draft.restore(await readNextToCompensate(executor, this.#claimed, draft.progress))
+      planned = await plan(draft, circumstances)
+    }
     const isDue = !planned.isFinished && planned.wakeAtMs <= draft.now.earliestMs
     // A branch that keeps failing must not clear the count before the step that crashes has run.
     const isUnproven = isDue && (this.#rounds === 0 || draft.notices.some(isSetback))
@@ -301,7 +309,7 @@ class SagaRun {
     const checkpoint = {
       status: statusOf(progress, planned),
       definition: definitionOf(saga).hash,
-      progress,
+      ...archiveEnded(saga, progress),
       signals: draft.signals === signals ? undefined : draft.signals,
       stuckReason: findStuckReason(progress) ?? describeCrashes(crashes),
       crashes,
@@ -339,7 +347,7 @@ class SagaRun {
   async #save(change: Change): Promise<Plan | undefined> {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       this.#successor = await this.#findSuccessor()
-      const prepared = await this.#prepare(change)
+      const prepared = await this.#prepare(this.#options.serviceContext.database, change)
       if (this.#canSkip(prepared)) return this.#accept(prepared)
       if (await this.#write(prepared.checkpoint)) return this.#acceptSaved(prepared)
       if (!(await this.#refresh())) break
@@ -358,10 +366,11 @@ class SagaRun {
    * True if a checkpoint only announces a saga's first local step, and the claim already covers that
    * step. The step has no effect unless its own checkpoint commits.
    */
-  #canSkip({ draft, checkpoint: { next, signals }, planned }: Prepared): boolean {
+  #canSkip({ draft, checkpoint, planned }: Prepared): boolean {
+    const { next, signals } = checkpoint
     const { token, nowMs } = this.#claimed
     if (token !== 1 || this.#rounds > 0 || planned.actions.some(isCall)) return false
-    if (draft.notices.length > 0 || signals !== undefined) return false
+    if (draft.notices.length > 0 || signals !== undefined || isArchiving(checkpoint)) return false
     return next.kind === 'keep' && this.#now().latestMs + next.forMs <= nowMs + CLAIM_MS
   }
 
@@ -478,7 +487,9 @@ class SagaRun {
         } as never)
         if (isAbort(result) && failure === undefined) throw new Aborted(result)
         if (hasEvents && !hasSnapshot) await this.#adoptEvents(tx)
-        const next = await this.#prepare((draft) => recordLocal(draft, action, result))
+        const next = await this.#prepare(frameworkExecutor(tx), (draft) =>
+          recordLocal(draft, action, result),
+        )
         if (next.planned.isOverdue) throw new Overdue("the saga's timeout has passed")
         tx.beforeCommit(saveOrAbort({ guard: this.#guard(), checkpoint: next.checkpoint }))
         return next

@@ -215,6 +215,7 @@ function isFinished(status: SagaStatus): boolean {
   return status !== 'running' && status !== 'compensating'
 }
 
-function frameworkExecutor(tx: Transaction): Executor {
+/** Runs the statements of sagas in a handler's transaction, without the handler's role. */
+export function frameworkExecutor(tx: Transaction): Executor {
   return { '~schema': tx['~schema'], query: (text, params) => tx.frameworkQuery(text, params) }
 }

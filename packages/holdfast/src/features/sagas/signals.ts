@@ -12,6 +12,7 @@
 import { type Executor, IN_CURRENT_BUCKET } from '../../db/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { childrenOf, type Saga, type SagaStatus, type SagaStep } from '../../model/index.ts'
+import { STEPS_SQL } from './archive.ts'
 import type { StepRecord, StoredSignal } from './progress.ts'
 import { definitionOf } from './releases.ts'
 import { purgeIfExpired } from './retention.ts'
@@ -93,7 +94,7 @@ async function readBacklog(
   { event, waits }: StoredSignal,
 ): Promise<Backlog> {
   const { rows } = await executor.query<Backlog>(
-    `select status, definition, coalesce(progress->'steps', '[]') as steps,
+    `select status, definition, ${STEPS_SQL} as steps,
        (select count(*)::int from jsonb_array_elements(signals) as signal
         where signal->>'event' = $3 and signal->'waits' = $4::jsonb and signal->'isSkipped' is null) as ahead
      from hf.saga where name = $1 and id = $2`,

@@ -26,6 +26,7 @@ import {
   type Transaction,
 } from '../../db/index.ts'
 import type { Principal, Saga, SagaStatus } from '../../model/index.ts'
+import { type ArchivedStep, insertArchivedSql } from './archive.ts'
 import { CRASHES_PARKED, IS_SUSPECT_SQL, type SuspectKey } from './crashes.ts'
 import type { Progress, StoredSignal } from './progress.ts'
 import { DEFINITION_LIVE_SQL } from './releases.ts'
@@ -72,6 +73,8 @@ export interface Checkpoint {
   readonly status: SagaStatus
   readonly definition: string
   readonly progress: Progress
+  /** The records that have left `progress` since the last checkpoint. */
+  readonly archived?: readonly ArchivedStep[]
   /** `undefined` if no event was consumed. */
   readonly signals: readonly StoredSignal[] | undefined
   readonly stuckReason: string | undefined
@@ -362,13 +365,20 @@ function fenceParams({ name, id, token, owner }: Fence): readonly unknown[] {
 
 /** Saves a checkpoint, or returns false if R2 or R3 forbids it. It waits if the row is locked. */
 export async function save(database: Database, write: Write): Promise<boolean> {
-  const { rowCount } = await database.query(SAVE_SQL, saveParams(write))
+  const text = isArchiving(write.checkpoint) ? SAVE_AND_ARCHIVE_SQL : SAVE_SQL
+  const { rowCount } = await database.query(text, saveParams(write))
   return rowCount === 1
 }
 
 /** Builds a statement that saves a checkpoint, or else aborts its transaction. */
 export function saveOrAbort(write: Write): Statement {
-  return { text: SAVE_OR_ABORT_SQL, params: saveParams(write), isPlannedOnce: true }
+  const text = isArchiving(write.checkpoint) ? ARCHIVE_OR_ABORT_SQL : SAVE_OR_ABORT_SQL
+  return { text, params: saveParams(write), isPlannedOnce: true }
+}
+
+/** True if a checkpoint archives records, which `saveUnlocked` cannot do. */
+export function isArchiving({ archived = [] }: Checkpoint): boolean {
+  return archived.length > 0
 }
 
 /** Saves the checkpoints that R2 and R3 allow and whose rows are not locked, and returns them. */
@@ -391,7 +401,8 @@ export async function saveUnlocked(
 
 function saveParams({ guard, checkpoint }: Write): readonly unknown[] {
   const { name, id, token, owner, changes } = guard
-  return [name, id, token, owner, changes, JSON.stringify(toRecord(checkpoint))]
+  const params = [name, id, token, owner, changes, JSON.stringify(toRecord(checkpoint))]
+  return isArchiving(checkpoint) ? [...params, JSON.stringify(checkpoint.archived)] : params
 }
 
 /** Returns the fields of `RECORD_COLUMNS`. A field that is left out is null. */
@@ -440,13 +451,21 @@ const SET_IF_GUARDED = `set ${SAVED_COLUMNS} = (
 
 const SAVE_SQL = `update hf.saga ${SET_IF_GUARDED} and name = $1 and id = $2`
 
+const AND_ARCHIVE = `, archived as (${insertArchivedSql('saved', '$7')})`
+
+const SAVE_AND_ARCHIVE_SQL = `
+  with saved as (${SAVE_SQL} returning name, id, bucket)${AND_ARCHIVE} select 1 from saved`
+
 // A handler's transaction cannot have planner settings, but an upsert always finds its row by the
 // primary key, so its plan can be cached. If it inserts a row instead, the assertion rolls that back.
-const SAVE_OR_ABORT_SQL = `
+const saveOrAbortSql = (andArchive: string): string => `
   with saved as (
     insert into hf.saga as saga (name, id, status, is_paused) values ($1, $2, 'running', true)
-    on conflict (name, id) do update ${SET_IF_GUARDED} returning token)
+    on conflict (name, id) do update ${SET_IF_GUARDED} returning name, id, bucket, token)${andArchive}
   select hf.assert_saga_saved(exists (select 1 from saved where token > 0))`
+
+const SAVE_OR_ABORT_SQL = saveOrAbortSql('')
+const ARCHIVE_OR_ABORT_SQL = saveOrAbortSql(AND_ARCHIVE)
 
 // A row that another transaction has just updated has a new ctid, so it is skipped like a locked one.
 const SAVE_UNLOCKED_SQL = `

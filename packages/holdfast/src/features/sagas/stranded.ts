@@ -9,8 +9,13 @@ import { isHeldSql, isOwnedSql } from '../../db/index.ts'
 import { isHoldfastError } from '../../base/errors/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { BackgroundLoop } from '../../execution/background/index.ts'
-import type { Progress } from './progress.ts'
-import { CANNOT_CONTINUE, HEARTBEAT_MS, type Registered, type Release } from './releases.ts'
+import {
+  CANNOT_CONTINUE,
+  HEARTBEAT_MS,
+  type Registered,
+  type Release,
+  type StoredSaga,
+} from './releases.ts'
 import { WAKE_SQL } from './store.ts'
 import { loadState } from './values.ts'
 
@@ -22,10 +27,8 @@ const PAGE_ROWS = 100
 /** A page can skip many finished sagas, but must not let the heartbeat expire. */
 const PAGE_TIMEOUT = { timeoutMs: 15_000 }
 
-interface Candidate {
-  readonly id: string
+interface Candidate extends StoredSaga {
   readonly token: number
-  readonly progress: Progress
 }
 
 const keyOf = ({ name, hash }: Registered): string => `${name}/${hash}`
@@ -103,7 +106,7 @@ export class StrandedSagaMonitor {
       if (this.#loop.isStopping) return
       if (this.#takeHeartbeat()) await this.#release.heartbeat()
       const { rows }: { rows: readonly Candidate[] } = await database.query<Candidate>(
-        `select id, token, progress from hf.saga
+        `select id, token, definition, progress from hf.saga
          where name = $1 and id > $3 and definition = $2 and expires_at is null and ${isOwnedSql()}
            and not starts_with(coalesce(stuck_reason, ''), $4)
          order by id limit ${PAGE_ROWS}`,
@@ -111,7 +114,7 @@ export class StrandedSagaMonitor {
         PAGE_TIMEOUT,
       )
       for (const row of rows) {
-        const problem = await this.#findProblem(other, row.progress)
+        const problem = await this.#findProblem(other, row)
         if (problem !== undefined) await this.#mark(other.name, row, CANNOT_CONTINUE + problem)
       }
       after = rows[PAGE_ROWS - 1]?.id
@@ -119,12 +122,12 @@ export class StrandedSagaMonitor {
     this.#examined.set(keyOf(other), other.lastRanMs)
   }
 
-  async #findProblem({ name, hash }: Registered, progress: Progress): Promise<string | undefined> {
+  async #findProblem({ name }: Registered, stored: StoredSaga): Promise<string | undefined> {
     const saga = this.#serviceContext.service.sagas.find((each) => each.name === name)
     if (saga === undefined) return 'it does not declare it'
-    const { problem } = await this.#release.takeOver(saga, hash, progress)
+    const { problem } = await this.#release.takeOver(saga, stored)
     try {
-      if (problem === undefined) await loadState(saga, progress)
+      if (problem === undefined) await loadState(saga, stored.progress)
       return problem
     } catch (error) {
       if (isHoldfastError(error, 'HF_SAGA_INVALID')) return error.detail

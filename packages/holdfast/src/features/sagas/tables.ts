@@ -51,7 +51,7 @@ comment on column hf.saga.definition    is 'Hash of the definition that last ran
 comment on column hf.saga.successor     is 'Hash of the definition to which the saga has been handed over';
 comment on column hf.saga.fingerprint   is 'Salted hash of the initial state. A start with a different state is rejected';
 comment on column hf.saga.context       is 'Trace context and principal of the transaction that started the saga';
-comment on column hf.saga.progress      is 'The state, and a record of each step that was reached';
+comment on column hf.saga.progress      is 'The state, and the records of the steps that are not in hf.saga_step';
 comment on column hf.saga.signals       is 'Events that no step has consumed';
 comment on column hf.saga.dropped_signals is 'Counts the events that were not kept, because no step could consume them';
 comment on column hf.saga.changes       is 'Counts events, cancellations and pauses, so that a worker cannot overlook one';
@@ -64,6 +64,18 @@ comment on column hf.saga.wake_at       is 'When the saga is due, or when its cl
 comment on column hf.saga.stuck_reason  is 'Why the saga keeps failing or needs an operator';
 comment on column hf.saga.expires_at    is 'When the row is deleted. Null until the saga has finished';
 comment on column hf.saga.bucket is 'Bucket of the shard key. -1: written while the service was not sharded';
+
+create table hf.saga_step (
+  name     text not null,
+  id       text not null,
+  position int not null,
+  record   jsonb not null,
+  inputs   jsonb,
+  ${BUCKET_COLUMN},
+  primary key (name, id, position)
+);
+comment on table  hf.saga_step        is 'The records of ended steps that have left hf.saga.progress. Short sagas have none';
+comment on column hf.saga_step.inputs is 'What the compensation of the step needs. Null if it needs no compensation';
 
 create table hf.saga_definition (
   name          text not null,

@@ -27,6 +27,7 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'outbox',
   'cancelable_event',
   'saga',
+  'saga_step',
   'audit',
   ...STREAM_BUCKET_TABLES,
 ]

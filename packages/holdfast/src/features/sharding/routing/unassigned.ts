@@ -102,6 +102,12 @@ const ASSIGN_SAGAS = `
     token = token + (owner is not null)::int
   from given where saga.name = given.name and saga.id = given.id and saga.${IS_UNASSIGNED}`
 
+// It needs its own snapshot, because `ASSIGN_SAGAS` may have waited for a checkpoint that archived steps.
+const ASSIGN_STEPS = `
+  update hf.saga_step as step set bucket = given.bucket
+  from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)
+  where step.name = given.name and step.id = given.id and step.${IS_UNASSIGNED}`
+
 async function assignSagas({ service, database }: Source, mode: AssignMode): Promise<void> {
   const names = service.sagas.map(({ name }) => name)
   for (let after: readonly string[] = ['', '']; ;) {
@@ -110,7 +116,8 @@ async function assignSagas({ service, database }: Source, mode: AssignMode): Pro
     if (last === undefined) return
     const buckets = await Promise.all(rows.map((row) => bucketOfSaga(service, row)))
     const params = [rows.map(({ name }) => name), rows.map(({ id }) => id), buckets]
-    if (mode === 'assign') await database.query(ASSIGN_SAGAS, params, TIMEOUT)
+    const statements = [ASSIGN_SAGAS, ASSIGN_STEPS].map((text) => ({ text, params }))
+    if (mode === 'assign') await database.transaction(TIMEOUT, (tx) => tx.queryAll(statements))
     after = [last.name, last.id]
   }
 }
