@@ -332,7 +332,7 @@ export async function retrySaga(
     await tx.query(
       `update hf.saga set progress = $3::jsonb, token = token + 1, owner = null, stuck_reason = null,
          is_ready = true, is_woken = true, wake_at = clock_timestamp(), updated_at = clock_timestamp(),
-         crashes = least(crashes, ${CRASHES_PARKED - 1})
+         crashes = least(crashes, ${CRASHES_PARKED - 1}), xid = pg_current_xact_id()
        where name = $1 and id = $2`,
       [name, id, JSON.stringify(progress)],
     )

@@ -135,7 +135,7 @@ const START_SQL = `
     key = excluded.key, definition = excluded.definition, fingerprint = excluded.fingerprint,
     context = excluded.context, progress = excluded.progress, status = 'running', is_ready = true,
     wake_at = excluded.wake_at, started_at = excluded.started_at, expires_at = null,
-    bucket = excluded.bucket
+    bucket = excluded.bucket, xid = excluded.xid
   where saga.status = 'unmatched' and not ${IS_EXPIRED_SQL}`
 
 const IS_VISIBLE = `status <> 'unmatched' and not ${IS_EXPIRED_SQL} and ${IN_CURRENT_BUCKET}`

@@ -6,6 +6,7 @@ import { SAGA_OPERATIONS } from './admin-operations.ts'
 import { sagaHooks } from './hooks.ts'
 import { measureSagas } from './measure.ts'
 import { SagaRuntime } from './runtime.ts'
+import { ScanBounds } from './scan-bounds.ts'
 import { SAGA_DUE_WORK, SAGA_HEARTBEAT } from './simulator-sql.ts'
 import { SagaWorker } from './worker.ts'
 import { SAGA_MIGRATIONS } from './tables.ts'
@@ -21,10 +22,12 @@ export const sagasFeature: Feature = {
   operations: SAGA_OPERATIONS,
   attach(context) {
     const runtime = new SagaRuntime(context)
+    const names = context.service.sagas.map(({ name }) => name)
+    const bounds = new ScanBounds(context.database, context.world.clock, names)
     return {
       hooks: sagaHooks(runtime),
-      createWorker: (calls) => new SagaWorker(context, calls, runtime),
-      measure: (timeoutMs) => measureSagas(context.database, context.service, timeoutMs),
+      createWorker: (calls) => new SagaWorker(context, calls, runtime, bounds),
+      measure: (timeoutMs) => measureSagas(context.database, context.service, timeoutMs, bounds),
     }
   },
 }

@@ -34,7 +34,7 @@ export async function runInForeground(run: ForegroundRun): Promise<RunResult | u
   const sentMs = world.clock.monotonicMs()
   const { rows } = await database.query<ClaimedSaga>(
     `update hf.saga set is_ready = false, owner = $3, token = token + 1, definition = $4, crashes = 0,
-       wake_at = ${inMs(`${CLAIM_MS}`)}
+       wake_at = ${inMs(`${CLAIM_MS}`)}, xid = pg_current_xact_id()
      where name = $1 and id = $2 and expires_at is null returning ${CLAIMED_COLUMNS}`,
     [saga.name, run.id, run.owner, definitionOf(saga).hash],
   )

@@ -19,7 +19,7 @@ import {
   queryByIndex,
   sqlTag,
 } from '../../db/index.ts'
-import { BATCH_ROWS, IS_EXPIRED_SQL } from './store.ts'
+import { atMs, BATCH_ROWS, IS_EXPIRED_SQL } from './store.ts'
 
 const AUDIT_CUTOFF = `now() - ${AUDIT_RETENTION}`
 
@@ -44,7 +44,8 @@ const RECORD_DELETED_SQL = `
 // No index orders these entries by `at`, so this scans those of all sagas. Only operators add entries.
 const PURGE_SQL = `
   with expired as (
-    select name, id, ${ARCHIVED_STEPS} as steps from hf.saga where expires_at <= now() and ${isOwnedSql()}
+    select name, id, ${ARCHIVED_STEPS} as steps from hf.saga
+    where expires_at between ${atMs('$1')} and now() and ${isOwnedSql()}
     order by expires_at limit ${BATCH_ROWS} for update skip locked),
   deleted as (
     delete from hf.saga using (
@@ -74,12 +75,15 @@ const PURGE_SQL = `
 
 /**
  * Deletes a batch of sagas and a batch of each kind of audit entry. Returns the size of the largest
- * batch, which is `BATCH_ROWS` if more may have expired.
+ * batch, which is `BATCH_ROWS` if more may have expired. No saga has expired before `fromMs`.
  */
-export async function purgeExpired(database: Database): Promise<number> {
+export async function purgeExpired(
+  database: Database,
+  fromMs: number = -Infinity,
+): Promise<number> {
   const { rows } = await queryByIndex<{ count: number }>(database, {
     text: `${PURGE_SQL} ${sqlTag('saga-poll')}`,
-    params: [],
+    params: [fromMs],
   })
   return rows[0]?.count ?? 0
 }

@@ -15,6 +15,7 @@
  *   R5. Every checkpoint increases the token, so a worker that missed the commit of its own
  *       checkpoint has lost its claim and cannot overwrite it.
  *   R6. A shard neither wakes, claims nor saves a saga whose bucket it does not own.
+ *   R7. A statement that claims a saga or makes it ready sets its `xid` (`scan-bounds.ts`).
  */
 import {
   type Database,
@@ -111,7 +112,8 @@ export const WAKE_SQL = `
   is_ready = saga.owner is null and saga.expires_at is null,
   is_woken = saga.owner is null and saga.expires_at is null,
   wake_at = case when saga.owner is null and saga.expires_at is null
-                 then least(saga.wake_at, clock_timestamp()) else saga.wake_at end`
+                 then least(saga.wake_at, clock_timestamp()) else saga.wake_at end,
+  xid = case when saga.owner is null then pg_current_xact_id() else saga.xid end`
 
 /** True for a row whose retention has ended. It no longer counts, even before it is deleted. */
 export const IS_EXPIRED_SQL = 'coalesce(saga.expires_at <= clock_timestamp(), false)'
@@ -127,12 +129,55 @@ export const CLAIMED_COLUMNS: string = `name, id, key, bucket, token, owner, sta
   ${REQUESTS}, stuck_reason as "stuckReason", crashes, ${epochMs('started_at')} as "startedAtMs",
   ${epochMs('clock_timestamp()')} as "nowMs"`
 
+/** Times in ms before which a scan would find only dead index entries (`scan-bounds.ts`). */
+export interface TimeBounds {
+  /** For the `wake_at` of timers and claims. */
+  readonly timersFromMs: number
+  readonly expiredFromMs: number
+}
+
+/** Scans from the start. */
+export const NO_TIME_BOUNDS: TimeBounds = { timersFromMs: -Infinity, expiredFromMs: -Infinity }
+
+/** The lowest `wake_at` among the ready sagas of one key, in ms. `Infinity` if there are none. */
+export interface KeyBounds {
+  readonly wokenFromMs: number
+  readonly backlogFromMs: number
+}
+
+/** Describes a snapshot: the transactions that it has not seen are `xids` and those from `xmax` on. */
+export interface Seen {
+  readonly xmax: string
+  readonly xids: readonly string[]
+  /** The value of `SCOPE_SQL` for which the transaction IDs are valid. */
+  readonly scope: string
+}
+
+/** It changes when sagas may have arrived from elsewhere: by a failover, a restore or a move. */
+const SCOPE_SQL = `concat_ws('/', extract(epoch from pg_postmaster_start_time()), 'hf.saga'::regclass::oid,
+  (select concat_ws('/', count(*), sum(bucket), sum(epoch)) from hf.shard_bucket where state = 'owned'))`
+
+/** Converts milliseconds since the Unix epoch to a timestamp, in SQL. */
+export const atMs = (ms: string): string => `to_timestamp(${ms}::float8 / 1000)`
+
+/** Returns the SQL for the rows that match `condition` and whose `xid` is unseen and at most `upTo`. */
+export const unseenSql = (xmax: string, xids: string, upTo: string, condition: string): string => `
+  (select xid, xid from unnest(${xids}::text[]::xid8[]) as xid
+   union all select ${xmax}::text::xid8, ${upTo}) as unseen(low, high),
+  lateral (select name, key, is_woken, wake_at, xid from hf.saga
+    where ${condition} and xid between low and high order by xid offset 0) as saga`
+
+/** A time is written a moment before it commits, so the bound stays this far behind the clock. */
+const RECENT_SQL = `now() - interval '2 seconds'`
+
+const nextBound = (column: string, condition: string, from: string): string =>
+  `(select ${epochMs(`least(${RECENT_SQL}, (
+     select ${column} from hf.saga where ${column} between ${atMs(from)} and ${RECENT_SQL}
+       and ${condition} and ${IS_OWNED} order by 1 limit 1))`)})`
+
 /** The result of a poll for one saga name. */
-export interface QueueState {
+export interface QueueState extends TimeBounds {
   readonly name: string
-  readonly hasReady: boolean
-  /** True if a ready saga has a concurrency key. */
-  readonly hasKeys: boolean
   /** True if a saga must run in isolation or is parked, even if it is not ready. */
   readonly hasSuspects: boolean
   readonly isPaused: boolean
@@ -140,55 +185,58 @@ export interface QueueState {
   readonly maxConcurrency: number | null
   /** The number of rows of any name that this poll made ready. */
   readonly woken: number
+  /** See `Seen.scope`. */
+  readonly scope: string
 }
 
 /**
  * Makes expired timers and claims ready, and returns the state of each name's queue. An expired claim
- * counts as a crash, unless it belongs to `worker`, which is evidently alive.
+ * counts as a crash, unless it belongs to `worker`, which is evidently alive. A woken saga gets a new
+ * `wake_at`, because a `KeyBounds` could not advance among many timers for the same moment.
  */
 export async function poll(
-  database: Database,
+  database: Pick<Database, 'queryAll'>,
   names: readonly string[],
   worker: string,
+  bounds: TimeBounds = NO_TIME_BOUNDS,
 ): Promise<QueueState[]> {
   const { rows } = await queryByIndex<QueueState>(database, {
     text: `with due as (
-       select name, id from hf.saga where not is_ready and wake_at <= now() and ${IS_OWNED}
+       select name, id from hf.saga where not is_ready and wake_at between ${atMs('$3')} and now() and ${IS_OWNED}
        order by wake_at limit ${BATCH_ROWS} for no key update skip locked),
      woken as (
        update hf.saga set is_ready = true, is_woken = true, owner = null,
+         wake_at = clock_timestamp(), xid = pg_current_xact_id(),
          crashes = crashes + (owner is not null and not starts_with(owner, $2))::int from due
        where saga.name = due.name and saga.id = due.id and ${isHeldSql()} returning saga.name, key, crashes, expires_at)
      select name, coalesce(is_paused, false) as "isPaused", max_concurrency as "maxConcurrency",
        (select count(*)::int from woken) as woken,
-       name in (select name from woken) or (
-         select true from hf.saga where saga.name = wanted.name and is_ready
-         order by key limit 1) is not null as "hasReady",
-       name in (select name from woken where key > '') or (
-         select true from hf.saga where saga.name = wanted.name and is_ready and key > ''
-         order by key limit 1) is not null as "hasKeys",
+       (select ${SCOPE_SQL}) as scope, ${nextBound('wake_at', 'not is_ready', '$3')} as "timersFromMs",
+       ${nextBound('expires_at', 'true', '$4')} as "expiredFromMs",
        name in (select name from woken where ${IS_SUSPECT_SQL}) or (
          select true from hf.saga where saga.name = wanted.name and ${IS_SUSPECT_SQL}
          order by key limit 1) is not null as "hasSuspects"
      from unnest($1::text[]) as wanted(name) left join hf.saga_control using (name)
      ${sqlTag('saga-poll')}`,
-    params: [names, worker],
+    params: [names, worker, bounds.timersFromMs, bounds.expiredFromMs],
   })
   return rows
 }
 
-/** Returns a SQL expression for the time at which `poll` next finds work for these sagas. */
+/** Returns a SQL expression for the time at which `poll` next finds work, if that is within a minute. */
 export function selectNextWake(names: readonly string[], bind: (value: unknown) => string): string {
   return `least(
-    (select wake_at from hf.saga where not is_ready and wake_at is not null and ${IS_OWNED} order by wake_at limit 1),
+    (select wake_at from hf.saga
+     where not is_ready and wake_at < now() + interval '1 minute' and ${IS_OWNED} order by wake_at limit 1),
     (select now() from unnest(${bind(names)}::text[]) as wanted(name) left join hf.saga_control using (name)
      where is_paused is not true and (
        select true from hf.saga where saga.name = wanted.name and is_ready and ${IS_OWNED} order by key limit 1)
      limit 1))`
 }
 
-const firstReadyKey = (condition: string): string =>
-  `(select saga.key from hf.saga where name = $1 and is_ready and ${condition} order by 1 limit 1)`
+/** Returns the SQL for the lowest key that has a ready saga and matches a condition. */
+export const firstReadyKey = (name: string, condition: string): string =>
+  `(select saga.key from hf.saga where saga.name = ${name} and is_ready and ${condition} order by 1 limit 1)`
 
 /** Returns the next keys that have ready sagas, in order. It reads one index entry per key. */
 export async function findReadyKeys(
@@ -199,9 +247,9 @@ export async function findReadyKeys(
   const { after, limit } = range
   const { rows } = await queryByIndex<{ key: string }>(database, {
     text: `with recursive keys(key, position) as (
-       select ${firstReadyKey(after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
+       select ${firstReadyKey('$1', after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
        union all
-       select ${firstReadyKey('saga.key > keys.key')}, position + 1 from keys
+       select ${firstReadyKey('$1', 'saga.key > keys.key')}, position + 1 from keys
        where key is not null and position < $3)
      select key from keys where key is not null order by position ${sqlTag('saga-poll')}`,
     params: [name, after ?? '', limit],
@@ -227,11 +275,23 @@ export async function findSuspectKeys(
   return rows
 }
 
+const CLAIMABLE = `name = $1 and is_ready and key = wanted.key and ${IS_OWNED}
+  and coalesce(successor, definition) not in (
+    select hash from hf.saga_definition where name = $1 and hash <> all($6::text[]) and ${DEFINITION_LIVE_SQL})`
+
+const oldestOf = (parts: string): string => `
+  select part_oldest.ctid from (values ${parts}) as part(is_woken, from_ms), lateral (
+    select ctid from hf.saga
+    where ${CLAIMABLE} and saga.is_woken = part.is_woken and wake_at >= ${atMs('from_ms')} and not ${IS_SUSPECT_SQL}
+    order by wake_at limit share for no key update skip locked) as part_oldest
+  limit share`
+
 /** Which of a key's ready sagas a claim takes, and in which order. */
 const LANES: Readonly<Record<Lane, string>> = {
-  any: `not ${IS_SUSPECT_SQL} order by is_woken desc, wake_at`,
-  woken: `is_woken = true and not ${IS_SUSPECT_SQL} order by wake_at`,
-  suspect: `${IS_SUSPECT_SQL} order by case when key > '' then crashes end desc, wake_at`,
+  any: oldestOf('(true, woken_from_ms), (false, backlog_from_ms)'),
+  woken: oldestOf('(true, woken_from_ms)'),
+  suspect: `select ctid from hf.saga where ${CLAIMABLE} and ${IS_SUSPECT_SQL}
+    order by case when key > '' then crashes end desc, wake_at limit share for no key update skip locked`,
 }
 
 /** The name of a group of ready sagas. */
@@ -250,12 +310,18 @@ export interface ClaimRequest {
   readonly max: number | undefined
   /** The definitions that this release runs even while another release that has them is live. */
   readonly definitions: readonly string[]
+  /** Where the ready sagas of a key begin. By default they are searched from the start. */
+  readonly boundsOf?: (key: string) => KeyBounds | undefined
+  /** Every claim that is still held has an `xid` that this has not seen. */
+  readonly seenClaims?: Seen | undefined
 }
 
 /** The claimed sagas. `isFull` means that the limit across all instances has been reached. */
 export interface Claims {
   readonly claimed: readonly ClaimedSaga[]
   readonly isFull: boolean
+  /** The transactions of the earlier claims that were still held, if a limit needed their count. */
+  readonly heldXids?: readonly string[]
 }
 
 /** A process that is paused while it holds the lock delays other claims for about this long. */
@@ -267,51 +333,83 @@ export async function claim(database: Database, request: ClaimRequest): Promise<
   const { maxPerKey } = saga.concurrency
   // After a restore, a shard can have old copies of sagas that have continued on another one.
   const gate = saga.shardBy === undefined ? '' : 'and hf.is_ownership_checked()'
-  const paramsFor = (limit: number): readonly unknown[] => {
-    const share = Math.ceil(limit / keys.length)
-    return [saga.name, owner, keys, share, limit, definitions]
+  const text = claimSql(lane, gate)
+  const bounds = keys.map((key) => request.boundsOf?.(key))
+  const woken = bounds.map((each) => each?.wokenFromMs ?? -Infinity)
+  const backlog = bounds.map((each) => each?.backlogFromMs ?? -Infinity)
+  const claimUpTo = (
+    target: Pick<Database, 'queryAll'>,
+    limit: number,
+    held: readonly HeldClaims[],
+  ) => {
+    const shares = keys.map((key) => {
+      const free = (maxPerKey ?? Infinity) - countClaims(held.filter((each) => each.key === key))
+      return Math.max(0, Math.min(free, Math.ceil(limit / keys.length)))
+    })
+    const params = [saga.name, owner, keys, shares, limit, definitions, woken, backlog]
+    return queryByIndex<ClaimedSaga>(target, { text, params, isPlannedOnce: true })
   }
-  if (max === undefined && maxPerKey === undefined) {
-    const text = lane === 'any' && gate === '' ? CLAIM_SQL : claimSql(lane, '$4', gate)
-    const statement = { text, params: paramsFor(request.limit), isPlannedOnce: true }
-    const { rows } = await queryByIndex<ClaimedSaga>(database, statement)
-    return { claimed: rows, isFull: false }
-  }
-  // The counts are planned each time, because only the sizes of the indexes tell which one is right.
+  if (max === undefined && maxPerKey === undefined)
+    return { claimed: (await claimUpTo(database, request.limit, [])).rows, isFull: false }
   return database.transaction({ timeoutMs: CLAIM_TIMEOUT_MS }, async (tx) => {
     await tx.query('select 1 from hf.saga_control where name = $1 for update', [saga.name])
-    const { rows } = await queryByIndex<{ count: number }>(tx, {
-      text: `select count(*)::int from hf.saga where name = $1 and owner is not null and ${IS_OWNED}`,
-      params: [saga.name],
-    })
-    const free = (max ?? Infinity) - (rows[0]?.count ?? 0)
-    if (free <= 0) return { claimed: [], isFull: true }
-    const params = [...paramsFor(Math.min(free, request.limit)), maxPerKey ?? null]
-    const claimed = await tx.query<ClaimedSaga>(claimSql(lane, LIMIT_PER_KEY, gate), params)
-    return { claimed: claimed.rows, isFull: claimed.rowCount >= free }
+    const held = await findHeldClaims(tx, request)
+    const heldXids = held.map(({ xid }) => xid)
+    const free = (max ?? Infinity) - countClaims(held)
+    if (free <= 0) return { claimed: [], isFull: true, heldXids }
+    const { rows } = await claimUpTo(tx, Math.min(free, request.limit), held)
+    return { claimed: rows, isFull: rows.length >= free, heldXids }
   })
 }
 
+/** The sagas of one key that one transaction has claimed, and that are still claimed. */
+interface HeldClaims {
+  readonly key: string
+  readonly xid: string
+  readonly count: number
+}
+
+function countClaims(held: readonly HeldClaims[]): number {
+  return held.reduce((sum, { count }) => sum + count, 0)
+}
+
+async function findHeldClaims(
+  tx: Transaction,
+  { saga, seenClaims }: ClaimRequest,
+): Promise<readonly HeldClaims[]> {
+  const { xmax = '0', xids = [], scope = '' } = seenClaims ?? {}
+  const { rows } = await queryByIndex<HeldClaims>(tx, {
+    text: HELD_CLAIMS_SQL,
+    params: [saga.name, xmax, xids, scope],
+  })
+  return rows
+}
+
+const XID_MAX = `'9223372036854775807'`
+
+const IS_HELD_CLAIM = `name = $1 and owner is not null and ${IS_OWNED}`
+
+// In another scope, the claims can have any transaction ID.
+const HELD_CLAIMS_SQL = `
+  with scope as materialized (select ${SCOPE_SQL} = $4 as is_same)
+  select key, xid::text, count(*)::int from (
+    select key, xid from ${unseenSql('$2', '$3', XID_MAX, IS_HELD_CLAIM)} where (select is_same from scope)
+    union all
+    select key, xid from hf.saga where ${IS_HELD_CLAIM} and not (select is_same from scope)) as held
+  group by key, held.xid`
+
 // The update finds the locked rows by ctid. By ID, PostgreSQL 15 scans all sagas with the name.
-const claimSql = (lane: Lane, limitPerKey: string, gate = ''): string => `
+const claimSql = (lane: Lane, gate: string): string => `
   with chosen as (
-    select oldest.ctid as location from unnest($3::text[]) with ordinality as wanted(key, position), lateral (
-      select ctid from hf.saga
-      where name = $1 and is_ready and key = wanted.key and ${IS_OWNED} and coalesce(successor, definition) not in (
-        select hash from hf.saga_definition
-        where name = $1 and hash <> all($6::text[]) and ${DEFINITION_LIVE_SQL})
-        and ${LANES[lane]} limit ${limitPerKey} for no key update skip locked) as oldest
+    select oldest.ctid as location
+    from unnest($3::text[], $4::int[], $7::float8[], $8::float8[])
+        with ordinality as wanted(key, share, woken_from_ms, backlog_from_ms, position),
+      lateral (${LANES[lane]}) as oldest
     order by position limit $5)
   update hf.saga set is_ready = false, is_woken = false, owner = $2, token = token + 1,
-    wake_at = ${inMs(`${CLAIM_MS}`)}
+    wake_at = ${inMs(`${CLAIM_MS}`)}, xid = pg_current_xact_id()
   where ctid = any(array(select location from chosen)) and ${isHeldSql()} ${gate}
   returning ${CLAIMED_COLUMNS}`
-
-const CLAIM_SQL = claimSql('any', '$4')
-
-const LIMIT_PER_KEY = `
-  case when $7::int is null then $4::int else greatest(0, least($4::int, $7::int - (
-    select count(*) from hf.saga where name = $1 and key = wanted.key and owner is not null and ${IS_OWNED}))) end`
 
 /** The fields that identify a claim. */
 export type Fence = Pick<ClaimedSaga, 'name' | 'id' | 'token' | 'owner'>
@@ -434,7 +532,7 @@ const RECORD_COLUMNS = `status text, definition text, progress jsonb, signals js
   stuck_reason text, crashes int, successor text, keep_ms float8, wake_ms float8, retain_ms float8`
 
 const SAVED_COLUMNS = `(status, definition, progress, signals, stuck_reason, crashes, successor,
-  owner, is_ready, wake_at, expires_at, updated_at, token)`
+  owner, is_ready, wake_at, expires_at, updated_at, token, xid)`
 
 // `greatest` usually leaves wake_at unchanged, so that the update does not touch any index.
 const SAVED_VALUES = `next.status, next.definition, next.progress,
@@ -443,7 +541,8 @@ const SAVED_VALUES = `next.status, next.definition, next.progress,
   coalesce(to_timestamp(wake_ms / 1000) <= clock_timestamp(), false),
   case when keep_ms is null then to_timestamp(wake_ms / 1000)
        else greatest(saga.wake_at, ${inMs('keep_ms')}) end,
-  ${inMs('retain_ms')}, clock_timestamp(), saga.token + 1`
+  ${inMs('retain_ms')}, clock_timestamp(), saga.token + 1,
+  case when keep_ms is null then pg_current_xact_id() else saga.xid end`
 
 const SET_IF_GUARDED = `set ${SAVED_COLUMNS} = (
     select ${SAVED_VALUES} from jsonb_to_record($6::jsonb) as next(${RECORD_COLUMNS}))

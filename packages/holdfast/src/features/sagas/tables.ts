@@ -28,6 +28,7 @@ create table hf.saga (
   is_ready      boolean not null default false,
   is_woken      boolean not null default false,
   wake_at       timestamptz,
+  xid           xid8 default pg_current_xact_id(),
   crashes       int not null default 0,
   stuck_reason  text,
   started_at    timestamptz not null default clock_timestamp(),
@@ -39,9 +40,10 @@ create table hf.saga (
 ) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 -- Each row is in few of these indexes, so that sleeping and finished sagas do not slow down the others.
 create index saga_ready   on hf.saga (name, key, is_woken desc, wake_at) where is_ready;
+create index saga_readied on hf.saga (xid) where is_ready and xid is not null;
 create index saga_suspect on hf.saga (name, key) where ${IS_SUSPECT_SQL};
 create index saga_timer   on hf.saga (wake_at) where not is_ready and wake_at is not null;
-create index saga_claimed on hf.saga (name, key) where owner is not null;
+create index saga_claimed on hf.saga (name, xid) where owner is not null;
 create index saga_stuck   on hf.saga (name) where stuck_reason is not null;
 create index saga_expiry  on hf.saga (expires_at) where expires_at is not null;
 comment on table  hf.saga               is 'One row per saga, with its state and the progress of its steps';
@@ -61,6 +63,7 @@ comment on column hf.saga.is_ready      is 'True if the saga is due and waits fo
 comment on column hf.saga.is_woken      is 'True if a timer, an event or a request made the saga ready. It then precedes the backlog of its key';
 comment on column hf.saga.crashes       is 'Counts the claims that have expired since the saga last made progress';
 comment on column hf.saga.wake_at       is 'When the saga is due, or when its claim expires';
+comment on column hf.saga.xid           is 'Transaction that last claimed the saga or made it ready. Workers find recent changes by it';
 comment on column hf.saga.stuck_reason  is 'Why the saga keeps failing or needs an operator';
 comment on column hf.saga.expires_at    is 'When the row is deleted. Null until the saga has finished';
 comment on column hf.saga.bucket is 'Bucket of the shard key. -1: written while the service was not sharded';

@@ -25,19 +25,11 @@ import { Release } from './releases.ts'
 import { purgeExpired } from './retention.ts'
 import { type RunResult, runSaga } from './run.ts'
 import type { SagaRuntime } from './runtime.ts'
+import { POLL_MS, type ScanBounds } from './scan-bounds.ts'
 import { type Allotment, SHARED_SLOTS, Slots } from './slots.ts'
-import {
-  BATCH_ROWS,
-  claim,
-  type ClaimedSaga,
-  findReadyKeys,
-  findSuspectKeys,
-  poll,
-  selectNextWake,
-} from './store.ts'
+import { BATCH_ROWS, claim, type ClaimedSaga, findSuspectKeys, selectNextWake } from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
 
-const POLL_MS = 1_000
 const PURGE_MS = 60_000
 const IDLE_PURGE_MS = 600_000
 
@@ -95,6 +87,7 @@ export class SagaWorker implements BackgroundWorker {
   readonly #serviceContext: ServiceContext
   readonly #calls: CallFactory
   readonly #runtime: SagaRuntime
+  readonly #bounds: ScanBounds
   readonly #release: Release
   readonly #monitor: StrandedSagaMonitor
   readonly #queues: ReadonlyMap<string, Queue>
@@ -108,11 +101,17 @@ export class SagaWorker implements BackgroundWorker {
   #nextPurge: Deadline
   #nextIdlePurge: Deadline
 
-  constructor(serviceContext: ServiceContext, calls: CallFactory, runtime: SagaRuntime) {
+  constructor(
+    serviceContext: ServiceContext,
+    calls: CallFactory,
+    runtime: SagaRuntime,
+    bounds: ScanBounds,
+  ) {
     const { service, database, world } = serviceContext
     this.#serviceContext = serviceContext
     this.#calls = calls
     this.#runtime = runtime
+    this.#bounds = bounds
     this.#loop = new BackgroundLoop(serviceContext, {
       name: 'saga worker',
       step: (previous) => this.#step(previous),
@@ -200,7 +199,8 @@ export class SagaWorker implements BackgroundWorker {
       await this.#fill(queue)
       if (queue.mayNeedReserve && queue.slots.freeShared === 0) await this.#fillReserve(queue)
     }
-    if (this.#nextPurge.hasPassed()) this.#loop.markBusy()
+    // The probe of an idle worker has no bounds.
+    if (this.#nextPurge.hasPassed() || this.#bounds.areNeeded) this.#loop.markBusy()
     this.#nextIdlePurge = Deadline.in(this.#serviceContext.world.clock, IDLE_PURGE_MS)
     return this.#nextPoll.remainingMs()
   }
@@ -214,17 +214,18 @@ export class SagaWorker implements BackgroundWorker {
   async #poll(): Promise<void> {
     const { database, world } = this.#serviceContext
     this.#nextPoll = Deadline.in(world.clock, POLL_MS)
-    for (const state of await poll(database, [...this.#queues.keys()], this.#owner)) {
+    for (const state of await this.#bounds.poll(this.#owner)) {
       const queue = this.#queues.get(state.name)
       if (queue === undefined) continue
       const suspects = state.hasSuspects
         ? await findSuspectKeys(database, state.name, this.#owner)
         : []
       queue.heldBackKeys = new Set(suspects.filter(isHeldBack).map(({ key }) => key))
-      queue.mayHaveReady ||= state.hasReady
-      queue.hadReady = state.hasReady
-      queue.hasKeys ||= state.hasKeys
-      queue.mayNeedReserve = state.hasReady
+      const keys = await this.#bounds.findKeys(state.name, { after: undefined, limit: 2 })
+      queue.hadReady = keys.length > 0
+      queue.mayHaveReady ||= queue.hadReady
+      queue.hasKeys ||= keys.some((key) => key !== '')
+      queue.mayNeedReserve = queue.hadReady
       queue.mayHaveSuspects = suspects.some(({ hasReady }) => hasReady)
       queue.isPaused = state.isPaused
       queue.operatorLimit = state.maxConcurrency ?? undefined
@@ -232,7 +233,7 @@ export class SagaWorker implements BackgroundWorker {
     }
     if (!this.#nextPurge.hasPassed()) return
     this.#nextPurge = Deadline.in(world.clock, PURGE_MS)
-    if ((await purgeExpired(database)) < BATCH_ROWS) return
+    if ((await purgeExpired(database, this.#bounds.times.expiredFromMs)) < BATCH_ROWS) return
     // More rows have expired. Claims alternate with the next batches.
     this.#nextPurge = Deadline.in(world.clock, 0)
     this.#nextPoll = Deadline.in(world.clock, POLL_MS / 10)
@@ -247,16 +248,13 @@ export class SagaWorker implements BackgroundWorker {
     const canClaim = (): boolean => queue.slots.freeShared > 0 && this.#canClaim(queue)
     if (!queue.mayHaveReady || !canClaim()) return
     queue.mayHaveReady = false
-    if (!queue.hasKeys) {
-      await this.#claimShared(queue, [''])
-      return
-    }
+    await this.#bounds.refresh()
     let hasSeenAllKeys = false
     let isFromStart = queue.lastKey === undefined
     for (let page = 0; page < KEY_PAGES_MAX && canClaim() && !hasSeenAllKeys; page += 1) {
-      const { database } = this.#serviceContext
       const range = { after: queue.lastKey, limit: SHARED_SLOTS }
-      const keys = await findReadyKeys(database, queue.saga.name, range)
+      const keys = await this.#bounds.findKeys(queue.saga.name, range)
+      queue.hasKeys ||= keys.some((key) => key !== '')
       const allowed = keys.filter((key) => !queue.heldBackKeys.has(key))
       if (allowed.length > 0 && (await this.#claimShared(queue, allowed))) return
       const isLastPage = keys.length < SHARED_SLOTS
@@ -280,9 +278,9 @@ export class SagaWorker implements BackgroundWorker {
   async #fillReserve(queue: Queue): Promise<void> {
     queue.mayNeedReserve = false
     if (queue.isFull || !this.#canClaim(queue)) return
-    const { database } = this.#serviceContext
+    await this.#bounds.refresh()
     const range = { after: undefined, limit: SHARED_SLOTS }
-    const keys = queue.hasKeys ? await findReadyKeys(database, queue.saga.name, range) : ['']
+    const keys = await this.#bounds.findKeys(queue.saga.name, range)
     const allowed = keys.filter((key) => !queue.heldBackKeys.has(key))
     for (const lane of ['any', 'woken'] as const) {
       const allotment = queue.slots.allotReserve(allowed, lane)
@@ -318,7 +316,8 @@ export class SagaWorker implements BackgroundWorker {
     const max = Math.min(operatorLimit, saga.concurrency.max ?? Infinity)
     this.#claims += 1
     const sentMs = world.clock.monotonicMs()
-    const { claimed, isFull } = await claim(database, {
+    const claims = await claim(database, {
+      ...this.#bounds.forClaim(saga.name),
       saga,
       // A failover can reissue a token to this same process, so each claim has its own owner (R2).
       owner: `${this.#owner}/${this.#claims}`,
@@ -329,9 +328,10 @@ export class SagaWorker implements BackgroundWorker {
       definitions: this.#release.supersedes(saga),
     })
     const between = [sentMs, world.clock.monotonicMs()] as const
-    queue.isFull = isFull
+    this.#bounds.recordClaim(saga.name, keys, claims)
+    queue.isFull = claims.isFull
     // The rows arrive in physical order, on which a simulation must not depend.
-    const ordered = claimed.toSorted((a, b) => (a.id < b.id ? -1 : 1))
+    const ordered = claims.claimed.toSorted((a, b) => (a.id < b.id ? -1 : 1))
     return ordered.map((each) => this.#launch(queue, each, between, isReserved))
   }
 

@@ -99,7 +99,7 @@ const ASSIGN_SAGAS = `
   entries as (update hf.audit as entry set bucket = given.bucket from given
     where entry.kind = 'saga' and entry.name = given.name and entry.item = given.id)
   update hf.saga set bucket = given.bucket, owner = null, is_ready = is_ready or owner is not null,
-    token = token + (owner is not null)::int
+    token = token + (owner is not null)::int, xid = pg_current_xact_id()
   from given where saga.name = given.name and saga.id = given.id and saga.${IS_UNASSIGNED}`
 
 // It needs its own snapshot, because `ASSIGN_SAGAS` may have waited for a checkpoint that archived steps.
