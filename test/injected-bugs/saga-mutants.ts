@@ -42,7 +42,7 @@ export const sagaMutants: readonly Mutant[] = [
   {
     number: 'M26',
     description: 'steps are compensated in the order in which they ran',
-    patches: [patch('planner.ts', '(record)) next = record', '(record)) next ??= record')],
+    patches: [patch('planner.ts', 'record)) next = record', 'record)) next ??= record')],
     killedBy: { file: PLANNER, test: 'P3: steps are compensated in reverse order' },
   },
   {

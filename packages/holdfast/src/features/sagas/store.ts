@@ -121,10 +121,10 @@ export const IS_EXPIRED_SQL = 'coalesce(saga.expires_at <= clock_timestamp(), fa
 const IS_OWNED = isOwnedSql()
 
 const REQUESTS = `signals, cancel_reason as "cancelReason", is_paused as "isPaused", changes,
-  (select hash from hf.saga_definition as known where known.name = saga.name and ${DEFINITION_LIVE_SQL}
+  (select hash from hf.saga_definition as known where known.name = $1 and ${DEFINITION_LIVE_SQL}
    order by live_since desc limit 1) as "latestDefinition"`
 
-/** The select list of a `ClaimedSaga`. */
+/** The select list of a `ClaimedSaga`. The parameter $1 must be the saga's name. */
 export const CLAIMED_COLUMNS: string = `name, id, key, bucket, token, owner, status, definition, context, progress,
   ${REQUESTS}, stuck_reason as "stuckReason", crashes, ${epochMs('started_at')} as "startedAtMs",
   ${epochMs('clock_timestamp()')} as "nowMs"`
