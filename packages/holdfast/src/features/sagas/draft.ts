@@ -69,6 +69,11 @@ export function isAbort(value: unknown): value is SagaAbort {
   return typeof value === 'object' && value !== null && '~abort' in value
 }
 
+/** Builds the context of a step's function. */
+export function stepContext({ id, principal, state }: DraftSource, item: unknown): object {
+  return { id, principal, state: copyForAttempt(state.value), item: copyForAttempt(item), abort }
+}
+
 /** A mutable copy of a saga's progress. */
 export class Draft {
   readonly saga: Saga
@@ -138,17 +143,11 @@ export class Draft {
     delete record.position
   }
 
-  /** Builds the context of a step's function. */
-  contextFor(item: unknown): object {
-    const state = copyForAttempt(this.state.value)
-    const { principal } = this.#source
-    return { id: this.id, principal, state, item: copyForAttempt(item), abort }
-  }
-
   /** Calls a function of a step that must not be asynchronous. */
   evaluate(callback: StepFunction, item: unknown, extra: object = {}): unknown {
+    const context = stepContext({ ...this.#source, state: this.state }, item)
     // The function was declared for this saga's state and this step.
-    const result = callback({ ...this.contextFor(item), ...extra } as never)
+    const result = callback({ ...context, ...extra } as never)
     if (!(result instanceof Promise)) return result
     result.catch(() => undefined)
     throw invalidValue('only the handlers of local steps can be asynchronous')

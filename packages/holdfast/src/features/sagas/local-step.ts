@@ -5,6 +5,8 @@
  * Invariants:
  *   T1. The step's `timeout` starts when it has a connection, and its claim is renewed until then.
  *   T2. A timeout is the step's failure only if its handler had the whole time.
+ *   T3. That includes a timeout during COMMIT, which carries the deferred statements. If the step
+ *       commits nevertheless, R5 in `store.ts` keeps the failure from being saved.
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Timers } from '../../base/world/index.ts'
@@ -51,12 +53,15 @@ export async function executeLocalStep<T>(
     return await executeTransaction(serviceContext, timeoutMs, start, options)
   } catch (cause) {
     if (startedMs === undefined) throw new NotAttempted('the step did not begin', { cause })
-    if (!isHoldfastError(findDatabaseError(cause), 'HF_DB_TIMEOUT')) throw cause
+    const isUnknown = isHoldfastError(cause, 'HF_DB_COMMIT_UNKNOWN')
+    if (!isHoldfastError(findDatabaseError(isUnknown ? cause.cause : cause), 'HF_DB_TIMEOUT'))
+      throw cause
     const nowMs = clock.monotonicMs()
     const wholeMs = timeoutMs * WHOLE_TIME_RATIO
     if (nowMs - startedMs >= wholeMs) throw timeoutError(action)
     // A conflict or a move of the bucket has used up a part of the time.
-    if (nowMs - requestedMs >= wholeMs) throw new NotAttempted('the step began late', { cause })
+    if (!isUnknown && nowMs - requestedMs >= wholeMs)
+      throw new NotAttempted('the step began late', { cause })
     throw cause
   } finally {
     stopRenewing()

@@ -8,7 +8,7 @@
  * Invariants:
  *   U1. A call is sent only after the checkpoint that records it has been saved.
  *   U2. If it is unknown whether a checkpoint was saved, the run ends without writing again. The
- *       claim then expires, and the next run reads what is stored.
+ *       claim then expires, and the next run reads what is stored. T3 in `local-step.ts` is the exception.
  *   U3. Events cannot keep a local step from committing. A cancellation rolls it back. So does the
  *       saga's timeout, unless the step is the pivot or the last one.
  */
@@ -37,7 +37,7 @@ import { archiveEnded, readNextToCompensate } from './archive.ts'
 import { PendingCalls, sendCall } from './call-step.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
 import { CRASHES_PARKED, describeCrashes, isSuspect } from './crashes.ts'
-import { Draft, isAbort, type Notice } from './draft.ts'
+import { Draft, type DraftSource, isAbort, type Notice, stepContext } from './draft.ts'
 import { executeLocalStep } from './local-step.ts'
 import { recordCall, recordLocal, recordRollback, settle } from './outcomes.ts'
 import { type Action, type Plan, plan } from './planner.ts'
@@ -265,10 +265,10 @@ class SagaRun {
     }
   }
 
-  #draft(): Draft {
+  #source(): DraftSource {
     const { saga, serviceContext } = this.#options
     assert(this.#state !== undefined, 'the state is loaded before the first round')
-    return new Draft({
+    return {
       saga,
       id: unqualifyId(this.#claimed.id),
       principal: deepFreeze(this.#claimed.context.principal),
@@ -277,14 +277,14 @@ class SagaRun {
       signals: this.#requests.signals,
       now: this.#now(),
       random: () => serviceContext.world.random.float(),
-    })
+    }
   }
 
   /** Applies a change to a copy of the progress, and plans the next round. */
   async #prepare(executor: Executor, change: Change): Promise<Prepared> {
     const { saga, shouldYield } = this.#options
     const { isPaused, cancelReason, signals } = this.#requests
-    const draft = this.#draft()
+    const draft = new Draft(this.#source())
     await change(draft)
     const isTurnOver = this.#isTurnOver()
     // While a call of its turn holds the slot anyway, the saga's other branches may continue.
@@ -482,10 +482,14 @@ class SagaRun {
         // The handler was declared for this saga's state, contract and database.
         const result = await handler({
           ...context,
-          ...this.#draft().contextFor(item),
+          ...stepContext(this.#source(), item),
           failure,
         } as never)
-        if (isAbort(result) && failure === undefined) throw new Aborted(result)
+        if (isAbort(result) && failure === undefined) {
+          // The step may abort the saga only if none of its statements fails.
+          await tx.sendDeferred()
+          throw new Aborted(result)
+        }
         if (hasEvents && !hasSnapshot) await this.#adoptEvents(tx)
         const next = await this.#prepare(frameworkExecutor(tx), (draft) =>
           recordLocal(draft, action, result),
