@@ -36,3 +36,16 @@ export function recordRoundTrips(inner: ConnectionPool): RecordedPool {
   }
   return { pool, take: () => trips.splice(0) }
 }
+
+/** Names the first write of each statement, or else its first word. Savepoints are left out. */
+export function summarizeRoundTrip(texts: readonly string[]): string {
+  const summarize = (text: string): string | undefined =>
+    /\b(insert|update|delete)(?: into| from)? (?!skip|set)([\w.]+)/
+      .exec(text)
+      ?.slice(1)
+      .join(' ') ?? /\w+/.exec(text)?.[0]
+  return texts
+    .filter((text) => !text.startsWith('savepoint'))
+    .map(summarize)
+    .join(', ')
+}
