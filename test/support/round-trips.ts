@@ -39,13 +39,13 @@ export function recordRoundTrips(inner: ConnectionPool): RecordedPool {
 
 /** Names the first write of each statement, or else its first word. Savepoints are left out. */
 export function summarizeRoundTrip(texts: readonly string[]): string {
-  const summarize = (text: string): string | undefined =>
-    /\b(insert|update|delete)(?: into| from)? (?!skip|set)([\w.]+)/
-      .exec(text)
-      ?.slice(1)
-      .join(' ') ?? /\w+/.exec(text)?.[0]
   return texts
     .filter((text) => !text.startsWith('savepoint'))
-    .map(summarize)
+    .map(summarizeStatement)
     .join(', ')
+}
+
+function summarizeStatement(text: string): string | undefined {
+  const write = /\b(insert|update|delete)(?: into| from)? (?!skip|set)([\w.]+)/.exec(text)
+  return write?.slice(1).join(' ') ?? /\w+/.exec(text)?.[0]
 }

@@ -163,6 +163,6 @@ test('a printed trace hides the purge of expired sagas', async () => {
     finally: {},
   })
 
-  assert.match(trace.join('\n'), /delete from hf\.saga/)
-  assert.doesNotMatch(foldSagaPolling(trace).join('\n'), /delete from hf\.saga/)
+  assert.match(trace.join('\n'), /with expired as/)
+  assert.doesNotMatch(foldSagaPolling(trace).join('\n'), /with expired as/)
 })

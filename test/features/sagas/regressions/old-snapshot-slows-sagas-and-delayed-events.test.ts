@@ -11,7 +11,7 @@ import {
   nodeRandom,
   nodeTimers,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
-import { migrate, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import { type Database, migrate, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
 import { cancelSaga, retrySaga } from '../../../../packages/holdfast/src/features/sagas/index.ts'
 import { measureSagas } from '../../../../packages/holdfast/src/features/sagas/measure.ts'
 import { purgeExpired } from '../../../../packages/holdfast/src/features/sagas/retention.ts'
@@ -46,6 +46,15 @@ const runSagas = (keys: number): readonly string[] => [
   `update hf.saga set status = 'completed', owner = null, wake_at = null, expires_at = now() - interval '1 hour'`,
   'delete from hf.saga',
 ]
+
+async function readCounters(database: Database): Promise<number> {
+  await database.query('select pg_stat_force_next_flush()')
+  const { rows } = await database.query<{ n: number }>(
+    `select (seq_tup_read + idx_tup_fetch + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = t.relid))::int as n
+           from pg_stat_user_tables as t where relid = 'hf.saga'::regclass`,
+  )
+  return rows[0]?.n ?? 0
+}
 
 async function open({ hasSnapshot = true, keys = 2 } = {}) {
   const url = await freshPostgresUrl()
@@ -85,17 +94,9 @@ async function open({ hasSnapshot = true, keys = 2 } = {}) {
     },
     /** Returns the index entries and heap rows that `work` reads in `hf.saga`. */
     async countReads(work: () => Promise<unknown>): Promise<number> {
-      const read = async (): Promise<number> => {
-        await database.query('select pg_stat_force_next_flush()')
-        const { rows } = await database.query<{ n: number }>(
-          `select (seq_tup_read + idx_tup_fetch + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = t.relid))::int as n
-           from pg_stat_user_tables as t where relid = 'hf.saga'::regclass`,
-        )
-        return rows[0]?.n ?? 0
-      }
-      const before = await read()
+      const before = await readCounters(database)
       await work()
-      return (await read()) - before
+      return (await readCounters(database)) - before
     },
     async [Symbol.asyncDispose]() {
       await Promise.all([dump.end(), other.end(), database.close()])

@@ -148,8 +148,11 @@ for (const engine of engines) {
       await rig.cancel(trip, 't1')
       await rig.until(trip, 't1')
 
-      const lines = (verb: string): string[] => range(60).map((n) => `${verb} ${n}`)
-      assert.deepEqual(await rig.lines('trips'), [...lines('do'), ...lines('undo').toReversed()])
+      const done = range(60).map((n) => `do ${n}`)
+      assert.deepEqual(await rig.lines('trips'), [
+        ...done,
+        ...done.toReversed().map((line) => `un${line}`),
+      ])
       const compensated = rig.telemetry.flatMap((each) =>
         each.type === 'saga' && each.change === 'step-compensated' ? each.step : [],
       )

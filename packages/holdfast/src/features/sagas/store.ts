@@ -435,7 +435,8 @@ export async function readRequests(
   database: Database,
   fence: Fence,
 ): Promise<Requests | undefined> {
-  const { rows } = await database.query<Requests>(READ_REQUESTS_SQL, fenceParams(fence))
+  const statement = { text: READ_REQUESTS_SQL, params: fenceParams(fence) }
+  const { rows } = await queryByIndex<Requests>(database, statement)
   return rows[0]
 }
 
@@ -464,7 +465,7 @@ function fenceParams({ name, id, token, owner }: Fence): readonly unknown[] {
 /** Saves a checkpoint, or returns false if R2 or R3 forbids it. It waits if the row is locked. */
 export async function save(database: Database, write: Write): Promise<boolean> {
   const text = isArchiving(write.checkpoint) ? SAVE_AND_ARCHIVE_SQL : SAVE_SQL
-  const { rowCount } = await database.query(text, saveParams(write))
+  const { rowCount } = await queryByIndex(database, { text, params: saveParams(write) })
   return rowCount === 1
 }
 
