@@ -36,3 +36,16 @@ export function recordRoundTrips(inner: ConnectionPool): RecordedPool {
   }
   return { pool, take: () => trips.splice(0) }
 }
+
+/** Names the first write of each statement, or else its first word. Savepoints are left out. */
+export function summarizeRoundTrip(texts: readonly string[]): string {
+  return texts
+    .filter((text) => !text.startsWith('savepoint'))
+    .map(summarizeStatement)
+    .join(', ')
+}
+
+function summarizeStatement(text: string): string | undefined {
+  const write = /\b(insert|update|delete)(?: into| from)? (?!skip|set)([\w.]+)/.exec(text)
+  return write?.slice(1).join(' ') ?? /\w+/.exec(text)?.[0]
+}

@@ -11,6 +11,7 @@ import {
 } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { SagaStatus } from '../../model/index.ts'
+import { withArchived } from './archive.ts'
 import { cancelSaga } from './client.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import {
@@ -176,7 +177,8 @@ export async function showSaga(database: Database, name: string, id: string): Pr
   )
   const [row] = rows
   if (row === undefined) throw notFound(name, id)
-  return { ...summarizeSteps(row), audit: await readSagaAudit(database, { name, id }) }
+  const progress = row.progress && (await withArchived(database, row, row.progress))
+  return { ...summarizeSteps(row), progress, audit: await readSagaAudit(database, { name, id }) }
 }
 
 /** Returns the latest 100 changes to a saga and to all sagas with its name, oldest first. */
@@ -257,7 +259,8 @@ export async function abandonSaga(
       [name, id, retentionMs],
     )
     audit(tx, { name, id }, 'abandon', operator)
-    return progress.steps
+    const { steps } = await withArchived(tx, { name, id }, progress)
+    return steps
       .filter((each) => (each.mayHaveEffect ?? each.isInFlight) && each.status !== 'compensated')
       .map(({ path }) => path)
   })
@@ -329,7 +332,7 @@ export async function retrySaga(
     await tx.query(
       `update hf.saga set progress = $3::jsonb, token = token + 1, owner = null, stuck_reason = null,
          is_ready = true, is_woken = true, wake_at = clock_timestamp(), updated_at = clock_timestamp(),
-         crashes = least(crashes, ${CRASHES_PARKED - 1})
+         crashes = least(crashes, ${CRASHES_PARKED - 1}), xid = pg_current_xact_id()
        where name = $1 and id = $2`,
       [name, id, JSON.stringify(progress)],
     )

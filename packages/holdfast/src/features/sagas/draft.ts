@@ -16,6 +16,7 @@ import type {
 import type { SagaChange } from '../../telemetry/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
 import {
+  byPosition,
   type Progress,
   type StepRecord,
   type StoredSignal,
@@ -68,6 +69,11 @@ export function isAbort(value: unknown): value is SagaAbort {
   return typeof value === 'object' && value !== null && '~abort' in value
 }
 
+/** Builds the context of a step's function. */
+export function stepContext({ id, principal, state }: DraftSource, item: unknown): object {
+  return { id, principal, state: copyForAttempt(state.value), item: copyForAttempt(item), abort }
+}
+
 /** A mutable copy of a saga's progress. */
 export class Draft {
   readonly saga: Saga
@@ -81,6 +87,7 @@ export class Draft {
   state: State
   readonly #source: DraftSource
   readonly #records: Map<string, StepRecord>
+  readonly #archivedPaths: ReadonlySet<string>
 
   constructor(source: DraftSource) {
     this.#source = source
@@ -97,6 +104,22 @@ export class Draft {
       timeoutMs: timeoutMsOf(source.saga, source.progress),
     }
     this.#records = new Map(steps.map((record) => [record.path, record]))
+    const { ended = [], skipped = [] } = source.progress.archive ?? {}
+    this.#archivedPaths = new Set([...ended, ...skipped])
+  }
+
+  /** True if a step outside of loops, or in their current iterations, has ended and is archived. */
+  isArchived(path: string): boolean {
+    return this.#archivedPaths.has(path)
+  }
+
+  /** Takes back the last archived record that needs a compensation, or notes that none is left. */
+  restore(record: StepRecord | undefined): void {
+    const { progress } = this
+    progress.archive &&= { ...progress.archive, compensateBelow: record?.position ?? 0 }
+    if (record === undefined) return
+    this.#records.set(record.path, record)
+    progress.steps = [...progress.steps, record].toSorted(byPosition)
   }
 
   find(path: string): StepRecord | undefined {
@@ -117,19 +140,14 @@ export class Draft {
   moveToEnd(record: StepRecord): void {
     const { steps } = this.progress
     steps.push(...steps.splice(steps.lastIndexOf(record), 1))
-  }
-
-  /** Builds the context of a step's function. */
-  contextFor(item: unknown): object {
-    const state = copyForAttempt(this.state.value)
-    const { principal } = this.#source
-    return { id: this.id, principal, state, item: copyForAttempt(item), abort }
+    delete record.position
   }
 
   /** Calls a function of a step that must not be asynchronous. */
   evaluate(callback: StepFunction, item: unknown, extra: object = {}): unknown {
+    const context = stepContext({ ...this.#source, state: this.state }, item)
     // The function was declared for this saga's state and this step.
-    const result = callback({ ...this.contextFor(item), ...extra } as never)
+    const result = callback({ ...context, ...extra } as never)
     if (!(result instanceof Promise)) return result
     result.catch(() => undefined)
     throw invalidValue('only the handlers of local steps can be asynchronous')

@@ -28,6 +28,7 @@ create table hf.saga (
   is_ready      boolean not null default false,
   is_woken      boolean not null default false,
   wake_at       timestamptz,
+  xid           xid8 default pg_current_xact_id(),
   crashes       int not null default 0,
   stuck_reason  text,
   started_at    timestamptz not null default clock_timestamp(),
@@ -39,9 +40,10 @@ create table hf.saga (
 ) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 -- Each row is in few of these indexes, so that sleeping and finished sagas do not slow down the others.
 create index saga_ready   on hf.saga (name, key, is_woken desc, wake_at) where is_ready;
+create index saga_readied on hf.saga (xid) where is_ready and xid is not null;
 create index saga_suspect on hf.saga (name, key) where ${IS_SUSPECT_SQL};
 create index saga_timer   on hf.saga (wake_at) where not is_ready and wake_at is not null;
-create index saga_claimed on hf.saga (name, key) where owner is not null;
+create index saga_claimed on hf.saga (name, xid) where owner is not null;
 create index saga_stuck   on hf.saga (name) where stuck_reason is not null;
 create index saga_expiry  on hf.saga (expires_at) where expires_at is not null;
 comment on table  hf.saga               is 'One row per saga, with its state and the progress of its steps';
@@ -51,7 +53,7 @@ comment on column hf.saga.definition    is 'Hash of the definition that last ran
 comment on column hf.saga.successor     is 'Hash of the definition to which the saga has been handed over';
 comment on column hf.saga.fingerprint   is 'Salted hash of the initial state. A start with a different state is rejected';
 comment on column hf.saga.context       is 'Trace context and principal of the transaction that started the saga';
-comment on column hf.saga.progress      is 'The state, and a record of each step that was reached';
+comment on column hf.saga.progress      is 'The state, and the records of the steps that are not in hf.saga_step';
 comment on column hf.saga.signals       is 'Events that no step has consumed';
 comment on column hf.saga.dropped_signals is 'Counts the events that were not kept, because no step could consume them';
 comment on column hf.saga.changes       is 'Counts events, cancellations and pauses, so that a worker cannot overlook one';
@@ -61,9 +63,22 @@ comment on column hf.saga.is_ready      is 'True if the saga is due and waits fo
 comment on column hf.saga.is_woken      is 'True if a timer, an event or a request made the saga ready. It then precedes the backlog of its key';
 comment on column hf.saga.crashes       is 'Counts the claims that have expired since the saga last made progress';
 comment on column hf.saga.wake_at       is 'When the saga is due, or when its claim expires';
+comment on column hf.saga.xid           is 'Transaction that last claimed the saga or made it ready. Workers find recent changes by it';
 comment on column hf.saga.stuck_reason  is 'Why the saga keeps failing or needs an operator';
 comment on column hf.saga.expires_at    is 'When the row is deleted. Null until the saga has finished';
 comment on column hf.saga.bucket is 'Bucket of the shard key. -1: written while the service was not sharded';
+
+create table hf.saga_step (
+  name     text not null,
+  id       text not null,
+  position int not null,
+  record   jsonb not null,
+  inputs   jsonb,
+  ${BUCKET_COLUMN},
+  primary key (name, id, position)
+);
+comment on table  hf.saga_step        is 'The records of ended steps that have left hf.saga.progress. Short sagas have none';
+comment on column hf.saga_step.inputs is 'What the compensation of the step needs. Null if it needs no compensation';
 
 create table hf.saga_definition (
   name          text not null,
