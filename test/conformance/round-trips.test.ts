@@ -210,6 +210,23 @@ for (const engine of engines) {
       assert.deepEqual(await rig.column('note'), ['acme'])
     })
 
+    test('a handler cannot write in the transaction that stores its business error', async () => {
+      await using rig = await open(engine)
+
+      await rig.run(async (tx, own) => {
+        const confined = confineToTenant({ tenancy: { role: 'none' } }, own, {
+          id: 'a',
+          tenant: 'a',
+        })
+        await own.restart({ isHandlerOver: true })
+        const ended = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
+        for (const each of [tx, confined]) {
+          await assert.rejects(each.query(INSERT, [1]), ended)
+          assert.throws(() => each.defer(INSERT, [1]), ended)
+        }
+      })
+    })
+
     test('their number is bounded, and none is accepted after the transaction', async () => {
       await using rig = await open(engine)
       let ended: HandlerExecutor | undefined

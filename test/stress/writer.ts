@@ -135,9 +135,9 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
           frameworkQuery: (text, params) => tx.frameworkQuery(text, params),
           frameworkQueryAll: (all) => tx.frameworkQueryAll(all),
           savepoint: (inside) => tx.savepoint(inside),
-          restart: () => {
+          restart: (next) => {
             early.length = 0
-            return tx.restart()
+            return tx.restart(next)
           },
           beforeCommit: (statement) => {
             if (isEarly) early.push(statement)

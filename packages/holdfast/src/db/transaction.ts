@@ -193,7 +193,7 @@ const NO_ROWS = { rows: [], rowCount: 0 }
 class OpenTransaction implements Transaction {
   readonly '~schema' = DEFAULT_SCHEMA
   readonly schema: string
-  application: HandlerExecutor
+  readonly application: HandlerExecutor
   readonly commitCallbacks: (() => void)[] = []
   readonly checks: Promise<unknown>[] = []
   isCommitSent = false
@@ -201,29 +201,22 @@ class OpenTransaction implements Transaction {
   readonly #beforeCommit: Statement[] = []
   #isOpen = true
   #isRestarting = false
+  #isHandlerOver = false
   #savepoints = 0
   #mayHaveSetRole = false
 
   constructor(queue: StatementQueue, schema: string) {
     this.#queue = queue
     this.schema = schema
-    this.application = this.#openApplication()
-  }
-
-  #openApplication(): HandlerExecutor {
-    const executor: HandlerExecutor = {
-      '~schema': this.schema,
+    this.application = {
+      '~schema': schema,
       query: (text, params, rowMode) =>
-        this.application === executor
-          ? this.#query({ text, params: params ?? [], rowMode, isApplication: true })
-          : Promise.reject(endedError()),
+        this.#query({ text, params: params ?? [], rowMode, isApplication: true }),
       defer: (text, params = []) => {
-        if (this.application !== executor) throw endedError()
         this.#noteRole(text, params)
         this.deferAll([{ text, params, isApplication: true }])
       },
     }
-    return executor
   }
 
   end(): void {
@@ -240,7 +233,7 @@ class OpenTransaction implements Transaction {
 
   #query<Row>(statement: Statement): Promise<Rows<Row>> {
     const result = new Promise<Rows<Row>>((resolve, reject) => {
-      this.#assertUsable(statement.text)
+      this.#assertUsable(statement)
       this.#noteRole(statement.text, statement.params)
       // The caller wrote the statement and specifies its row type.
       const resolveFirst = ([rows]: readonly Rows<unknown>[]): void => resolve(rows as Rows<Row>)
@@ -253,7 +246,7 @@ class OpenTransaction implements Transaction {
   }
 
   async queryAll(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]> {
-    for (const { text } of statements) this.#assertUsable(text)
+    for (const statement of statements) this.#assertUsable(statement)
     return this.#queue.send(statements)
   }
 
@@ -262,7 +255,7 @@ class OpenTransaction implements Transaction {
   }
 
   deferAll(statements: readonly Statement[]): void {
-    for (const { text } of statements) this.#assertUsable(text)
+    for (const statement of statements) this.#assertUsable(statement)
     const copies = statements.map((each) => ({ ...each, params: copyParams(each.params ?? []) }))
     this.#queue.add(copies, captureOrigin())
   }
@@ -279,7 +272,7 @@ class OpenTransaction implements Transaction {
   }
 
   beforeCommit(statement: Statement): void {
-    this.#assertUsable(statement.text)
+    this.#assertUsable(statement)
     this.#beforeCommit.push(statement)
   }
 
@@ -331,12 +324,11 @@ class OpenTransaction implements Transaction {
     }
   }
 
-  async restart(): Promise<void> {
+  async restart({ isHandlerOver }: { readonly isHandlerOver: boolean }): Promise<void> {
     await Promise.all(this.checks)
     if (!this.#isOpen) throw endedError()
-    // Work that the handler left running must not continue in the next transaction.
+    this.#isHandlerOver = isHandlerOver
     this.#isRestarting = true
-    this.application = this.#openApplication()
     await this.#queue.rollBack()
     this.#beforeCommit.length = 0
     this.commitCallbacks.length = 0
@@ -400,8 +392,9 @@ class OpenTransaction implements Transaction {
     this.#mayHaveSetRole ||= MENTIONS_ROLE.test(text) || params?.includes('role') === true
   }
 
-  #assertUsable(text: string): void {
-    if (!this.#isOpen || this.#isRestarting) throw endedError()
+  #assertUsable({ text, isApplication = false }: Statement): void {
+    if (!this.#isOpen || this.#isRestarting || (isApplication && this.#isHandlerOver))
+      throw endedError()
     assertNotTransactionControl(text)
   }
 }

@@ -119,7 +119,7 @@ export async function executeCommand(
         return runAndInsert(serviceContext, tx, keyClaim, handler)
       }
       // The original has rolled back, and may be about to store a business error.
-      await tx.restart()
+      await tx.restart({ isHandlerOver: false })
       await sleep(world.timers, STEP_BACK_MS)
       return insertAndRun(serviceContext, tx, keyClaim, handler)
     })
@@ -143,7 +143,7 @@ async function runAndInsert(
     return response
   }
   // The connection is kept, because duplicates may be waiting for it in the pool.
-  await tx.restart()
+  await tx.restart({ isHandlerOver: true })
   const isStored = await runClaim(() => claimKey(tx, keyClaim, stored), keyClaim.id)
   return isStored ? completeCommand(serviceContext, tx, result) : replay(tx, keyClaim)
 }
@@ -173,7 +173,7 @@ async function runWithoutKey(
     return completeCommand(serviceContext, tx, await runInSavepoint(tx, handler))
   const result = await handler(tx)
   if (result.isRefused) {
-    await tx.restart()
+    await tx.restart({ isHandlerOver: true })
     // The response reveals what the handler has read, so it needs a commit's quorum and position.
     tx.beforeCommit({ text: 'select 1', params: [] })
   }

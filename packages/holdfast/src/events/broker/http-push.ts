@@ -182,7 +182,10 @@ async function post(
     if (response.status < 200 || response.status > 299)
       throw responseToError(message, target, response)
   } catch (error) {
-    if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) serviceContext.unreachable?.(target)
+    if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) {
+      instances.markUnreachable(origin)
+      serviceContext.unreachable?.(target)
+    }
     throw timed.signal.aborted ? createTimeoutError() : error
   } finally {
     instances.track(origin, -1)

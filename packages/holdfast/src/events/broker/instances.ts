@@ -5,10 +5,14 @@
 import { randomInteger } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 
+/** An instance that is down has nothing in flight, and would otherwise attract every delivery. */
+const AVOID_MS = 5_000
+
 /** The instances of a producer's consumers, and the requests that it has in flight to each. */
 export class Instances {
   readonly #serviceContext: ServiceContext
   readonly #inFlight = new Map<string, number>()
+  readonly #avoidedUntilMs = new Map<string, number>()
 
   constructor(serviceContext: ServiceContext) {
     this.#serviceContext = serviceContext
@@ -25,17 +29,33 @@ export class Instances {
   }
 
   /**
-   * Returns a random one of the origins with the fewest requests in flight.
+   * Returns a random one of the origins with the fewest requests in flight. It prefers those that
+   * have not been unreachable recently.
    *
    * @throws HF_CALL_NOT_SENT if the service has no known address.
    */
   pick(target: string): string {
-    const origins = this.#serviceContext.resolve(target)
-    if (typeof origins === 'string') return origins
+    const all = this.#serviceContext.resolve(target)
+    if (typeof all === 'string') return all
+    this.#forgetOldFailures()
+    const reachable = all.filter((origin) => !this.#avoidedUntilMs.has(origin))
+    const origins = reachable.length > 0 ? reachable : all
     const loadOf = (origin: string): number => this.#inFlight.get(origin) ?? 0
     const fewest = Math.min(...origins.map(loadOf))
     const candidates = origins.filter((origin) => loadOf(origin) === fewest)
     return candidates[randomInteger(this.#serviceContext.world.random, candidates.length)] ?? ''
+  }
+
+  /** Records that a request could not be sent. */
+  markUnreachable(origin: string): void {
+    this.#forgetOldFailures()
+    this.#avoidedUntilMs.set(origin, this.#serviceContext.world.clock.monotonicMs() + AVOID_MS)
+  }
+
+  #forgetOldFailures(): void {
+    const nowMs = this.#serviceContext.world.clock.monotonicMs()
+    for (const [origin, untilMs] of this.#avoidedUntilMs)
+      if (untilMs <= nowMs) this.#avoidedUntilMs.delete(origin)
   }
 
   /** Records the start or the end of a request. */
