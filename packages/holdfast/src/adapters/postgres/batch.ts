@@ -70,6 +70,11 @@ export class Batch implements Submittable {
     this.callback = callback
   }
 
+  /** Tools that instrument `pg` read this from every query. */
+  get text(): string {
+    return this.#executions.map(({ text }) => text).join('; ')
+  }
+
   submit({ stream }: Connection): void {
     stream.write(this.#bytes)
   }
