@@ -53,7 +53,8 @@ const HELD_COLUMNS = [
   ['partition', 'smallint'],
   ['ready', 'bigint'],
   ['passed', 'text'],
-  ['delayed', 'timestamptz'],
+  // Drizzle on postgres.js cannot send an array of timestamps.
+  ['delayed', 'text[]::timestamptz'],
   ['retry', 'bigint'],
   ['dead', 'bigint'],
   ['redriven', 'bigint'],
