@@ -130,7 +130,7 @@ test('W4: a relay does not use its watermarks on a server that was rewound', asy
   await moveTo(blue)
   await rig.rows(`select setval('hf.seq', 500)`)
   for (const each of [polling, fetching]) await each.advance([partition])
-  assert.equal(fetching.get(partition), '500')
+  assert.equal(fetching.get(partition).ready, '500')
 
   await queryOnce(green, emit('first'))
   await moveTo(green)

@@ -22,7 +22,7 @@
  * CockroachDB's `hlc.UpdateAndCheckMaxOffset`.
  */
 import { HoldfastError } from '../errors/index.ts'
-import { type Clock, hex, type Random } from '../world/index.ts'
+import type { Clock, Random } from '../world/index.ts'
 
 /** An HLC timestamp: milliseconds since the Unix epoch, and a counter within that millisecond. */
 export interface HlcTimestamp {
@@ -151,10 +151,10 @@ export function parseHlc(text: string): HlcTimestamp | undefined {
 export function createHlcUuid({ ms, count }: HlcTimestamp, random: Random): string {
   const tail = random.bytes(8)
   tail[0] = 0x80 | ((count & 0xf) << 2) | ((tail[0] ?? 0) & 0x3)
-  const digits = hex(tail)
+  const hex = Array.from(tail, (byte) => byte.toString(16).padStart(2, '0')).join('')
   const time = ms.toString(16).padStart(12, '0')
   const middle = (0x7000 | (count >>> 4)).toString(16)
-  return `${time.slice(0, 8)}-${time.slice(8)}-${middle}-${digits.slice(0, 4)}-${digits.slice(4)}`
+  return `${time.slice(0, 8)}-${time.slice(8)}-${middle}-${hex.slice(0, 4)}-${hex.slice(4)}`
 }
 
 function createSkewError(aheadMs: number, limitMs: number): HoldfastError {

@@ -27,7 +27,7 @@ export {
   createNodeTimerWheel,
   utf8,
 } from './node.ts'
-export { hex, randomHex, randomInteger, uuid } from './random.ts'
+export { randomHex, randomInteger, uuid } from './random.ts'
 export {
   formatTimestamp,
   toDate,
