@@ -164,6 +164,7 @@ test('I1: a fetch does not read large payloads that it does not return', async (
      from generate_series(1, 200) as n, lateral (
        select string_agg(md5(n || '/' || i), '') as large from generate_series(1, 3200) as i) as made`,
     [EDGE],
+    { timeoutMs: 60_000 },
   )
   const before = await blocksRead(database)
 

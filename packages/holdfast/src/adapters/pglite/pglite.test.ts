@@ -52,6 +52,8 @@ test('L2: a statement that never finishes is terminated without losing committed
   connection.release({ broken: true })
 
   await endless
+  // This waits until the database has been reopened.
+  await database.query('select 1', [], { timeoutMs: 60_000 })
   assert.equal(await countRows(database), 1)
   await database.close()
 })
