@@ -38,6 +38,8 @@ test('a call across a cut link ends within its deadline with an unknown outcome'
     workload: async (world) => {
       const { add } = world.client(orders, { deadline: '500ms' })
       await world.concurrently(60, async (n) => {
+        // A longer workload makes it certain that a link is cut while some call is in flight.
+        await world.sleep(`${n * 40}ms`)
         const startMs = performance.now()
         const { kind } = await add.outcome({ orderId: `o${n}`, n: 1 })
         waits.push({ durationMs: performance.now() - startMs, kind })
