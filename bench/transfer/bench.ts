@@ -24,7 +24,8 @@ const PROXY = new URL('./delay-proxy.ts', import.meta.url)
 
 const CALLERS = 32
 const DELAY_MS = 1
-const WARM_UP_MS = 4_000
+/** V8 optimizes after a number of calls. After 3,000 transfers, the CPU time of each is still falling. */
+const WARM_UP_TRANSFERS = 15_000
 const SAMPLE_MS = 600
 const SINGLE_CALLER_MS = 150
 /** An unmeasured run before each sample reopens idle connections. */
@@ -95,7 +96,8 @@ export async function startTransfers(
   const client = await startChild(resources, CLIENT, [name, String(port)])
   const readCpuUs = async (): Promise<number> => valueOf(await server.run('cpu'), 'cpuUs')
   await client.run('callFor', 1, SINGLE_CALLER_MS)
-  await client.run('callFor', CALLERS, WARM_UP_MS)
+  for (let count = 0; count < WARM_UP_TRANSFERS;)
+    count += Math.max(valueOf(await client.run('callFor', CALLERS, 1_000), 'succeeded'), 100)
   return async () => {
     await client.run('callFor', CALLERS, RAMP_UP_MS)
     const loaded = await measureCpu(servers, async () => {

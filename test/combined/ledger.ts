@@ -63,14 +63,18 @@ export const ledgerService = service(ledger, database, {
         { expectedVersion: 'any' },
       )
     }),
-    subscribe(wallets.deposited, async ({ tx, event: { id, cents } }) => {
-      await failIfFrozen(tx)
-      if (id === FORGOTTEN_ID) return
-      await tx.query('insert into booking (id, cents) values ($1, $2) on conflict do nothing', [
-        id,
-        cents,
-      ])
-    }),
+    subscribe(
+      wallets.deposited,
+      async ({ tx, event: { id, cents } }) => {
+        await failIfFrozen(tx)
+        if (id === FORGOTTEN_ID) return
+        tx.defer('insert into booking (id, cents) values ($1, $2) on conflict do nothing', [
+          id,
+          cents,
+        ])
+      },
+      { concurrency: 4 },
+    ),
   ],
   handlers: {
     async hold({ tx, emit, principal, input }) {

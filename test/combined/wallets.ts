@@ -93,15 +93,15 @@ const payout = saga(wallets, database, {
           { type: 'changed', data },
           { expectedVersion: 'any' },
         )
-        await tx.query(`update payout set status = 'paid' where id = $1`, [id])
+        tx.defer(`update payout set status = 'paid' where id = $1`, [id])
       }),
   onCompensated: async ({ tx, id }) => {
     await tx.query(`update payout set status = 'failed' where id = $1`, [id])
   },
 })
 
-async function countReminder(tx: HandlerExecutor, id: string): Promise<void> {
-  await tx.query(
+function countReminder(tx: HandlerExecutor, id: string): void {
+  tx.defer(
     `insert into reminder as old (id, times) values ($1, 1)
      on conflict (tenant, id) do update set times = old.times + 1`,
     [id],
@@ -156,6 +156,7 @@ export function declareWallets(release: Release): Service {
     subscriptions: [
       subscribe(wallets.reminded, ({ tx, event }) => countReminder(tx, event.id), {
         shardBy: ({ event }) => event.tenant,
+        concurrency: 3,
       }),
     ],
     handlers: {
@@ -172,7 +173,7 @@ export function declareWallets(release: Release): Service {
         emit.reminded(reminder, { delay: '2s', cancelId: data.id })
       },
       async payOut({ tx, sagas, principal, input }) {
-        await tx.query(`insert into payout (id, status) values ($1, 'pending')`, [input.id])
+        tx.defer(`insert into payout (id, status) values ($1, 'pending')`, [input.id])
         await sagas.start(payout, { ...input, tenant: requirePrincipal(principal).tenant })
       },
       freeze: ({ tx, input }) => setFrozen(tx, input),

@@ -250,3 +250,22 @@ test('a parameter that cannot be converted commits nothing, and leaves the state
   assert.deepEqual((await other.query('select a from t order by a')).rows, [{ a: 1 }, { a: 3 }])
   await Promise.all([database.close(), other.close()])
 })
+
+test('a long list of deferred statements stops soon after the deadline', async () => {
+  const [database, other] = await openTwoDatabases()
+  await other.query('create sequence started')
+
+  const slow = database.transaction({ timeoutMs: 1_000 }, async (tx) => {
+    await tx.query('insert into t values (1)')
+    for (let n = 0; n < 40; n += 1) tx.application.defer(`select nextval('started'), pg_sleep(0.2)`)
+  })
+
+  await assert.rejects(slow, { effect: 'unknown' })
+  // This waits for the transaction, and fails if that has committed.
+  await other.transaction({ timeoutMs: 30_000, lockTimeoutMs: 30_000 }, (tx) =>
+    tx.query('insert into t values (1)'),
+  )
+  const { rows } = await other.query<{ n: number }>('select last_value::int as n from started')
+  assert.ok(rows[0] !== undefined && rows[0].n <= 12, `${rows[0]?.n} statements started`)
+  await Promise.all([database.close(), other.close()])
+})

@@ -112,6 +112,18 @@ const BEGIN = toCommand('begin isolation level read committed')
 const COMMIT = toCommand('commit')
 
 /**
+ * The server's timeout applies to each statement, and it runs all that it has received, even if the
+ * client has gone. So a long round trip checks the deadline after this many of the application's statements.
+ */
+const UNCHECKED_MAX = 4
+
+// A transaction's idle timeout is the time from its start to its deadline, plus a margin.
+const CHECK_DEADLINE = toCommand(`do $$ begin
+  if clock_timestamp() - now() > nullif(current_setting('idle_in_transaction_session_timeout'), '0')::interval then
+    raise query_canceled using message = 'the deadline of the transaction has passed';
+  end if; end $$`)
+
+/**
  * Returns what to send for the statements of a round trip. If that begins a transaction, `settings`
  * apply to it. Statements outside a transaction are atomic because they share one Sync message. They
  * get BEGIN and COMMIT only if they need settings or include a script.
@@ -121,7 +133,7 @@ export function toCommands(
   isInTransaction: boolean,
   settings: readonly string[] = [],
 ): readonly Command[] {
-  const commands = statements.flatMap(splitCommands)
+  const commands = withDeadlineChecks(statements.flatMap(splitCommands))
   const [first] = statements
   if (isInTransaction || first === undefined) return commands
   const applySettings = settings.map((text) => toCommand(text))
@@ -132,6 +144,19 @@ export function toCommands(
       ? settings.length > 0 && first.isStandalone !== true
       : settings.length > 0 || statements.some(({ params }) => params === undefined)
   return needsTransaction ? [BEGIN, ...applySettings, ...commands, COMMIT] : commands
+}
+
+function withDeadlineChecks(commands: readonly Command[]): readonly Command[] {
+  if (commands.length <= UNCHECKED_MAX) return commands
+  let count = 0
+  return commands.flatMap((command) => {
+    const { isApplication = false, text } = command.statement
+    // Only a rollback to a savepoint can run in an aborted transaction.
+    if (!isApplication || /^\s*rollback\b/i.test(text) || (count += 1) <= UNCHECKED_MAX)
+      return command
+    count = 1
+    return [CHECK_DEADLINE, command]
+  })
 }
 
 function splitCommands(statement: Statement): Command | readonly Command[] {
