@@ -150,26 +150,41 @@ const ONE_VERSION = new RegExp(
 )
 
 /** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
-const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost|sharding\/moves\/logical/
+const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
 
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
   'examples/homegrown/homegrown.test.ts',
+  'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',
+  'test/chaos/console-attached.test.ts',
+  'test/chaos/console-pages.test.ts',
+  'test/chaos/dev-reload.test.ts',
   'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
+  'test/chaos/leader-etcd.test.ts',
   'test/chaos/nats.test.ts',
   'test/chaos/shards-command.test.ts',
   'test/chaos/sim-interrupt.test.ts',
+  'test/conformance/nats-replicas.test.ts',
+  'test/conformance/nats-start.test.ts',
+  'test/core/events/dead-letters-cli.test.ts',
+  'test/core/events/queued-broker.test.ts',
   'test/dev/compatibility/database.test.ts',
+  'test/dev/compatibility/http.test.ts',
   'test/dev/papers/papers.test.ts',
+  'test/dev/sim/long-timers.test.ts',
+  'test/dev/sim/network-faults.test.ts',
   'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',
   'test/dev/sim/regressions/failing-handler-passes-sim.test.ts',
   'test/dev/sim/regressions/package-state-false-violation.test.ts',
   'test/dev/sim/regressions/shrinker-budget.test.ts',
+  'test/dev/sim/shard-rehearsal.test.ts',
   'test/dev/sim/shards.test.ts',
+  'test/dev/sim/tracing.test.ts',
   'test/dev/sim/versions.test.ts',
   'test/dev/sim/workers.test.ts',
+  'test/features/event-sourcing/projections/sharded-simulation.test.ts',
   'test/features/reconciliation/million-rows.test.ts',
   'test/features/sharding/moves/held.test.ts',
   'test/features/sharding/moves/streams.test.ts',
