@@ -28,8 +28,8 @@ const DELAY_MS = 1
 const WARM_UP_TRANSFERS = 15_000
 const SAMPLE_MS = 600
 const SINGLE_CALLER_MS = 150
-/** An unmeasured run before each sample reopens idle connections. */
-const RAMP_UP_MS = 100
+/** An unmeasured run before each sample reopens idle connections, and fills their caches. */
+const RAMP_UP_MS = 700
 
 /** The throughput that the sampler of `startTransfers` reports. */
 export const RATE: Metric = {
