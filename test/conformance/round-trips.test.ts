@@ -9,6 +9,7 @@ import type { HandlerExecutor } from 'holdfast'
 import { drizzle } from 'holdfast/drizzle'
 import { kysely } from 'holdfast/kysely'
 import { postgresJs } from 'holdfast/postgres-js'
+import { sql } from 'kysely'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { confineToTenant } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase, type Transaction } from '../../packages/holdfast/src/db/index.ts'
@@ -121,11 +122,37 @@ for (const engine of engines) {
         inKysely.defer(inKysely.insertInto('t').values({ a: 2 }))
         inDrizzle.defer(inDrizzle.update(table).set({ a: 3 }).where(eq(table.a, 2)))
         for (const client of [inKysely, inDrizzle])
-          assert.throws(() => client.defer(Promise.resolve() as never), /has not been executed/)
+          assert.throws(
+            () => client.defer(Promise.reject(new Error('late')) as never),
+            /has not been executed/,
+          )
       })
 
       assert.deepEqual(trips, ['begin insert insert update commit'])
       assert.deepEqual(await rig.column(), [1, 3])
+    })
+
+    test('they do not overtake a statement that was started before them', async () => {
+      await using rig = await open(engine)
+
+      await rig.run(async (tx) => {
+        const inKysely = kysely<{ t: { a: number } }>({ migrations }).wrapExecutor(tx)
+        const inDrizzle = drizzle({ migrations }).wrapExecutor(tx)
+        const starts = [
+          () => inKysely.insertInto('t').values({ a: 1 }).execute(),
+          () => inKysely.insertInto('t').values({ a: 1 }).returningAll().executeTakeFirstOrThrow(),
+          () => sql`insert into t (a) values (1)`.execute(inKysely),
+          () => inDrizzle.insert(table).values({ a: 1 }).execute(),
+          () => inDrizzle.insert(table).values({ a: 1 }).returning().execute(),
+        ]
+        for (const [index, start] of starts.entries()) {
+          const started = start()
+          inKysely.defer(sql`update t set a = ${10 + index} where a = 1`)
+          await started
+        }
+      })
+
+      assert.deepEqual(await rig.column(), [10, 11, 12, 13, 14])
     })
 
     test('their parameters are those at the time of the call', async () => {

@@ -170,8 +170,10 @@ test('an inbox whose cleanup is behind fails, and one that is growing shows its 
   assert.match(await check('inbox'), /^fail: cleanup is behind: 100% of the rows/)
 
   await fillInbox('1 hour')
-  const [now = 0, later = 0] = (await check('inbox')).match(/[\d.]+(?= MB)/g)?.map(Number) ?? []
-  assert.equal(Math.round(later / now), 7)
+  const young = await check('inbox')
+  const [now = 0, later = 0] = young.match(/[\d.]+(?= MB)/g)?.map(Number) ?? []
+  assert.match(young, /at the rate of the last 6\d min/)
+  assert.ok(Math.abs(later / now / (7 * 24) - 1) < 0.15, young)
 })
 
 test('a restore without its constraints fails', async () => {

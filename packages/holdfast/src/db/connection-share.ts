@@ -110,6 +110,10 @@ export class ConnectionShare {
     return this.#waiters.size
   }
 
+  get poolSize(): number {
+    return this.#poolSize
+  }
+
   /** The places of a background operation that declares no concurrency. */
   get placesPerOperation(): number {
     return this.#limitOf({ ratio: OPERATION_RATIO })

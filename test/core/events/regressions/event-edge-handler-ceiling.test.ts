@@ -97,9 +97,17 @@ async function startEdge(
   const source = await eventDatabase(connectPostgres({ url, poolSize: 4 }))
   await source.query('truncate seen, hf.outbox')
   const queues = new MemoryBroker(world)
+  const warnings: string[] = []
+  const logs = {
+    level: 'warn',
+    write: ({ message }: { message: string }) => void warnings.push(message),
+  } as const
   const running = Array.from({ length: instances }, () => {
     const database = openDatabase(connectPostgres({ url, poolSize: POOL_SIZE }), world)
-    const context = createTestContext({ system: shop, service: consumer }, { world, database })
+    const context = {
+      ...createTestContext({ system: shop, service: consumer }, { world, database }),
+      logs,
+    }
     const { receiver } = isQueued ? createQueuedBroker(context, queues.queues()) : {}
     return { database, receiver, server: createServiceServer(context) }
   })
@@ -124,6 +132,7 @@ async function startEdge(
   })
   return {
     source,
+    warnings,
     pools: running.map(({ database }) => database),
     emit: (steps: readonly Step[]) => emitSteps(context, 'placed', steps),
     drain: () => waitFor(async () => (await outboxSize(source)) === 0),
@@ -241,4 +250,15 @@ test('each key keeps its order while deliveries to two instances are cut off', a
       steps,
       steps.toSorted((one, other) => one.n - other.n),
     )
+})
+
+test('a concurrency that the pool cannot serve is reported once', async (t) => {
+  const subscription = subscribe(orders.placed, () => {}, { concurrency: POOL_SIZE + 1 })
+  const { emit, drain, warnings } = await startEdge(t, subscription)
+
+  await emit(distinctKeys(3))
+  await drain()
+
+  assert.equal(warnings.length, 1)
+  assert.match(warnings.join(), /concurrency is 21, but its handlers share 20 connections/)
 })

@@ -5,17 +5,21 @@
  * Invariants:
  *   K1. Every statement goes to the handler's executor. There is no second connection.
  *   K2. The builder's `transaction()` throws, because the handler already runs in a transaction.
+ *   K3. `execute` reaches the executor before it returns, so a later `defer` cannot overtake it.
  */
 import {
   type Compilable,
   CompiledQuery,
   type DatabaseConnection,
+  DefaultQueryExecutor,
+  type Dialect,
   type Driver,
   Kysely,
   PostgresAdapter,
   PostgresIntrospector,
   PostgresQueryCompiler,
   type QueryResult,
+  type RawBuilder,
 } from 'kysely'
 import { HoldfastError } from '../../base/errors/index.ts'
 import {
@@ -31,8 +35,8 @@ import { createExternalExecutor, assertNotClient } from './external-transaction.
 
 /** The `tx` of a handler that uses Kysely. */
 export type KyselyTransaction<DB> = Kysely<DB> & {
-  /** Queues a query that has not been executed. See `HandlerExecutor.defer`. */
-  defer(query: Compilable): void
+  /** Queues a query or a `sql` template that has not been executed. See `HandlerExecutor.defer`. */
+  defer(query: Compilable | RawBuilder<unknown>): void
 }
 
 /**
@@ -41,27 +45,37 @@ export type KyselyTransaction<DB> = Kysely<DB> & {
  */
 export function kysely<DB>(options: DatabaseOptions): DatabaseDeclaration<KyselyTransaction<DB>> {
   assertKnownOptions('kysely', options, DATABASE_OPTIONS)
-  const wrapExecutor = (executor: HandlerExecutor): KyselyTransaction<DB> =>
-    Object.assign(kyselyOver<DB>(executor), {
-      defer(query: Compilable): void {
-        assertDeferrable(query, 'compile', "tx.defer(tx.deleteFrom('cart'))")
-        const { sql, parameters } = query.compile()
-        executor.defer(sql, parameters)
-      },
-    })
+  const wrapExecutor = (executor: HandlerExecutor): KyselyTransaction<DB> => {
+    const builder = kyselyOver<DB>(executor)
+    const defer = (query: Compilable | RawBuilder<unknown>): void => {
+      assertDeferrable(query, 'compile', "tx.defer(tx.deleteFrom('cart')) or tx.defer(sql`…`)")
+      const { sql, parameters } = query.compile(builder)
+      executor.defer(sql, parameters)
+    }
+    return Object.assign(builder, { defer })
+  }
   return { ...options, wrapExecutor }
 }
 
 /** Creates a Kysely instance that runs its statements on `executor`. */
 export function kyselyOver<DB>(executor: SqlExecutor): Kysely<DB> {
-  return new Kysely<DB>({
-    dialect: {
-      createAdapter: () => new PostgresAdapter(),
-      createDriver: () => new ExecutorDriver(executor),
-      createIntrospector: (db) => new PostgresIntrospector(db),
-      createQueryCompiler: () => new PostgresQueryCompiler(),
+  const connection = new ExecutorConnection(executor)
+  const driver = new ExecutorDriver(connection)
+  const dialect: Dialect = {
+    createAdapter: () => new PostgresAdapter(),
+    createDriver: () => driver,
+    createIntrospector: (db) => new PostgresIntrospector(db),
+    createQueryCompiler: () => new PostgresQueryCompiler(),
+  }
+  // Kysely's own provider would first await the driver (K3).
+  const immediate = new DefaultQueryExecutor(
+    dialect.createQueryCompiler(),
+    dialect.createAdapter(),
+    {
+      provideConnection: (consumer) => consumer(connection),
     },
-  })
+  )
+  return new Kysely<DB>({ config: { dialect }, dialect, driver, executor: immediate })
 }
 
 /** The part of a Kysely `Transaction` that Holdfast uses. */
@@ -86,8 +100,8 @@ export function fromKysely(transaction: KyselyLike): SqlExecutor {
 class ExecutorDriver implements Driver {
   readonly #connection: DatabaseConnection
 
-  constructor(executor: SqlExecutor) {
-    this.#connection = new ExecutorConnection(executor)
+  constructor(connection: DatabaseConnection) {
+    this.#connection = connection
   }
 
   async init(): Promise<void> {}

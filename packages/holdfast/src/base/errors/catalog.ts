@@ -228,7 +228,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 503,
     title: 'the database is unreachable',
-    fix: 'Check that the database server is running and that DATABASE_URL is correct.',
+    fix: 'Check that the database server is running and that DATABASE_URL is correct. If no connection became free, shorten the transactions or raise HOLDFAST_DB_POOL_SIZE.',
   },
   HF_DB_TIMEOUT: {
     effect: 'none',

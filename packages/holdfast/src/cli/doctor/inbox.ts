@@ -28,10 +28,12 @@ export async function checkInbox(database: Database, { contract }: Service): Pro
   )
 }
 
-function describeSize({ bytes, sampledRows, growthFactor }: InboxUsage): string {
+function describeSize({ bytes, sampledRows, rateMinutes, growthFactor }: InboxUsage): string {
   const size = `the inbox takes ${formatBytes(bytes)}`
-  if (sampledRows < SAMPLED_ROWS_MIN) return size
-  return `${size}, and levels off at about ${formatBytes(bytes * growthFactor)} at the rate of the last 24 hours`
+  if (sampledRows < SAMPLED_ROWS_MIN) return `${size}, too little to estimate its growth`
+  const span =
+    rateMinutes < 120 ? `${Math.ceil(rateMinutes)} min` : `${Math.round(rateMinutes / 60)} hours`
+  return `${size}, and levels off at about ${formatBytes(bytes * growthFactor)} at the rate of the last ${span}`
 }
 
 function formatBytes(bytes: number): string {

@@ -24,6 +24,7 @@ import { type Call, describeIssues, type Principal, type Subscription } from '..
 import {
   accountNameOf,
   childTrace,
+  createLogger,
   type OperationContext,
   parseTraceparent,
   reportError,
@@ -267,10 +268,24 @@ function runInSlot<T>(
   const { concurrency } = subscription
   if (concurrency === undefined) return work()
   const all = slotsByInstance.get(serviceContext) ?? new Map<Subscription, HandlerSlots>()
+  if (!all.has(subscription)) warnIfPoolIsSmaller(serviceContext, subscription)
   const slots = all.get(subscription) ?? new HandlerSlots(concurrency, serviceContext.world.timers)
   slotsByInstance.set(serviceContext, all.set(subscription, slots))
   // A handler that started with little time left would time out, which counts against its event.
   return slots.run(context.background?.account, deadline.remainingMs() / 2, work)
+}
+
+function warnIfPoolIsSmaller(
+  serviceContext: ServiceContext,
+  { concurrency = 0, handler }: Subscription,
+): void {
+  const { database, shards } = serviceContext
+  const connections = (database.share?.poolSize ?? Infinity) * (shards?.all.length ?? 1)
+  if (database.isServer !== true || handler.prepare !== undefined || concurrency <= connections)
+    return
+  createLogger(serviceContext).warn(
+    `this subscription's concurrency is ${concurrency}, but its handlers share ${connections} connections. Raise HOLDFAST_DB_POOL_SIZE, or move the slow work to a prepare phase.`,
+  )
 }
 
 /** Returns the delivery as it runs on the event's bucket. */

@@ -109,7 +109,9 @@ export interface InboxUsage {
   readonly sampledRows: number
   /** The share of the rows that expired more than a day ago. */
   readonly overdueShare: number
-  /** The number of rows at which the last day's rate would level off, relative to the current number. */
+  /** The time over which the rate was measured: a day, or less if the inbox is younger. */
+  readonly rateMinutes: number
+  /** The number of rows at which that rate would level off, relative to the current number. */
   readonly growthFactor: number
 }
 
@@ -119,12 +121,16 @@ const SAMPLE_BLOCKS = 2_000
 /** Measures the inbox, reading a bounded part of it. */
 export async function measureInbox(executor: Executor, contract: Contract): Promise<InboxUsage> {
   const { rows } = await executor.query<InboxUsage>(
-    `select pg_total_relation_size('hf.inbox')::float8 as bytes, count(*)::int as "sampledRows",
+    `with sample as (
+       select now() - created_at as age, ${RETENTION_SQL} as retention from hf.inbox
+       tablesample system (100.0 * ${SAMPLE_BLOCKS} / greatest(${SAMPLE_BLOCKS}, ${BLOCKS_SQL}))),
+     rate as (select greatest(least(max(age), interval '1 day'), interval '1 second') as span from sample)
+     select pg_total_relation_size('hf.inbox')::float8 as bytes, count(*)::int as "sampledRows",
        coalesce(avg((coalesce(age > retention + interval '1 day', false))::int), 0)::float8 as "overdueShare",
-       coalesce(avg(case when age < interval '1 day' then extract(epoch from retention) / 86400 else 0 end), 0)::float8
+       coalesce(extract(epoch from max(span)) / 60, 0)::float8 as "rateMinutes",
+       coalesce(avg(case when age <= span then extract(epoch from retention) / extract(epoch from span) else 0 end), 0)::float8
          as "growthFactor"
-     from (select now() - created_at as age, ${RETENTION_SQL} as retention from hf.inbox
-       tablesample system (100.0 * ${SAMPLE_BLOCKS} / greatest(${SAMPLE_BLOCKS}, ${BLOCKS_SQL}))) as sample`,
+     from sample, rate`,
     [retentionsByKind(contract)],
   )
   const [usage] = rows
