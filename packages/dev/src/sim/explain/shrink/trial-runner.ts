@@ -22,10 +22,10 @@ import type { RunSubset } from './repro-token.ts'
 const RUNS_MAX = 80
 
 /**
- * Once a trial has failed a different check, the remaining event budget is cut to this, because
- * that other violation may be easier to shrink.
+ * Once a trial has failed a different check, the remaining event budget is cut to that of
+ * this many runs, because that other violation may be easier to shrink.
  */
-const EVENTS_AFTER_OTHER_VIOLATION_MAX = 8_000
+const RUNS_AFTER_OTHER_VIOLATION_MAX = 16
 
 /** A completed trial and its result. */
 interface Trial {
@@ -194,7 +194,10 @@ export class TrialRunner {
       return
     if (other.faults.length >= (this.otherViolation?.faults.length ?? Infinity)) return
     this.otherViolation = other
-    this.#eventsRemaining = Math.min(this.#eventsRemaining, EVENTS_AFTER_OTHER_VIOLATION_MAX)
+    this.#eventsRemaining = Math.min(
+      this.#eventsRemaining,
+      RUNS_AFTER_OTHER_VIOLATION_MAX * result.events,
+    )
   }
 
   async #run(
