@@ -269,3 +269,42 @@ test('a long list of deferred statements stops soon after the deadline', async (
   assert.ok(rows[0] !== undefined && rows[0].n <= 12, `${rows[0]?.n} statements started`)
   await Promise.all([database.close(), other.close()])
 })
+
+test('a value is stored as the new type of its column, although the old one could be converted', async () => {
+  const changes = [
+    ['real', 'numeric', '1234567.89'],
+    ['date', 'timestamp', '2030-01-01 17:30:00'],
+    ['int', 'text', '007'],
+    ['int', 'bigint', '3000000000'],
+  ] as const
+
+  for (const [from, to, value] of changes) {
+    const [writer, migrating] = await openTwoDatabases()
+    const insert = (each: string | null): Promise<unknown> =>
+      writer.transaction(bounds, async (tx) =>
+        tx.application.defer(`insert into c (v) values ($1)`, [each]),
+      )
+    await migrating.query(`create table c (v ${from})`)
+    await insert(null)
+    await migrating.query(`alter table c alter v type ${to}`)
+    await insert(value)
+
+    const { rows } = await migrating.query(`select max(v)::text as v from c`)
+    assert.deepEqual(rows, [{ v: value }])
+    await Promise.all([writer.close(), migrating.close()])
+  }
+})
+
+test('a statement on a missing table gets its own error, and a literal time is not frozen', async () => {
+  const [database, other] = await openTwoDatabases()
+  const run = (text: string) =>
+    database.transaction(bounds, (tx) => tx.application.query(text, [1]))
+
+  await assert.rejects(run('select $1::int from missing'), /"missing" does not exist/)
+  await sleep(1_000)
+  for (let times = 0; times < 2; times += 1) {
+    const { rows } = await run(`select $1::int = 1 and 'now'::timestamptz = now() as ok`)
+    assert.deepEqual(rows, [{ ok: true }])
+  }
+  await Promise.all([database.close(), other.close()])
+})

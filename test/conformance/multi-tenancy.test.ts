@@ -156,6 +156,24 @@ test('T3: a role that row-level security does not restrict stops the service fro
   await assert.rejects(verify('notes_tenant'), /does not enable row-level security/)
 })
 
+test('T3: a service does not start if a cached plan could contain the tenant', async (t) => {
+  const { database } = await start(t)
+  const [notes] = notesSystem().services
+  assert.ok(notes !== undefined)
+  const create = (name: string, volatility: string, body: string): Promise<unknown> =>
+    database.query(
+      `create or replace function ${name}() returns text ${volatility} language sql as $$ select ${body} $$`,
+    )
+
+  await create('my_tenant', 'immutable', `current_setting('holdfast.tenant')`)
+  await assert.rejects(verifyTenancy(notes, database), /ALTER FUNCTION my_tenant\(\) STABLE/)
+  await database.query('alter function my_tenant() stable')
+  await create('wrapped', 'immutable', 'my_tenant()')
+  await verifyTenancy(notes, database)
+  await database.query('create policy second on note as restrictive using (tenant = wrapped())')
+  await assert.rejects(verifyTenancy(notes, database), /wrapped\(\) is IMMUTABLE/)
+})
+
 test('T5: startup and doctor report a view that shows the rows of all tenants', async (t) => {
   const { database, environment } = await start(t)
   await database.query('create view all_notes as select * from note')

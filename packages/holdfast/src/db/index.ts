@@ -20,7 +20,7 @@ export {
   migrationStatus,
 } from './migrations/migrate.ts'
 export { type Migration, type MigrationFile, parseMigrations } from './migrations/migration.ts'
-export { type ScriptStatement, splitScript } from './migrations/sql-script.ts'
+export { type ScriptStatement, splitScript, tokensOf } from './migrations/sql-script.ts'
 export { openDurableDatabase, verifyDurability } from './quorum/quorum-database.ts'
 export {
   CONFIRM_QUORUM,

@@ -19,6 +19,8 @@ export interface ServerStatement {
   isParsed: boolean
   /** The result's columns. The server rejects a prepared statement whose columns have changed. */
   fields: readonly FieldDef[]
+  /** A statement that is described before each execution, and never run (P4 in `prepared-statements.ts`). */
+  readonly guard?: { readonly name: string; readonly text: string } | undefined
 }
 
 /** One execution of a statement. */
@@ -58,6 +60,7 @@ export class Batch implements Submittable {
   #parseRow: ((texts: readonly (string | null)[]) => unknown) | undefined
   /** A type parser has thrown. The server does not know, and continues. */
   #parseError: unknown
+  #hasPassedGuard = false
 
   /** `closed` names prepared statements that are no longer needed. */
   constructor(
@@ -75,13 +78,19 @@ export class Batch implements Submittable {
     return this.#executions.map(({ text }) => text).join('; ')
   }
 
+  /** True until the guard of the current statement has been described. */
+  get isAtGuard(): boolean {
+    return this.#current()?.statement.guard !== undefined && !this.#hasPassedGuard
+  }
+
   submit({ stream }: Connection): void {
     stream.write(this.#bytes)
   }
 
   handleRowDescription({ fields }: { readonly fields: readonly FieldDef[] }): void {
     const execution = this.#current()
-    if (execution !== undefined) execution.statement.fields = fields
+    if (this.isAtGuard) this.#hasPassedGuard = true
+    else if (execution !== undefined) execution.statement.fields = fields
   }
 
   handleDataRow({ fields }: { readonly fields: readonly (string | null)[] }): void {
@@ -104,6 +113,7 @@ export class Batch implements Submittable {
     this.results.push({ command, rows: this.#rows, rowCount })
     this.#rows = []
     this.#parseRow = undefined
+    this.#hasPassedGuard = false
   }
 
   handleEmptyQuery(): void {
@@ -134,8 +144,12 @@ export class Batch implements Submittable {
 function encode(executions: readonly Execution[], closed: readonly string[]): Buffer {
   const messages = closed.map((name) => serialize.close({ type: 'S', name }))
   for (const { text, values, statement } of executions) {
-    const { name, isParsed } = statement
+    const { name, isParsed, guard } = statement
     statement.isParsed = true
+    if (guard !== undefined) {
+      if (!isParsed) messages.push(serialize.parse(guard))
+      messages.push(serialize.describe({ type: 'S', name: guard.name }))
+    }
     if (!isParsed) messages.push(serialize.parse({ name, text }))
     messages.push(serialize.bind({ statement: name, values }))
     if (!isParsed) messages.push(serialize.describe({ type: 'P' }))

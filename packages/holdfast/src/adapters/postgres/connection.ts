@@ -49,6 +49,9 @@ class OutdatedParameters extends Error {
 /** SQLSTATEs undefined_function and datatype_mismatch. */
 const TYPE_ERRORS = new Set<unknown>(['42883', '42804'])
 
+/** SQLSTATE class 42 (such as undefined_table), and too_many_columns. */
+const INVALID_GUARD = /^(?:42|54011)/
+
 /** How long a graceful close may take before the stream is destroyed. */
 const END_MS_MAX = 5_000
 
@@ -218,7 +221,7 @@ export class PgConnection {
         const failure = this.#collect(commands, batch.results, results) ?? error ?? conversionError
         if (failure === undefined) return resolve()
         const failed = executions[batch.results.length]
-        const reported = this.#forgetPrepared(failure, failed, added)
+        const reported = this.#forgetPrepared(failure, failed, added, batch.isAtGuard)
         this.#afterError(error, () => reject(reported))
       })
       this.#client.query(batch)
@@ -270,14 +273,21 @@ export class PgConnection {
     failure: unknown,
     failed: Execution | undefined,
     added: readonly Execution[],
+    isAtGuard: boolean,
   ): unknown {
     if (this.prepared === undefined) return failure
     for (const { text } of added) this.prepared.forget(text)
     if (failed !== undefined) this.prepared.forget(failed.text)
     const wasReused = failed !== undefined && !added.includes(failed)
+    const code = failure instanceof DatabaseError ? (failure.code ?? '') : ''
+    // The retry sends the statement itself, and gets its own error if it has one.
+    const isGuardInvalid = isAtGuard && INVALID_GUARD.test(code)
+    if (isGuardInvalid && failed !== undefined) this.prepared.reject(failed.text)
     const error =
-      wasReused && failure instanceof DatabaseError && TYPE_ERRORS.has(failure.code)
-        ? new OutdatedParameters('the types of a prepared statement changed', { cause: failure })
+      isGuardInvalid || (wasReused && TYPE_ERRORS.has(code))
+        ? new OutdatedParameters('a prepared statement no longer fits its tables', {
+            cause: failure,
+          })
         : failure
     if (isStalePreparedStatement(error)) this.prepared.pause()
     return error

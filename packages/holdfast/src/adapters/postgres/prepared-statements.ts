@@ -12,10 +12,14 @@
  *       may hand one process's connection to another.
  *   P3. After a migration has made a statement stale, no connection of the pool uses a prepared
  *       statement for `PAUSE_MS`. The retry of the transaction therefore cannot fail in the same way.
+ *   P4. An application's statement does not run with parameter types that a column no longer has.
+ *       PostgreSQL keeps those types and converts the values, which can round them or shift a time.
+ *       It does reject a statement whose result has changed, so a guard selects all columns of its tables.
  */
 import { nodeClock, nodeRandom, randomHex } from '../../base/world/index.ts'
 import type { Statement } from '../../db/index.ts'
 import type { ServerStatement } from './batch.ts'
+import { findTableReferences } from './table-references.ts'
 
 const PLAN_MS_MIN = 1_000
 const PLAN_MS_MAX = 5_000
@@ -30,9 +34,28 @@ const TEXT_CHARS_MAX = 10_000
 /** Matches the statements that have a plan. Others, such as FETCH, can have new columns each time. */
 const HAS_PLAN = /^(?:[\s(]|--.*\n|\/\*[^*]*\*\/)*(?:select|insert|update|delete|merge|with)\b/i
 
+/** PostgreSQL evaluates these literals when it parses a statement. */
+const READS_CLOCK = /'\s*(?:now|today|tomorrow|yesterday)\b/i
+
+const GUARDS_MAX = 1_000
+
 /** Shared by the connections of a pool (P3). */
 export interface PreparingPause {
   untilMs: number
+}
+
+/** The guard of each text. It is empty if none is needed, and `null` if the server has rejected it. */
+const guards = new Map<string, string | null>()
+
+function findGuard({ text, params = [], isApplication = false }: Statement): string | null {
+  if (!isApplication || params.length === 0) return ''
+  const known = guards.get(text)
+  if (known !== undefined) return known
+  if (guards.size >= GUARDS_MAX) guards.clear()
+  const tables = findTableReferences(text).map((name, index) => `${name} as t${index}`)
+  const guard = tables.length === 0 ? '' : `select * from ${tables.join(', ')}`
+  guards.set(text, guard)
+  return guard
 }
 
 interface Prepared extends ServerStatement {
@@ -77,7 +100,8 @@ export class PreparedStatements {
   }
 
   /** Returns the statement to execute. If it is not parsed yet, the caller must parse or `forget` it. */
-  get({ text, isPlannedOnce = false }: Statement): ServerStatement {
+  get(statement: Statement): ServerStatement {
+    const { text, isPlannedOnce = false } = statement
     const statements = isPlannedOnce ? this.#lasting : this.#expiring
     const known = statements.get(text)
     if (known !== undefined) {
@@ -88,10 +112,14 @@ export class PreparedStatements {
     const hasRoom = statements.size < STATEMENTS_MAX && text.length <= TEXT_CHARS_MAX
     if (this.#nowMs < this.#pause.untilMs || !hasRoom || !(isPlannedOnce || HAS_PLAN.test(text)))
       return unnamedStatement()
+    const guard = findGuard(statement)
+    if (guard === null || (!isPlannedOnce && READS_CLOCK.test(text))) return unnamedStatement()
     this.#count += 1
     const added = {
       ...unnamedStatement(),
       name: this.#prefix + this.#count,
+      guard:
+        guard === '' ? undefined : { name: `${this.#prefix}${this.#count}_guard`, text: guard },
       preparedAtMs: this.#nowMs,
       usedAtMs: this.#nowMs,
       executions: 1,
@@ -105,8 +133,14 @@ export class PreparedStatements {
     for (const statements of [this.#lasting, this.#expiring]) {
       const known = statements.get(text)
       if (known !== undefined) this.#closed.push(known.name)
+      if (known?.guard !== undefined) this.#closed.push(known.guard.name)
       statements.delete(text)
     }
+  }
+
+  /** Stops preparing a statement, because its guard names something that is not a table. */
+  reject(text: string): void {
+    guards.set(text, null)
   }
 
   /** Reports that a prepared statement no longer fits its tables (P3). */

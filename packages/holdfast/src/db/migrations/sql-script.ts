@@ -59,7 +59,8 @@ export function splitScript(script: string): ScriptStatement[] {
   return statements
 }
 
-function* tokensOf(script: string): Generator<{ token: string; offset: number }> {
+/** Yields the tokens of a script, without its comments and white space. */
+export function* tokensOf(script: string): Generator<{ token: string; offset: number }> {
   let offset = 0
   while (offset < script.length) {
     TOKEN.lastIndex = offset

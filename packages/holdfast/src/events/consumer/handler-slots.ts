@@ -5,9 +5,12 @@
  *   L1. At most `concurrency` handlers of the subscription run at a time.
  *   L2. A free slot goes to the account that holds the fewest, and then to the longest waiter.
  *   L3. A wait that is too long fails with status 503, which never makes an event a dead letter.
+ *   L4. One account cannot take the last quarter of the slots, unless there is only one.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Timers } from '../../base/world/index.ts'
+
+const ACCOUNT_RATIO = 0.75
 
 interface Waiter {
   readonly account: string | undefined
@@ -33,7 +36,7 @@ export class HandlerSlots {
    * @throws HF_OVERLOADED (effect none) if it gets none within `waitMsMax`.
    */
   async run<T>(account: string | undefined, waitMsMax: number, work: () => Promise<T>): Promise<T> {
-    if (this.#held < this.#concurrency) this.#count(account, 1)
+    if (this.#hasSlotFor(account)) this.#count(account, 1)
     else await this.#wait(account, waitMsMax)
     try {
       return await work()
@@ -66,8 +69,14 @@ export class HandlerSlots {
     let best: Waiter | undefined
     for (const waiter of this.#waiters)
       if (best === undefined || this.#heldBy(waiter.account) < this.#heldBy(best.account))
-        best = waiter
+        best = this.#hasSlotFor(waiter.account) ? waiter : best
     return best
+  }
+
+  #hasSlotFor(account: string | undefined): boolean {
+    const accountMax = Math.max(1, Math.floor(ACCOUNT_RATIO * this.#concurrency))
+    const isAccountFull = account !== undefined && this.#heldBy(account) >= accountMax
+    return this.#held < this.#concurrency && !isAccountFull
   }
 
   #heldBy(account: string | undefined): number {

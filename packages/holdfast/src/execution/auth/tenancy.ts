@@ -9,7 +9,8 @@
  * Invariants:
  *   T1. Every statement of a handler runs as the tenant role, with its principal's tenant.
  *   T2. Both settings are local to the transaction, so a pooled connection keeps neither.
- *   T3. A service does not start if its tenant role is exempt from row-level security.
+ *   T3. A service does not start if its tenant role is exempt from row-level security, or if a cached
+ *       plan could contain one tenant.
  *   T4. A statement runs without a tenant only for an entry point that is in `withoutTenant`.
  *   T5. Any other way to other tenants' rows is reported, but does not stop the service: a migration
  *       that opens one would also keep the previous release from starting.
@@ -84,12 +85,26 @@ function refuseStatements(entryPoint: string): HandlerExecutor {
   return { query: refuse, defer: refuse }
 }
 
+/**
+ * Selects the IMMUTABLE functions that read the tenant, or that a policy calls and that may do so
+ * through another function. PostgreSQL calls them once, when it plans a prepared statement.
+ */
+const FROZEN_FUNCTIONS = `
+  select f.oid from pg_proc f, coalesce(pg_get_function_sqlbody(f.oid), prosrc) as body
+  where provolatile = 'i' and f.oid >= 16384 and (
+    body ~* 'holdfast[.]tenant' and has_schema_privilege(r.oid, pronamespace, 'usage')
+    or (body ~* 'current_setting' or pronargs = 0 and body ~ '\\w[(]') and exists (
+      select from pg_depend join pg_policy p on p.oid = objid join pg_class c on c.oid = polrelid
+      where classid = 'pg_policy'::regclass and refclassid = 'pg_proc'::regclass and refobjid = f.oid
+        and has_schema_privilege(r.oid, relnamespace, 'usage')))`
+
 const INSPECT_ROLE = `
   select rolsuper or rolbypassrls as "isExempt", pg_has_role(r.oid, 'member') as "isGranted",
     (select min(c.oid::regclass::text) from pg_class c
      where c.relrowsecurity and not c.relforcerowsecurity and pg_has_role(r.oid, c.relowner, 'usage')) as owned,
     (select min(c.oid::regclass::text) from pg_class c join pg_policy p on p.polrelid = c.oid
-     where not c.relrowsecurity and has_schema_privilege(r.oid, c.relnamespace, 'usage')) as disabled
+     where not c.relrowsecurity and has_schema_privilege(r.oid, c.relnamespace, 'usage')) as disabled,
+    (select min(oid::regprocedure::text) from (${FROZEN_FUNCTIONS}) as each) as frozen
   from pg_roles r where rolname = $1`
 
 interface RoleRow {
@@ -97,6 +112,7 @@ interface RoleRow {
   readonly isGranted: boolean
   readonly owned: string | null
   readonly disabled: string | null
+  readonly frozen: string | null
 }
 
 /** The result of `inspectTenancy`. */
@@ -145,6 +161,8 @@ function describeRoleProblem(role: RoleRow | undefined): string | undefined {
   if (role.isExempt) return 'is a superuser or has BYPASSRLS'
   if (!role.isGranted) return "is not granted to the service's database user"
   if (role.owned !== null) return `owns the table ${role.owned}, so its policies do not apply`
+  if (role.frozen !== null)
+    return `could get another tenant's rows from a cached plan, because ${role.frozen} is IMMUTABLE (run ALTER FUNCTION ${role.frozen} STABLE)`
   if (role.disabled === null) return undefined
   return `is not restricted on ${role.disabled}, which has a policy but does not enable row-level security`
 }
