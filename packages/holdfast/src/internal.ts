@@ -270,6 +270,7 @@ export {
 export { FEATURES, type OperationResults, SAGA_STATUSES } from './features/index.ts'
 export {
   buildSimulatedCancel,
+  SIMULATED_RETRY,
   definitionOf,
   findIncompatibilities,
   ON_COMPENSATED,

@@ -253,7 +253,9 @@ test('each key keeps its order while deliveries to two instances are cut off', a
 })
 
 test('a concurrency that the pool cannot serve is reported once', async (t) => {
-  const subscription = subscribe(orders.placed, () => {}, { concurrency: POOL_SIZE + 1 })
+  const subscription: ReturnType<typeof plain> = subscribe(orders.placed, () => {}, {
+    concurrency: POOL_SIZE + 1,
+  })
   const { emit, drain, warnings } = await startEdge(t, subscription)
 
   await emit(distinctKeys(3))

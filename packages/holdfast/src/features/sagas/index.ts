@@ -9,7 +9,7 @@ export { renewForegroundClaim, runInForeground } from './foreground.ts'
 export type { CallOutcome } from './outcomes.ts'
 export { definitionOf, findIncompatibilities, Release } from './releases.ts'
 export { describeFailingStep, isCompensating, ON_COMPENSATED } from './progress.ts'
-export { buildSimulatedCancel } from './simulator-sql.ts'
+export { buildSimulatedCancel, SIMULATED_RETRY } from './simulator-sql.ts'
 export { sagasFeature } from './feature.ts'
 export {
   listSagas,

@@ -1,8 +1,9 @@
 /**
- * The SQL with which the simulator waits for sagas and cancels them.
+ * The SQL with which the simulator waits for sagas, and cancels and retries them.
  */
 import { isHeldSql } from '../../db/index.ts'
 import type { DueWork, Heartbeat } from '../../execution/background/index.ts'
+import { CRASHES_PARKED } from './crashes.ts'
 import { WAKE_SQL } from './store.ts'
 
 /** The sagas that are running, waiting for a time, or stuck. */
@@ -31,3 +32,8 @@ export function buildSimulatedCancel({ isSharded }: { readonly isSharded: boolea
     where name = $1 and id = $2 and status = 'running' and cancel_reason is null
       and progress ->> 'pivot' is distinct from 'passed'${isSharded ? ` and ${isHeldSql()}` : ''}`
 }
+
+/** Retries the saga with the name `$1` and the ID `$2`, if crashes have parked it. */
+export const SIMULATED_RETRY: string = `
+  update hf.saga as saga set crashes = 0, stuck_reason = null, ${WAKE_SQL}
+  where name = $1 and id = $2 and crashes >= ${CRASHES_PARKED} and owner is null`

@@ -4,9 +4,9 @@
  * Invariants:
  *   S1. Each fault is injected at most once per saga, so the saga can always finish.
  *   S2. A fault changes only what the outside world could change: a message, a process, or the
- *       request to cancel that an operator can make at any time.
+ *       request to cancel or retry that an operator can make at any time.
  */
-import { buildSimulatedCancel, openDatabase } from 'holdfast/internal'
+import { buildSimulatedCancel, openDatabase, SIMULATED_RETRY } from 'holdfast/internal'
 import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'
@@ -17,6 +17,9 @@ import { SagaHistory, type SagaProblem } from './history.ts'
 
 /** How long a crashed process stays down, in milliseconds. */
 const DOWN_MS = 200
+
+/** How often the operator checks whether a database is between transactions, in microseconds. */
+const POLL_US = 1_000
 
 /** What the sagas of one run share. */
 export interface SagaRunContext {
@@ -55,6 +58,7 @@ export class ObservedSaga {
   cancellation: { readonly by: Incarnation; readonly done: Promise<unknown> } | undefined
   hasSentPivot = false
   isFinished = false
+  #wasRetried = false
   readonly #chosen: readonly string[]
   readonly #tried = new Set<string>()
   /** The process whose responses each injected fault loses. */
@@ -109,6 +113,25 @@ export class ObservedSaga {
       worker.process.start(DOWN_MS)
     }
     scheduler.at({ afterUs: 0, label: `crash at ${step.name}`, run })
+  }
+
+  /**
+   * Retries a saga that crashes have parked, as an operator would, because injected faults can stop its
+   * process that often. Returns false the second time, or without faults: the saga is then the cause.
+   */
+  retryAfterCrashes(service: string, saga: string): boolean {
+    const { scheduler, faults, findDatabases } = this.context
+    if (this.#wasRetried || faults.fired.length === 0) return false
+    this.#wasRetried = true
+    for (const server of findDatabases(service)) {
+      const run = (): void => {
+        if (server.isIdle && !server.hasUncommittedWrites)
+          server.write(SIMULATED_RETRY, [saga, this.identity.id])
+        else scheduler.at({ afterUs: POLL_US, label: `retry ${saga} on ${server.name}`, run })
+      }
+      scheduler.at({ afterUs: POLL_US, label: `retry ${saga} on ${server.name}`, run })
+    }
+    return true
   }
 
   /** Cancels the saga over a connection of its own process, as a handler would. */

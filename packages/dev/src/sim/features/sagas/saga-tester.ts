@@ -25,6 +25,8 @@ import { ObservedSaga, type SagaRunContext } from './observed-saga.ts'
 
 const SAGAS_MAX = 16
 
+const PARKED_BY_CRASHES = /^Its process stopped .* needs an operator/
+
 type SagaEvent = Extract<TelemetryEvent, { readonly type: 'saga' }>
 
 /** The parts of a run that the tester uses. */
@@ -150,7 +152,7 @@ export class SagaTester implements SimulatedFeature {
     if (change === 'started' && this.#sagas.get(`${name} ${id}`)?.isFinished === true)
       this.#sagas.delete(`${name} ${id}`)
     const saga = this.#observe(name, id)
-    if (change === 'stuck') this.#report(saga, checkStuckReason(detail))
+    if (change === 'stuck') this.#onStuck(saga, event, detail)
     if (change === 'step-failed') saga.onAttemptFailed(path)
     // A step that has no attempts left is not reported as failed.
     if (change === 'compensating')
@@ -167,6 +169,11 @@ export class SagaTester implements SimulatedFeature {
     if (change === 'step-completed') saga.history.onCompleted(path)
     if (change === 'step-compensated') this.#context.coverage.record(tested, 'compensation')
     if (tested.step.kind === 'local') onLocalStep(saga, tested, event)
+  }
+
+  #onStuck(saga: ObservedSaga, event: SagaEvent, reason: string): void {
+    if (PARKED_BY_CRASHES.test(reason) && saga.retryAfterCrashes(event.service, event.saga)) return
+    this.#report(saga, checkStuckReason(reason))
   }
 
   #report({ identity }: ObservedSaga, problem: SagaProblem | undefined): void {
