@@ -104,19 +104,20 @@ interface Column {
 /** Opens an empty in-memory database. */
 export async function openPgliteMemory({
   isExact,
-  isRepeatable = false,
+  runRepeatably,
   libraries,
 }: {
   readonly isExact: boolean
   /**
-   * True if the clock and randomness are the same on every run, so that cached `initdb` output can
-   * be used.
+   * Runs `initdb` with a clock and randomness of its own, which are the same on every run. If it is
+   * given, the output is cached.
    */
-  readonly isRepeatable?: boolean
+  readonly runRepeatably?: (initdb: () => Promise<Blob>) => Promise<Blob>
   /** The extension libraries to load. If it is `undefined`, no extension is available. */
   readonly libraries?: readonly string[] | undefined
 }): Promise<PgliteMemory> {
-  const files = isRepeatable ? await getCachedInitdbFiles(INITDB_ARGS, runInitdb) : undefined
+  const files =
+    runRepeatably && (await getCachedInitdbFiles(INITDB_ARGS, () => runRepeatably(runInitdb)))
   return PgliteMemory.open(files, isExact, libraries)
 }
 

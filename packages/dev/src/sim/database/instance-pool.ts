@@ -129,7 +129,7 @@ export class InstancePool {
     const { libraries: declared, learned } = needs
     const libraries = learned.length === 0 ? declared : [...(declared ?? []), ...learned]
     return runInBootContext(async () => {
-      const postgres = await this.#open({ isExact, isRepeatable: true, libraries })
+      const postgres = await this.#open({ isExact, runRepeatably: runInBootContext, libraries })
       warmUp(postgres)
       return { ...needs, postgres, empty: await postgres.takeSnapshot([]), migrated: new Map() }
     })

@@ -119,10 +119,10 @@ export interface OpenOptions {
   /** If false, snapshots do not depend on PGlite's internals but may be slower. */
   readonly isExact: boolean
   /**
-   * The database is opened with virtual time and seeded randomness, so a cached copy of its initial
-   * files can be used.
+   * Creates the initial files with virtual time and seeded randomness of their own. So a cached copy
+   * can be used, and the database is the same with and without one.
    */
-  readonly isRepeatable: true
+  readonly runRepeatably: (initdb: () => Promise<Blob>) => Promise<Blob>
   /** The extension libraries to load. If it is `undefined`, no extension is available. */
   readonly libraries?: readonly string[] | undefined
 }
