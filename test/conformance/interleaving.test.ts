@@ -12,10 +12,8 @@ import pg from 'pg'
 import { openPgliteMemory, type PgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
 import { RandomStream } from '../../packages/dev/src/sim/kernel/prng.ts'
 import { DatabaseContext } from '../../packages/dev/src/sim/database/server-clock.ts'
-import {
-  Interleaver,
-  type AttemptOutcome,
-} from '../../packages/dev/src/sim/database/interleaver.ts'
+import type { AttemptOutcome } from '../../packages/dev/src/sim/database/engine.ts'
+import { Interleaver } from '../../packages/dev/src/sim/database/interleaver.ts'
 import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/database/execute.ts'
 import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { installGlobals } from '../../packages/dev/src/sim/node/patch/install.ts'

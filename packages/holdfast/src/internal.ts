@@ -178,6 +178,7 @@ export {
   REQUIRE_QUORUM,
   type ScriptStatement,
   splitScript,
+  tokensOf,
   sqlTag,
   STANDBY_WAIT_MS_MAX,
   type StatementTag,

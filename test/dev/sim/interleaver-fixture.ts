@@ -6,10 +6,8 @@ import assert from 'node:assert/strict'
 import { after, afterEach, before } from 'node:test'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { DatabaseContext } from '../../../packages/dev/src/sim/database/server-clock.ts'
-import {
-  Interleaver,
-  type AttemptOutcome,
-} from '../../../packages/dev/src/sim/database/interleaver.ts'
+import type { AttemptOutcome } from '../../../packages/dev/src/sim/database/engine.ts'
+import { Interleaver } from '../../../packages/dev/src/sim/database/interleaver.ts'
 import {
   type QueryRunner,
   createQueryRunner,

@@ -16,24 +16,25 @@
  *       ms timer. `cancel` then ends the statement, which would otherwise wait forever.
  */
 import type { PGlite } from '@electric-sql/pglite'
-import pg from 'pg'
 import {
   type Rows,
   type RowMode,
-  getArrayRowParser,
   HoldfastError,
   installExtensions,
   librariesFor,
 } from 'holdfast/internal'
 import {
   type BackendResponse,
+  type Column,
+  decodeRows,
   type EncodedMessages,
-  type Field,
+  encodeParameters,
   type Notification,
-  type Parameter,
   parseResponse,
+  parseRowCount,
+  toColumn,
   Writer,
-} from './protocol.ts'
+} from '../wire/index.ts'
 import { getCachedInitdbFiles } from './initdb-cache.ts'
 import { Snapshotter, type PgliteModule, type Snapshot } from './snapshot.ts'
 
@@ -93,12 +94,6 @@ interface PreparedStatement {
   readonly statement: string
   /** Set after the first execution. */
   columns: readonly Column[] | undefined
-}
-
-interface Column {
-  readonly name: string
-  readonly type: number
-  readonly parse: (text: string) => unknown
 }
 
 /** Opens an empty in-memory database. */
@@ -417,48 +412,3 @@ function getInternals(database: PGlite): ModuleInternals {
   return database.Module as unknown as ModuleInternals
 }
 
-/** Encodes parameters with the function of `pg`, which its types omit (M1). */
-function encodeParameters(params: readonly unknown[]): Parameter[] {
-  const utils: { prepareValue(value: unknown): Parameter } = Reflect.get(pg, 'utils')
-  return params.map((value) => utils.prepareValue(value))
-}
-
-function toColumn({ name, type }: Field): Column {
-  const parse: (text: string) => unknown = pg.types.getTypeParser(type, 'text')
-  return { name, type, parse }
-}
-
-function decodeRows(
-  response: BackendResponse,
-  columns: readonly Column[],
-  rowMode: RowMode,
-): Rows<Record<string, unknown>> {
-  const { rows } = response
-  const rowCount = parseRowCount(response.tag)
-  if (rowMode === 'object')
-    return { rows: rows.map((values) => decodeObjectRow(columns, values)), rowCount }
-  return { rows: rows.map((values) => decodeArrayRow(columns, values)) as never[], rowCount }
-}
-
-function parseRowCount(tag: string): number {
-  return Number(/\d+$/.exec(tag)?.[0] ?? 0)
-}
-
-function decodeArrayRow(columns: readonly Column[], values: readonly (string | null)[]): unknown[] {
-  return columns.map(({ type }, index) => {
-    const value = values[index] ?? null
-    return value === null ? null : getArrayRowParser(type)(value)
-  })
-}
-
-function decodeObjectRow(
-  columns: readonly Column[],
-  values: readonly (string | null)[],
-): Record<string, unknown> {
-  const row: Record<string, unknown> = {}
-  for (const [index, { name, parse }] of columns.entries()) {
-    const value = values[index] ?? null
-    row[name] = value === null ? null : parse(value)
-  }
-  return row
-}

@@ -10,7 +10,6 @@ import { IDLE_US } from './interleaver.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionLostError, type Statement, type RoundTrip } from './statement.ts'
 import type { Session } from './session.ts'
-import { findWaitLimit } from './session-settings.ts'
 import type { InjectedError } from './sql-error.ts'
 import type { Query } from './transaction-state.ts'
 
@@ -35,7 +34,14 @@ export class BlockedStatements {
   /** Maps each statement to the function that cancels its retry timer. */
   readonly #waiting = new Map<BlockedStatement, () => void>()
 
-  constructor(scheduler: Scheduler, server: string, retry: (blocked: BlockedStatement) => void) {
+  readonly #isExact: boolean
+
+  constructor(
+    scheduler: Scheduler,
+    { name: server, isExact }: { readonly name: string; readonly isExact: boolean },
+    retry: (blocked: BlockedStatement) => void,
+  ) {
+    this.#isExact = isExact
     this.#scheduler = scheduler
     this.#server = server
     this.#retry = retry
@@ -49,7 +55,7 @@ export class BlockedStatements {
     blocked: BlockedStatement,
     { forLock }: { readonly forLock: boolean },
   ): InjectedError | ConnectionLostError | undefined {
-    const { ms, error } = findLimit(blocked, forLock)
+    const { ms, error } = this.#findLimit(blocked, forLock)
     // Allow 1 µs of tolerance, because times are floating-point numbers.
     if (this.#scheduler.nowUs - blocked.sinceUs <= ms * 1_000 - 1) return undefined
     if (error !== undefined) return error
@@ -62,11 +68,12 @@ export class BlockedStatements {
    */
   add(blocked: BlockedStatement, { forLock }: { readonly forLock: boolean }): void {
     const remainingUs =
-      blocked.sinceUs + findLimit(blocked, forLock).ms * 1_000 - this.#scheduler.nowUs
+      blocked.sinceUs + this.#findLimit(blocked, forLock).ms * 1_000 - this.#scheduler.nowUs
     const afterUs = forLock ? remainingUs : Math.min(remainingUs, IDLE_US + 1)
     const label = `blocked ${this.#server}#${blocked.trip.ordinal}`
     const run = (): void => this.#retryNow(blocked)
-    this.#waiting.set(blocked, this.#scheduler.at({ afterUs, label, run }))
+    const cancel = afterUs === Infinity ? () => {} : this.#scheduler.at({ afterUs, label, run })
+    this.#waiting.set(blocked, cancel)
   }
 
   /** Retries a statement after `afterUs`, regardless of what happens before then. */
@@ -92,7 +99,9 @@ export class BlockedStatements {
   wake(shouldRetry: (blocked: BlockedStatement) => boolean): void {
     for (const blocked of [...this.#waiting.keys()].filter(shouldRetry)) {
       const run = (): void => this.#retryNow(blocked)
-      this.#scheduler.at({ afterUs: 0, label: `unblock ${this.#server}`, run })
+      // Statements that get their locks at the same instant continue in a seeded order.
+      const label = `unblock ${this.#server}${this.#isExact ? `#${blocked.trip.ordinal}` : ''}`
+      this.#scheduler.at({ afterUs: 0, label, run })
     }
   }
 
@@ -103,14 +112,16 @@ export class BlockedStatements {
     this.#waiting.delete(blocked)
     if (blocked.session.isPending(blocked.statement)) this.#retry(blocked)
   }
-}
 
-function findLimit(
-  { session }: BlockedStatement,
-  forLock: boolean,
-): { readonly ms: number; readonly error?: InjectedError } {
-  const own = forLock && session.isUserManaged ? findWaitLimit(session.transaction) : undefined
-  return own ?? { ms: BLOCKED_MS_MAX }
+  #findLimit(
+    { session }: BlockedStatement,
+    forLock: boolean,
+  ): { readonly ms: number; readonly error?: InjectedError } {
+    const { settings, transaction, isUserManaged } = session
+    const applies = this.#isExact || (forLock && isUserManaged)
+    const own = applies ? settings.findWaitLimit({ forLock: !transaction.isSleeping }) : undefined
+    return own ?? { ms: this.#isExact ? Infinity : BLOCKED_MS_MAX }
+  }
 }
 
 /** Creates the error for a client whose suspended transaction cannot be resumed. */

@@ -23,6 +23,7 @@ import {
 } from 'holdfast/internal'
 import { runAs } from '../kernel/current-process.ts'
 import { RandomStream } from '../kernel/prng.ts'
+import { openPrivateServer } from './lockstep/private-server.ts'
 import { REPLACE_NOTIFY_SQL } from './notifications.ts'
 import { DatabaseContext } from './server-clock.ts'
 import type { DatabaseSnapshot, OpenPostgres, Postgres } from './postgres.ts'
@@ -98,9 +99,9 @@ export class InstancePool {
     return databases
   }
 
-  /** True once `setWarmupStatements` has been called. */
-  get hasWarmupStatements(): boolean {
-    return this.#statements !== undefined
+  /** True until `setWarmupStatements` has been called. A server's snapshot has no prepared statements. */
+  get needsWarmupStatements(): boolean {
+    return this.#statements === undefined && this.#open !== openPrivateServer
   }
 
   /** Sets the statements to prepare in every later snapshot of a service's database. */
@@ -116,6 +117,10 @@ export class InstancePool {
 
   async #boot(libraries: Libraries, learned: readonly string[]): Promise<Instance> {
     const needs = { libraries, learned }
+    if (this.#open === openPrivateServer) {
+      const postgres = await runInBootContext(openPrivateServer)
+      return { ...needs, postgres, empty: postgres.empty, migrated: new Map() }
+    }
     if (this.#isExact !== undefined) return this.#bootWith(this.#isExact, needs)
     const first = await this.#bootWith(true, needs)
     this.#isExact = await restoresExactly(first)

@@ -34,6 +34,7 @@
  *       each write only if the other has not can therefore both write.
  */
 import { INBOX_TABLE } from 'holdfast/internal'
+import { type AttemptOutcome, attemptAutocommit, type Engine } from './engine.ts'
 import { StoredRoutines } from './stored-routines.ts'
 import { SessionStateSwitcher } from './session-state.ts'
 import { PreparedTransactions } from './prepared-transactions.ts'
@@ -61,16 +62,6 @@ import {
 import { findWireRequest } from './wire-session.ts'
 
 /**
- * The outcome of attempting a statement. `blocked` means that it was not executed. `lost` means
- * that the session cannot continue. `committing` means that a commit has started and will complete
- * on the next attempt.
- */
-export type AttemptOutcome =
-  | { readonly result: QueryResult }
-  | { readonly error: unknown }
-  | { readonly status: 'blocked' | 'lost' | 'committing' }
-
-/**
  * How long a transaction must be inactive to count as idle, in microseconds. This exceeds a round
  * trip.
  */
@@ -82,11 +73,10 @@ export const RACE_TRACE_DETAIL =
 
 const EMPTY_RESULT: QueryResult = { rows: [], rowCount: 0 }
 const BEGIN: Query = { text: 'begin', params: undefined }
-const COMMIT: Query = { text: 'commit', params: undefined }
-const ROLLBACK: Query = { text: 'rollback', params: undefined }
 
 /** Decides which session owns the backend, and suspends and resumes transactions. */
-export class Interleaver {
+export class Interleaver implements Engine {
+  readonly isExact = false
   readonly #run: QueryRunner
   readonly #runAsSuperuser: QueryRunner
   /** True once a session has had another role than the superuser. */
@@ -227,11 +217,17 @@ export class Interleaver {
     return outcome
   }
 
-  /** Makes a new session run as this role. */
-  logIn(transaction: TransactionState, role: string): void {
-    this.#usesRoles = true
-    const query = { text: `set session authorization ${role}`, params: undefined }
-    transaction.sessionState.settings.set('authorization', query)
+  get isIdle(): boolean {
+    return !this.#isInTransaction()
+  }
+
+  hasEnded(): boolean {
+    return this.isIdle
+  }
+
+  logIn(transaction: TransactionState, settings: ReadonlyMap<string, Query>): void {
+    this.#usesRoles ||= settings.has('authorization')
+    for (const [name, query] of settings) transaction.sessionState.settings.set(name, query)
   }
 
   /** Suspends the backend's owner if possible. Returns true if the backend is now free. */
@@ -525,27 +521,6 @@ export class Interleaver {
   #script(text: string): void {
     this.#run({ text, params: undefined })
   }
-}
-
-/**
- * Runs an autocommit statement as BEGIN, the statement and COMMIT, so that other transactions can
- * run during its commit (E5). If a step has to wait, the next call resumes at that step.
- */
-function attemptAutocommit(
-  transaction: TransactionState,
-  query: Query,
-  attempt: (query: Query) => AttemptOutcome,
-): AttemptOutcome {
-  const { autocommit = {} } = transaction
-  if (transaction.state === 'none') attempt(BEGIN)
-  if (autocommit.result === undefined) {
-    const outcome = attempt(query)
-    if ('error' in outcome) attempt(ROLLBACK)
-    if (!('result' in outcome)) return outcome
-    autocommit.result = outcome.result
-  }
-  const end = attempt(COMMIT)
-  return 'result' in end ? { result: autocommit.result } : end
 }
 
 /**

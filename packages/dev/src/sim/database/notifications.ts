@@ -77,17 +77,21 @@ export class Notifications {
 
   /** Sends a committed notification to the sessions that listen on its channel. */
   publish(notification: Notification): void {
-    for (const [session, { channels, inFlight }] of this.#listeners) {
-      if (!channels.has(notification.channel)) continue
-      inFlight.push(notification)
-      // Events of the same instant run in a seeded order, so each takes the oldest one (F2).
-      const run = (): void => {
-        const oldest = inFlight.shift()
-        if (oldest !== undefined) session.onNotification?.(oldest)
-      }
-      const label = `notification ${this.#server} ${notification.channel}`
-      this.#scheduler.at({ afterUs: this.#latencyUs, actor: session.client, label, run })
+    for (const session of this.#listeners.keys()) this.deliver(session, notification)
+  }
+
+  /** Sends a committed notification to one session, if it listens on its channel. */
+  deliver(session: Session, notification: Notification): void {
+    const { channels, inFlight = [] } = this.#listeners.get(session) ?? {}
+    if (channels?.has(notification.channel) !== true) return
+    inFlight.push(notification)
+    // Events of the same instant run in a seeded order, so each takes the oldest one (F2).
+    const run = (): void => {
+      const oldest = inFlight.shift()
+      if (oldest !== undefined) session.onNotification?.(oldest)
     }
+    const label = `notification ${this.#server} ${notification.channel}`
+    this.#scheduler.at({ afterUs: this.#latencyUs, actor: session.client, label, run })
   }
 
   /** Ends the subscriptions of a session (F3). */

@@ -15,7 +15,7 @@
  */
 import { type ConnectionPool, HoldfastError, sleep } from 'holdfast/internal'
 import { never, runAs } from '../kernel/current-process.ts'
-import { randomFor } from '../kernel/prng.ts'
+import { randomFor, RandomStream } from '../kernel/prng.ts'
 import {
   chooseCommitUs,
   chooseConnectionsMax,
@@ -29,7 +29,10 @@ import {
   replayFailedError,
   BlockedStatements,
 } from './blocked-statements.ts'
-import { Interleaver, type AttemptOutcome } from './interleaver.ts'
+import type { AttemptOutcome, Engine } from './engine.ts'
+import { Interleaver } from './interleaver.ts'
+import { Lockstep } from './lockstep/lockstep.ts'
+import { PrivateServer } from './lockstep/private-server.ts'
 import type { FencingMonitor } from './fencing-monitor.ts'
 import { maybePauseSender } from '../kernel/faults/pause-during-send.ts'
 import type { Faults } from '../kernel/faults/fault.ts'
@@ -66,6 +69,10 @@ const CONNECT_US = 100
 /** How often a closing pool checks whether its connections have been released. */
 const CLOSE_POLL_MS = 10
 
+const AS_OWNER = new Map([
+  ['authorization', { text: `set session authorization ${OWNER}`, params: undefined }],
+])
+
 /** Follows what a server executes, as its streaming replicas do. */
 export interface ServerObserver {
   onStatement(session: Session, query: Query, isSuccess: boolean): void
@@ -96,7 +103,7 @@ export class DatabaseServer {
   readonly #fencing: FencingMonitor | undefined
   readonly #connectionQueue: ConnectionQueue
   readonly #run: QueryRunner
-  readonly #interleaver: Interleaver
+  readonly #engine: Engine
   readonly #open = new Set<Session>()
   readonly #blocked: BlockedStatements
   readonly #notifications: Notifications
@@ -148,16 +155,40 @@ export class DatabaseServer {
     this.isPipelined = isPipelined(seed, name)
     this.#notifications = new Notifications(scheduler, name, this.#latencyUs)
     this.#connectionQueue = new ConnectionQueue(scheduler, name)
-    this.#blocked = new BlockedStatements(scheduler, name, (blocked) =>
+    const run = createQueryRunner(options.postgres, this.#actor, seed)
+    const { postgres } = options
+    const isExact = postgres instanceof PrivateServer
+    this.#run = isExact ? run : (options.wrapRunner?.(run, postgres) ?? run)
+    this.#engine = isExact ? this.#createLockstep(postgres) : this.#createInterleaver()
+    this.#blocked = new BlockedStatements(scheduler, { name, isExact }, (blocked) =>
       this.#executeOrWait(blocked),
     )
-    const run = createQueryRunner(options.postgres, this.#actor, seed)
-    this.#run = options.wrapRunner?.(run, options.postgres) ?? run
-    this.#interleaver = new Interleaver({
+  }
+
+  #createLockstep(server: PrivateServer): Engine {
+    const scheduler = this.#scheduler
+    return new Lockstep({
+      server,
+      run: this.#run,
+      random: new RandomStream(this.#seed, `sessions ${this.name}`),
+      nowUs: () => scheduler.nowUs,
+      wallUs: () => (EPOCH_MS + this.#clockError.offsetMs) * 1_000 + scheduler.nowUs,
+      wakeAfter: (afterUs) =>
+        void scheduler.at({ afterUs, label: `wake ${this.name}`, run: () => this.#unblock() }),
+      onNotification: (transaction, notification) => {
+        for (const session of this.#open)
+          if (session.transaction === transaction) this.#notifications.deliver(session, notification)
+      },
+      onUncontrolled: () => {},
+    })
+  }
+
+  #createInterleaver(): Engine {
+    return new Interleaver({
       run: this.#run,
       nowUs: () => this.#scheduler.nowUs,
       isInTransaction: () => this.#postgres.isInTransaction,
-      shouldYield: () => shouldYield(seed, name, this.#statements),
+      shouldYield: () => shouldYield(this.#seed, this.name, this.#statements),
       note: (detail) => this.#scheduler.note(this.#actor.name, 'engine', detail),
     })
   }
@@ -176,7 +207,7 @@ export class DatabaseServer {
    * True while no transaction is open on the backend. Committed data can be inspected only then.
    */
   get isIdle(): boolean {
-    return !this.#postgres.isInTransaction
+    return this.#engine.isIdle
   }
 
   get nowUs(): number {
@@ -198,8 +229,8 @@ export class DatabaseServer {
    * afterward.
    */
   tryMakeIdle(): boolean {
-    const isIdle = this.#interleaver.preempt()
-    this.#interleaver.clearSessionState()
+    const isIdle = this.#engine.preempt()
+    this.#engine.clearSessionState()
     return isIdle
   }
 
@@ -210,7 +241,7 @@ export class DatabaseServer {
 
   /** Like `peek`, for any query or script. */
   runUnobserved(query: Query): QueryResult {
-    this.#interleaver.clearSessionState()
+    this.#engine.clearSessionState()
     return this.#run(query)
   }
 
@@ -307,7 +338,7 @@ export class DatabaseServer {
     const snapshot = await runAs(this.#actor, async () => this.#postgres.takeSnapshot([]))
     return async () => {
       await runAs(this.#actor, async () => this.#postgres.restore(snapshot))
-      this.#interleaver.reset()
+      this.#engine.reset()
       this.#fencing?.reset()
       onRestore?.()
       // Invalidate cached reads.
@@ -339,14 +370,14 @@ export class DatabaseServer {
     const pending = session.terminate()
     if (isExecuted) this.#executeInFlight(session, pending)
     this.#notifications.end(session)
-    this.#interleaver.end(session.transaction)
+    this.#engine.end(session.transaction)
     this.#unblock()
     this.#connectNext()
   }
 
   /** Fails the session's statement if it is waiting for a lock. Otherwise the request is too late. */
   cancel(session: Session): void {
-    if (!this.#interleaver.stopWaiting(session.transaction)) return
+    if (!this.#engine.stopWaiting(session.transaction, CANCELED)) return
     this.#blocked.replace(session, { text: buildRaiseSql(CANCELED), params: undefined })
   }
 
@@ -396,7 +427,7 @@ export class DatabaseServer {
     }
     const { promise, resolve, reject } = Promise.withResolvers<Session>()
     const session = new Session(this, client, resolve, { isUserManaged })
-    if (this.#connectsAsOwner) this.#interleaver.logIn(session.transaction, OWNER)
+    if (this.#connectsAsOwner) this.#engine.logIn(session.transaction, AS_OWNER)
     const onTimeout = (): void =>
       reject(unreachableError(this.name, `no connection became available within ${waitMsMax} ms`))
     if (this.#hasFreeConnection) this.#connect(session)
@@ -492,12 +523,12 @@ export class DatabaseServer {
     // A transaction that waits for a lock has been suspended, so other statements can now use the
     // backend.
     const { session, statement, trip } = blocked
-    const forLock = this.#interleaver.isWaiting(session.transaction)
+    const forLock = this.#engine.isWaiting(session.transaction)
     const timeout = this.#blocked.checkTimeout(blocked, { forLock })
     if (timeout instanceof ConnectionLostError)
       return this.#dropConnection(session, statement, trip, timeout)
     if (timeout !== undefined) {
-      this.#interleaver.stopWaiting(session.transaction)
+      this.#engine.stopWaiting(session.transaction, timeout)
       const replacement = { text: buildRaiseSql(timeout), params: undefined }
       const sinceUs = this.#scheduler.nowUs
       return this.#executeOrWait({ ...blocked, replacement, sinceUs })
@@ -507,7 +538,7 @@ export class DatabaseServer {
   }
 
   #unblock(): void {
-    this.#blocked.wake(({ session }) => !this.#interleaver.isWaiting(session.transaction))
+    this.#blocked.wake(({ session }) => !this.#engine.isWaiting(session.transaction))
   }
 
   #dropConnection(
@@ -528,11 +559,14 @@ export class DatabaseServer {
   #attempt(session: Session, statement: Query): AttemptOutcome {
     const { text } = statement
     const query = this.replication.rewrite(statement)
-    const outcome = this.#interleaver.attemptOrDeadlock(session.transaction, query)
+    const outcome = this.#engine.attemptOrDeadlock(session.transaction, query)
     if ('status' in outcome) return outcome
     if (findWireRequest(statement)?.describes !== undefined) return outcome
     const rowCount = 'result' in outcome ? outcome.result.rowCount : undefined
     this.replication.onStatement(session, text, rowCount)
+    if ('result' in outcome) session.settings.record(statement)
+    if (session.status === 'idle')
+      session.settings.endTransaction({ isCommitted: 'result' in outcome && !classifyStatement(text).rollsBack })
     if (classifyStatement(query.text).isUserStatement) session.mayHaveChanged = true
     if ('error' in outcome) this.#note(session, statement, `failed: ${messageOf(outcome.error)}`)
     else
@@ -545,7 +579,7 @@ export class DatabaseServer {
       for (const each of this.#postgres.takeNotifications()) this.#notifications.publish(each)
       this.roles.onStatement(text)
     }
-    if (this.isIdle) this.#onTransactionEnd(text, session, 'result' in outcome)
+    if (this.#engine.hasEnded(session.transaction)) this.#onTransactionEnd(text, session, 'result' in outcome)
     return outcome
   }
 
@@ -556,7 +590,7 @@ export class DatabaseServer {
     this.#unblock()
     if (
       !isSuccess ||
-      (classifyStatement(text).commitsNothing && !this.#interleaver.callsWritingRoutine(text))
+      (classifyStatement(text).commitsNothing && !this.#engine.callsWritingRoutine(text))
     )
       return
     if (mayHaveChanged) this.#changes += 1

@@ -1,16 +1,24 @@
 /**
- * Reads the settings that the simulator has to act on from the statements that a program has sent.
- * PostgreSQL cannot be asked, because the session may not have the backend.
+ * Follows the settings that the simulator has to act on, from the statements that a session has run.
+ * PostgreSQL cannot be asked, because the session may be waiting or may not have the backend.
  */
 import { classifyStatement } from './classify-statement.ts'
 import { type InjectedError, LOCK_TIMEOUT, STATEMENT_TIMEOUT } from './sql-error.ts'
-import type { Query, TransactionState } from './transaction-state.ts'
+import type { Query } from './transaction-state.ts'
 
-const SET = /^\s*set\s+(?:(?:local|session)\s+)?([\w.]+)\s*(?:=|to\b)\s*'?([^';]*)/i
-const SET_CONFIG = /\bset_config\s*\(\s*'([\w.]+)'\s*,\s*(?:'([^']*)'|\$(\d+))/gi
-const RESET = /^\s*reset\s+([\w.]+)/i
+const MAY_CHANGE = /timeout|isolation|\breset\b|\bset_config\b/i
+const SET = /(?:^|;)\s*set\s+(?:(local|session)\s+)?"?([\w.]+)"?\s*(?:=|to\b)\s*'?([^';]*)/gi
+const SET_CONFIG = /\bset_config\s*\(\s*('[\w.]+'|\$\d+)\s*,\s*('[^']*'|\$\d+)[^,]*,\s*([^\s)]+)/gi
+const RESET = /^\s*reset\s+"?([\w.]+)/i
 const CHARACTERISTICS = /^\s*set\s+session\s+characteristics\b.*\bisolation\s+level\s+([\w\s]+)/is
 const BEGIN = /\b(?:begin(?:\s+(?:work|transaction))?|start\s+transaction)\b/i
+
+/** Matches the settings that would start a real timer, or keep the simulator from seeing a wait. */
+const SHIELDED =
+  /(\b(?:re)?set\s+(?:(?:local|session)\s+)?|\bset_config\s*\(\s*')"?((?:statement|lock|deadlock|transaction|idle_session|idle_in_transaction_session)_timeout|log_lock_waits|log_min_messages|lc_messages)\b"?/gi
+
+/** The default of a database or a role starts no timer, because the simulator's own takes precedence. */
+const SETS_DEFAULT = /^\s*alter\s+(?:database|role|user)\b/i
 
 const DEFAULT_ISOLATION = 'default_transaction_isolation'
 
@@ -22,51 +30,95 @@ const MS_BY_UNIT: Readonly<Record<string, number>> = {
   d: 86_400_000,
 }
 
+/** Turns timeouts into custom settings. A real one would fire at a time that the seed does not control. */
+export function withoutTimeouts(text: string): string {
+  return SETS_DEFAULT.test(text) ? text : text.replaceAll(SHIELDED, '$1simulated.$2')
+}
+
 /** How long a session waits for a lock, and the error that it then gets. */
 export interface WaitLimit {
   readonly ms: number
   readonly error: InjectedError
 }
 
-/** Returns the shorter of the session's `statement_timeout` and `lock_timeout`, if it has one. */
-export function findWaitLimit(transaction: TransactionState): WaitLimit | undefined {
-  const readMs = (name: string): number => parseMs(readSetting(transaction, `simulated.${name}`))
-  return [
-    { ms: readMs('statement_timeout'), error: STATEMENT_TIMEOUT },
-    { ms: readMs('lock_timeout'), error: LOCK_TIMEOUT },
-  ]
-    .filter(({ ms }) => ms > 0)
-    .toSorted((a, b) => a.ms - b.ms)[0]
+/** `value` is `undefined` if the setting returns to its default. */
+interface Change {
+  readonly name: string
+  readonly value: string | undefined
+  readonly isLocal: boolean
 }
 
-/** Adds the session's default isolation level to BEGIN, where the interleaver looks for it. */
-export function withDefaultIsolation(transaction: TransactionState, query: Query): Query {
-  if (!classifyStatement(query.text).begins || /\bisolation\b/i.test(query.text)) return query
-  const setting = readSetting(transaction, DEFAULT_ISOLATION)
-  const [level] = /^(?:serializable|repeatable\s+read)/i.exec(setting) ?? []
-  if (level === undefined) return query
-  return { ...query, text: query.text.replace(BEGIN, `$& isolation level ${level}`) }
+/** The settings of one session. */
+export class SessionSettings {
+  /** Those of the database, the role and the startup message. */
+  defaults: ReadonlyMap<string, string> = new Map()
+  #committed: readonly Change[] = []
+  #uncommitted: Change[] = []
+
+  /** Records a statement that has succeeded. */
+  record(query: Query): void {
+    if (MAY_CHANGE.test(query.text)) this.#uncommitted.push(...listChanges(query))
+  }
+
+  endTransaction({ isCommitted }: { readonly isCommitted: boolean }): void {
+    if (this.#uncommitted.length === 0) return
+    const kept = this.#uncommitted.splice(0).filter(({ isLocal }) => isCommitted && !isLocal)
+    const isReplaced = ({ name }: Change): boolean => kept.some((each) => each.name === name)
+    this.#committed = [...this.#committed.filter((each) => !isReplaced(each)), ...kept]
+  }
+
+  /** Returns the shorter of `statement_timeout` and `lock_timeout`, if one applies. */
+  findWaitLimit({ forLock }: { readonly forLock: boolean }): WaitLimit | undefined {
+    return [
+      { ms: this.readMs('statement_timeout'), error: STATEMENT_TIMEOUT },
+      { ms: forLock ? this.readMs('lock_timeout') : 0, error: LOCK_TIMEOUT },
+    ]
+      .filter(({ ms }) => ms > 0)
+      .toSorted((a, b) => a.ms - b.ms)[0]
+  }
+
+  /** Adds the default isolation level to BEGIN, where the simulator looks for it. */
+  withDefaultIsolation(query: Query): Query {
+    if (!classifyStatement(query.text).begins || /\bisolation\b/i.test(query.text)) return query
+    const [level] = /^(?:serializable|repeatable\s+read)/i.exec(this.#read(DEFAULT_ISOLATION)) ?? []
+    if (level === undefined) return query
+    return { ...query, text: query.text.replace(BEGIN, `$& isolation level ${level}`) }
+  }
+
+  /** Returns a timeout, or 0 if there is none. */
+  readMs(name: string): number {
+    const [, amount = 0, unit = ''] = /^\s*([\d.]+)\s*([a-z]*)/.exec(this.#read(name)) ?? []
+    return Number(amount) * (MS_BY_UNIT[unit] ?? 1)
+  }
+
+  #read(name: string): string {
+    const applies = (change: Change): boolean => change.name === name || change.name === 'all'
+    const change = this.#uncommitted.findLast(applies) ?? this.#committed.findLast(applies)
+    return change?.value ?? this.defaults.get(name) ?? ''
+  }
 }
 
-/** Returns the value of a setting, or an empty string if it has its default. */
-function readSetting({ sessionState, log }: TransactionState, name: string): string {
-  const queries = [...sessionState.settings.values(), ...log.map(({ query }) => query)]
-  const changes = queries.flatMap(listChanges)
-  return changes.findLast(([changed]) => [name, 'all'].includes(changed.toLowerCase()))?.[1] ?? ''
-}
-
-function listChanges({ text, params = [] }: Query): readonly (readonly [string, string])[] {
+function listChanges({ text, params = [] }: Query): readonly Change[] {
   const [, level] = CHARACTERISTICS.exec(text) ?? []
-  if (level !== undefined) return [[DEFAULT_ISOLATION, level]]
-  const [, name, value = ''] = SET.exec(text) ?? RESET.exec(text) ?? []
-  if (name !== undefined) return [[name, value]]
-  return Array.from(text.matchAll(SET_CONFIG), ([, each = '', literal, position]) => [
-    each,
-    literal ?? String(params[Number(position) - 1]),
-  ])
+  if (level !== undefined) return [toChange(DEFAULT_ISOLATION, level, false)]
+  const [, reset] = RESET.exec(text) ?? []
+  if (reset !== undefined) return [toChange(reset, 'default', false)]
+  const valueOf = (argument = ''): string =>
+    argument.startsWith('$')
+      ? String(params[Number.parseInt(argument.slice(1), 10) - 1])
+      : argument.replaceAll("'", '')
+  return [
+    ...Array.from(text.matchAll(SET), ([, scope, name = '', value = '']) =>
+      toChange(name, value, scope?.toLowerCase() === 'local'),
+    ),
+    ...Array.from(text.matchAll(SET_CONFIG), ([, name, value, isLocal]) =>
+      toChange(valueOf(name), valueOf(value), /^t/i.test(valueOf(isLocal))),
+    ),
+  ]
 }
 
-function parseMs(value: string): number {
-  const [, amount = 0, unit = ''] = /^\s*([\d.]+)\s*([a-z]*)/.exec(value) ?? []
-  return Number(amount) * (MS_BY_UNIT[unit] ?? 1)
+function toChange(name: string, value: string, isLocal: boolean): Change {
+  const isDefault = /^default\s*$/i.test(value)
+  const plain = name.toLowerCase().replace(/^simulated\./, '')
+  return { name: plain, value: isDefault ? undefined : value, isLocal }
 }

@@ -10,7 +10,7 @@ import type { Rows, RowMode, Connection } from 'holdfast/internal'
 import { never } from '../kernel/current-process.ts'
 import type { Incarnation } from '../kernel/process.ts'
 import type { Notification } from './postgres.ts'
-import { withDefaultIsolation } from './session-settings.ts'
+import { SessionSettings } from './session-settings.ts'
 import type { Statement } from './statement.ts'
 import { toWireResult, TransactionState, type Query } from './transaction-state.ts'
 import {
@@ -40,6 +40,7 @@ export interface SessionServer {
 export class Session implements Connection, WireSession {
   readonly client: Incarnation
   readonly transaction: TransactionState = new TransactionState()
+  readonly settings: SessionSettings = new SessionSettings()
   /** True once the transaction has run a statement that may have changed an application table. */
   mayHaveChanged = false
   /** True if the client is a program with its own driver. */
@@ -66,6 +67,7 @@ export class Session implements Connection, WireSession {
     this.#server = server
     this.client = client
     this.isUserManaged = isUserManaged
+    this.transaction.isUserManaged = isUserManaged
     this.#onOpen = onOpen
     const sendPipeline: Session['runPipelined'] = async (statements, results) =>
       this.#sendPipeline(
@@ -95,7 +97,7 @@ export class Session implements Connection, WireSession {
   async exchange(queries: readonly Query[]): Promise<WireOutcome> {
     const results: Rows<unknown>[] = []
     try {
-      const explicit = queries.map((query) => withDefaultIsolation(this.transaction, query))
+      const explicit = queries.map((query) => this.settings.withDefaultIsolation(query))
       await this.#sendPipeline(explicit, results)
       return { results: results.map(toWireResult) }
     } catch (error) {

@@ -71,6 +71,10 @@ export class TransactionState {
   readonly log: LoggedStatement[] = []
   state: 'none' | 'open' | 'suspended' = 'none'
   beganAtUs = 0
+  /** True if the client is a program with its own driver. */
+  isUserManaged = false
+  /** True while its statement waits in `pg_sleep`. */
+  isSleeping = false
   /** True once a resume has failed and the session cannot continue. */
   isLost = false
   /** The state that outlives each transaction. */

@@ -26,6 +26,14 @@ export interface SimulateOptions {
   /** The seeds to run. A number `n` means the seeds 1 to `n`. @defaultValue 100 */
   readonly seeds?: number | readonly number[]
   /**
+   * What runs the SQL. `'pglite'` needs no installation, but emulates concurrent transactions on one
+   * connection. `'postgres'` starts a temporary server from the programs on this machine, and never
+   * connects to any other. A seed gives a different run on each.
+   *
+   * @defaultValue 'pglite'
+   */
+  readonly database?: 'pglite' | 'postgres'
+  /**
    * The kinds of fault that may be injected. Each seed enables a random subset.
    *
    * @defaultValue all

@@ -10,6 +10,7 @@ import { checkOverrides, HoldfastError, isHoldfastError, type System } from 'hol
 import { installRealIoDetector } from '../node/patch/real-io-detector.ts'
 import { pgPoolPatches } from '../database/postgres-wire/pg-pool.ts'
 import { InstancePool } from '../database/instance-pool.ts'
+import { openPrivateServer } from '../database/lockstep/private-server.ts'
 import type { SimulateOptionsWithEngine } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
 import { installModuleHooks } from '../node/patch/modules.ts'
@@ -121,7 +122,8 @@ async function runSeeds(
   )
   const sagaTests = await prepareSagaTests(system, options)
   const results: SeedResult[] = []
-  const pool = takePool(options.postgres)
+  const open = options.database === 'postgres' ? openPrivateServer : options.postgres
+  const pool = takePool(open)
   let isPoolReusable = true
   const restoreTimeZone = switchToUtc()
   const restoreGlobals = installGlobals(pgPoolPatches())
@@ -130,7 +132,7 @@ async function runSeeds(
     ? installModuleHooks(options.isolatedPackages ?? [])
     : () => {}
   try {
-    if (!pool.hasWarmupStatements && system.services.length > 0)
+    if (pool.needsWarmupStatements && system.services.length > 0)
       pool.setWarmupStatements(
         await withWatchdog(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
       )
@@ -147,7 +149,7 @@ async function runSeeds(
     isPoolReusable = !isHoldfastError(error, 'HF_SIM_STALLED')
     throw error
   } finally {
-    if (isPoolReusable) returnPool(options.postgres, pool)
+    if (isPoolReusable) returnPool(open, pool)
     uninstallModules()
     unwatch()
     restoreGlobals()

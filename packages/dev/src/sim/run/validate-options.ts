@@ -17,6 +17,7 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   eventually: true,
   sometimes: true,
   allow: true,
+  database: true,
   faults: true,
   faultDuration: true,
   recoveryTimeout: true,
@@ -54,11 +55,13 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
 export function validateScenario(
   scenario: object & {
     readonly faults?: readonly string[]
+    readonly database?: string
     readonly skipIdleTime?: unknown
     readonly maxTimerWaits?: unknown
   },
 ): void {
   assertKnown('simulation option', Object.keys(scenario), Object.keys(OPTIONS))
+  assertKnown('database', [scenario.database ?? 'pglite'], ['pglite', 'postgres'])
   assertKnown('fault kind', scenario.faults ?? [], FAULT_KINDS)
   const { skipIdleTime = true, maxTimerWaits = 0 } = scenario
   if (typeof skipIdleTime !== 'boolean') throw invalid('skipIdleTime', 'a boolean', skipIdleTime)

@@ -7,6 +7,7 @@
 import { type ScriptStatement, splitScript } from 'holdfast/internal'
 import { classifyStatement } from '../classify-statement.ts'
 import type { Subscription } from '../postgres.ts'
+import { withoutTimeouts } from '../session-settings.ts'
 import { buildRaiseSql } from '../sql-error.ts'
 
 /** One statement of a client. */
@@ -32,8 +33,6 @@ const NAME = String.raw`("(?:[^"]|"")+"|[^\s",]+)`
 const LISTEN = new RegExp(`^(un)?listen ${NAME}$`, 'i')
 const NOTIFY = new RegExp(`^notify ${NAME}( , '')*`, 'i')
 const DEALLOCATE = new RegExp(`^deallocate (?:prepare )?${NAME}$`, 'i')
-const TIMEOUT =
-  /(^(?:re)?set\s+(?:(?:local|session)\s+)?|\bset_config\s*\(\s*')"?((?:statement|lock|transaction|idle_session|idle_in_transaction_session)_timeout)\b"?/gi
 
 /** Has no effect, and fails in an aborted transaction as any other statement does. */
 const NO_OPERATION = 'show server_version'
@@ -81,7 +80,7 @@ export function createSettingCommands(settings: ReadonlyMap<string, string>): re
       name === 'search_path' ? value.split(',').map((each) => toName(each.trim())) : [value]
     const target = /^[\w.]+$/.test(name) ? name : quoteName(name)
     const text = `set ${target} to ${values.map(quoteLiteral).join(', ')}`
-    return createHiddenCommand(withoutTimeout(text))
+    return createHiddenCommand(withoutTimeouts(text))
   })
 }
 
@@ -97,7 +96,7 @@ export function hasNoDescription({ text, tag }: Command): boolean {
 }
 
 function translate({ text, code }: ScriptStatement): Command | readonly Command[] | undefined {
-  if (withoutTimeout(text) !== text) return { text: withoutTimeout(text), offset: 0 }
+  if (withoutTimeouts(text) !== text) return { text: withoutTimeouts(text), offset: 0 }
   const [, un, channel] = LISTEN.exec(code) ?? []
   if (channel !== undefined) return translateListen(un === undefined, channel)
   const [, notified, hasPayload] = NOTIFY.exec(code) ?? []
@@ -142,11 +141,6 @@ function translateListen(isListen: boolean, name: string): Command {
   const subscription: Subscription =
     name === '*' ? { kind: 'unlistenAll' } : { kind: 'unlisten', channel }
   return { text: NO_OPERATION, offset: 0, tag: 'UNLISTEN', subscription }
-}
-
-/** Turns a timeout into a custom setting. A real one would fire during another session's work. */
-function withoutTimeout(text: string): string {
-  return text.replaceAll(TIMEOUT, '$1simulated.$2')
 }
 
 /** Returns the name that an identifier stands for. */

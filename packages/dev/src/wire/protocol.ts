@@ -56,6 +56,7 @@ export interface BackendResponse {
   parameterCount: number
   /** True inside a transaction block, including a failed one. */
   isInTransaction: boolean
+  isFailed: boolean
   error: Error | undefined
 }
 
@@ -63,6 +64,8 @@ export interface BackendResponse {
 const INITIAL_BUFFER_BYTES = 16 * 1024
 
 const FORMAT_BINARY = 1
+
+const PROTOCOL_VERSION = 3 << 16
 
 /** The SQLSTATE field of the notice that the simulator's `pg_notify` raises. */
 const NOTIFY_CODE = '\0CHFNOT\0'
@@ -81,6 +84,15 @@ export class Writer {
     const bytes = this.#buffer.subarray(0, this.#end)
     this.#end = 0
     return bytes
+  }
+
+  /** The only message without a type byte. */
+  startup(parameters: readonly (readonly [name: string, value: string])[]): void {
+    this.#begin = this.#end
+    this.#writeInt32(0)
+    this.#writeInt32(PROTOCOL_VERSION)
+    for (const text of [...parameters.flat(), '']) this.#writeString(text)
+    this.#endMessage()
   }
 
   query(text: string): void {
@@ -196,6 +208,7 @@ export function parseResponse(bytes: Uint8Array, encoded?: EncodedMessages): Bac
     tag: '',
     received: [],
     isInTransaction: false,
+    isFailed: false,
     error: undefined,
   }
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -216,12 +229,16 @@ export function parseResponse(bytes: Uint8Array, encoded?: EncodedMessages): Bac
 function applyMessage(response: BackendResponse, kind: string, message: Reader): void {
   if (kind === 'D') response.rows.push(message.readRow())
   else if (kind === 'C') response.tag = message.readString()
-  else if (kind === 'Z') response.isInTransaction = message.readChar() !== 'I'
   else if (kind === 'T') response.fields = message.readFields()
   else if (kind === '1') response.isParsed = true
   else if (kind === 't') response.parameterCount = message.readUint16()
   else if (kind === 'E') response.error ??= message.readError()
   else if (kind === 'A') response.received.push(message.readNotification())
+  else if (kind === 'Z') {
+    const status = message.readChar()
+    response.isInTransaction = status !== 'I'
+    response.isFailed = status === 'E'
+  }
 }
 
 function keepMessage(encoded: EncodedMessages, kind: string, text: string, message: Reader): void {
