@@ -21,6 +21,7 @@ export type {
   AllowedError,
   Check,
   Checks,
+  EngineLimit,
   FaultKind,
   CustomServer,
   CustomServerContext,

@@ -128,6 +128,7 @@ function addTestingCommands(cli: Command): void {
     .option('--seeds <count>', 'number of seeds to run', '100')
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
+    .option('--database <engine>', "pglite, or postgres for a temporary real server (default: the scenario's, or pglite)")
     .option(
       '--mode <name>',
       'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause',

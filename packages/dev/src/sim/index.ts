@@ -3,6 +3,7 @@
  * invariants, and shrinks a failing seed. Start with `run/run.ts`.
  */
 export { selectDiagramSteps, summarizeFailure } from './explain/diagnosis/explanation.ts'
+export type { EngineLimit } from './database/engine-limit.ts'
 export type { FaultCoverage } from './kernel/faults/coverage.ts'
 export { simulateExhaustively, type ExhaustiveFaultKind } from './run/exhaustive.ts'
 export type { FaultKind } from './kernel/faults/fault.ts'
@@ -24,7 +25,7 @@ export type { CustomServer, CustomServerContext } from './cluster/external-stub.
 export type { Program } from './cluster/program.ts'
 export { renderReport } from './explain/report/space-time-diagram.ts'
 export type { SagaCase, SagaCaseCoverage, SagaStepCoverage } from './features/sagas/coverage.ts'
-export { appendCodeHash, parseReproToken, formatReproToken } from './explain/shrink/repro-token.ts'
+export { appendCodeHash, appendDatabase, parseReproToken, formatReproToken } from './explain/shrink/repro-token.ts'
 export { shrink, type ShrinkResult } from './explain/shrink/shrink.ts'
 export { shrinkSimplest, selectSimplestViolation } from './explain/shrink/simpler-seed.ts'
 export { isSameCheck } from './explain/shrink/trial-runner.ts'

@@ -11,7 +11,9 @@
  */
 import { HoldfastError } from 'holdfast/internal'
 import {
+  appendDatabase,
   isSameCheck,
+  type Scenario,
   selectSimplestViolation,
   type Violation,
   formatReproToken,
@@ -25,6 +27,8 @@ const LISTED_MAX = 10
 export interface ScenarioPath {
   readonly path: string
   readonly previousPath?: string | undefined
+  /** The value of `--database`. */
+  readonly database?: Scenario['database'] | undefined
 }
 
 /** The result of confirming violations. */
@@ -35,19 +39,19 @@ export interface Confirmation {
 }
 
 /** Returns the `holdfast replay` argument that repeats the whole run of a violation. */
-export function unshrunkToken({ seed, plan }: Violation): string {
-  if (plan === undefined) return String(seed)
+export function unshrunkToken({ seed, plan, database }: Violation): string {
+  if (plan === undefined) return appendDatabase(String(seed), database)
   const whole = { faults: plan, halvings: {}, clients: undefined, operations: undefined }
-  return formatReproToken(seed, whole, 'planned')
+  return appendDatabase(formatReproToken(seed, whole, 'planned'), database)
 }
 
 /** Runs what `holdfast replay TOKEN` runs, and returns whether the same check fails. */
 export async function reproduce(
-  { path, previousPath }: ScenarioPath,
+  { path, previousPath, database }: ScenarioPath,
   violation: Violation,
   token: string,
 ): Promise<{ readonly isReproduced: boolean; readonly sharedPackages: readonly string[] }> {
-  const { results, sharedPackages } = await runInFreshProcess({ path, previousPath, token })
+  const { results, sharedPackages } = await runInFreshProcess({ path, previousPath, database, token })
   const found = results.flatMap(({ violations }) => violations)
   return { isReproduced: found.some((each) => isSameCheck(each, violation)), sharedPackages }
 }

@@ -4,6 +4,7 @@
  */
 import type { SeedResult } from '../../sim/index.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
+import type { ScenarioPath } from './confirm.ts'
 import { runInterruptibly } from './interruptible.ts'
 import { Progress, estimateRemaining } from './progress.ts'
 import { runInWorkers, resultsOf } from './workers.ts'
@@ -12,21 +13,19 @@ import { runInWorkers, resultsOf } from './workers.ts'
 const PROCESSES_MIN = 3
 
 /** Runs one seed `count` times, and exits with 1 if any two traces differ. */
-export async function checkDeterminism(options: {
-  readonly path: string
-  readonly previousPath?: string | undefined
+export async function checkDeterminism(options: ScenarioPath & {
   readonly seed: number
   readonly count: number
   readonly workers: number
   readonly asJson: boolean
 }): Promise<void> {
-  const { path, previousPath, seed, count, asJson } = options
+  const { path, previousPath, database, seed, count, asJson } = options
   const workers = Math.min(count, Math.max(PROCESSES_MIN, options.workers))
   const progress = new Progress(estimateRemaining(count))
   const seeds = Array.from({ length: count }, () => seed)
   const onProgress = progress.record
   const finished = await runInterruptibly(async ({ signal }) =>
-    runInWorkers({ path, previousPath, seeds, workers, signal, onProgress }),
+    runInWorkers({ path, previousPath, database, seeds, workers, signal, onProgress }),
   )
   progress.end()
   if (finished.failure !== undefined) return reportFailure(finished.failure, asJson)

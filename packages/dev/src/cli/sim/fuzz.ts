@@ -21,6 +21,7 @@ import {
   randomInteger,
 } from 'holdfast/internal'
 import { mergeSummaries, type Scenario, type SimulationResult, summarize } from '../../sim/index.ts'
+import type { ScenarioPath } from './confirm.ts'
 import { Corpus } from './corpus.ts'
 import { runInterruptibly } from './interruptible.ts'
 import { qualifyName, loadRegressionSeeds } from './regressions.ts'
@@ -49,9 +50,7 @@ export interface SearchOutcome {
 }
 
 /** The system to fuzz and the seed to start from. */
-export interface FuzzTarget {
-  readonly path: string
-  readonly previousPath?: string | undefined
+export interface FuzzTarget extends ScenarioPath {
   readonly folder: string
   readonly system: System
   readonly scenario: Scenario
@@ -80,7 +79,7 @@ export async function fuzz(target: FuzzTarget, text: string): Promise<SearchOutc
 }
 
 async function runRounds(
-  { path, previousPath, folder, system, scenario, first, workers }: FuzzTarget,
+  { path, previousPath, database, folder, system, scenario, first, workers }: FuzzTarget,
   signal: AbortSignal,
   { record: onProgress }: Progress,
 ): Promise<SearchOutcome> {
@@ -92,7 +91,7 @@ async function runRounds(
   let failure: unknown
   while (!signal.aborted && failure === undefined) {
     if (seeds.length > 0) {
-      const round = await runInWorkers({ path, previousPath, seeds, workers, signal, onProgress })
+      const round = await runInWorkers({ path, previousPath, database, seeds, workers, signal, onProgress })
       await corpus.add(new Map(round.each))
       const roundResult = summarize(resultsOf(round), scenario, 0)
       result = result.seeds === 0 ? roundResult : mergeSummaries(result, roundResult)

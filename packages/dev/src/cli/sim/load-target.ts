@@ -33,16 +33,17 @@ export interface LoadedTarget {
  * `system.ts`), a `*.sim.ts` file, or a program with such a file next to it.
  *
  * `previousPath` is the folder of a previous version of the system, which runs alongside the
- * current one.
+ * current one. `database` replaces the scenario's option.
  *
  * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is no scenario; the error includes a template.
  *   HF_USAGE (effect none) if the folder has several scenarios.
  */
-export async function loadTarget(path: string, previousPath?: string): Promise<LoadedTarget> {
+export async function loadTarget(path: string, previousPath?: string, database?: Scenario['database']): Promise<LoadedTarget> {
   guardPgPools()
-  const target = await withWatchdog(`the top-level code of ${path} and its imports`, async () =>
+  const loaded = await withWatchdog(`the top-level code of ${path} and its imports`, async () =>
     loadFromPath(path),
   )
+  const target = { ...loaded, scenario: { ...loaded.scenario, ...(database && { database }) } }
   if (previousPath === undefined) return target
   const previousVersion = await withWatchdog(
     'the top-level code of the previous version',

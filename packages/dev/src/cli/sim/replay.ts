@@ -69,13 +69,19 @@ export function parseReplayArgument(seedOrToken: string): {
   readonly plan?: readonly string[]
   readonly onlyClients?: readonly number[]
   readonly operationsMax?: number
+  readonly database?: 'pglite' | 'postgres'
 } {
   const repro = parseReproToken(seedOrToken)
-  if (repro === undefined) return { seeds: [parseInteger('SEED', seedOrToken, 2 ** 32)] }
-  const { seed, onlyFaults, plan, onlyClients, operationsMax } = repro
+  if (repro === undefined) {
+    const [, digits = seedOrToken, postgres] = /^(\d+)(\.pg)$/.exec(seedOrToken) ?? []
+    const seeds = [parseInteger('SEED', digits, 2 ** 32)]
+    return postgres === undefined ? { seeds } : { seeds, database: 'postgres' }
+  }
+  const { seed, onlyFaults, plan, onlyClients, operationsMax, database } = repro
   return {
     seeds: [seed],
     onlyFaults,
+    database,
     ...(plan === undefined ? {} : { plan }),
     ...(onlyClients === undefined ? {} : { onlyClients }),
     ...(operationsMax === undefined ? {} : { operationsMax }),

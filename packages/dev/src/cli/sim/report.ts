@@ -48,8 +48,20 @@ export function printSummary(result: SimulationResult, extraSeeds: readonly numb
     )
   printCoverage(result)
   for (const line of formatSagaCoverage(result.sagas)) print(line)
+  printEngineLimits(result)
   const byCheck = Map.groupBy(violations, ({ check }) => check)
   for (const [check, all] of byCheck) print(formatFailedCheck(check, all))
+}
+
+function printEngineLimits({ engineLimits, unconfirmed }: SimulationResult): void {
+  for (const { statement, reason } of engineLimits.slice(0, LISTED_MAX))
+    print(`${paint('yellow', 'not modeled')}  \`${statement}\`: ${reason}`)
+  for (const [check, all] of Map.groupBy(unconfirmed, (each) => each.check)) {
+    const seeds = listSeeds(all.map(({ seed }) => seed))
+    print(`${paint('yellow', 'unconfirmed')}  “${check}” failed after such a statement (seeds ${seeds})`)
+  }
+  if (engineLimits.some(({ reason }) => !reason.startsWith('the seed does not control')))
+    print('PGlite can miss races in these statements. To check them, add `--database postgres`.')
 }
 
 /**

@@ -50,6 +50,7 @@ interface SimOptions {
   readonly seed?: string
   readonly workers?: string
   readonly mode: string
+  readonly database?: string
   /** How long to run new seeds, such as `10m`. */
   readonly duration?: string
   /** How many times to run the first seed. */
@@ -64,6 +65,7 @@ interface SimConfig {
   readonly path: string
   /** The folder in which the previous version is checked out. */
   readonly previousPath?: string | undefined
+  readonly database: Scenario['database']
   /** The value of `--previous-version`. */
   readonly version: string | undefined
   /** The folder that contains the scenario. */
@@ -107,11 +109,13 @@ async function runCommand(path: string, options: SimOptions, previousPath?: stri
   const first = requestedSeed ?? 1
   const count = parseInteger('--seeds', options.seeds, 1_000_000)
   const workers = options.workers ?? String(availableParallelism())
+  const database = parseDatabase(options.database)
   const config: SimConfig = {
     path,
+    database,
     previousPath,
     version: options.previousVersion,
-    ...(await loadTarget(path, previousPath)),
+    ...(await loadTarget(path, previousPath, database)),
     seeds: Array.from({ length: count }, (_, index) => first + index),
     workers: Math.max(1, parseInteger('--workers', workers, WORKERS_MAX)),
     asJson: options.json === true,
@@ -155,6 +159,13 @@ async function runCommand(path: string, options: SimOptions, previousPath?: stri
   if (result.violations.length + undeclaredEdges.length > 0) process.exitCode = 1
 }
 
+function parseDatabase(text: string | undefined): Scenario['database'] {
+  if (text === undefined || text === 'pglite' || text === 'postgres') return text
+  throw new HoldfastError('HF_USAGE', {
+    detail: `--database must be pglite or postgres, not '${text}'`,
+  })
+}
+
 async function search(
   config: SimConfig & { readonly first: number | undefined },
   { duration, mode }: SimOptions,
@@ -187,19 +198,29 @@ async function runRandom(config: SimConfig): Promise<SearchOutcome> {
 }
 
 async function runSeeds(config: SimConfig): Promise<FinishedSeeds> {
-  const { path, previousPath, system, scenario, seeds } = config
+  const { path, previousPath, database, seeds } = config
   const workers = Math.min(config.workers, Math.floor(seeds.length / SEEDS_PER_WORKER_MIN))
-  if (workers < 2) {
-    const results = await simulateEach(system, toSimulateOptions(scenario, seeds))
-    return { each: results.map((result, index) => [seeds[index] ?? 0, result]), failure: undefined }
-  }
   const progress = new Progress(estimateRemaining(seeds.length))
   const onProgress = progress.record
   const finished = await runInterruptibly(async ({ signal }) =>
-    runInWorkers({ path, previousPath, seeds, workers, signal, onProgress }),
+    workers < 2
+      ? runInThisProcess(config, signal, progress)
+      : runInWorkers({ path, previousPath, database, seeds, workers, signal, onProgress }),
   )
   progress.end()
   return finished
+}
+
+async function runInThisProcess(
+  { system, scenario, seeds }: SimConfig,
+  signal: AbortSignal,
+  progress: Progress,
+): Promise<FinishedSeeds> {
+  const results = await simulateEach(system, toSimulateOptions(scenario, seeds), (result) => {
+    progress.record([result])
+    return !signal.aborted
+  })
+  return { each: results.map((result, index) => [seeds[index] ?? 0, result]), failure: undefined }
 }
 
 async function runExhaustiveMode(config: SimConfig, mode: string): Promise<SimulationResult> {

@@ -5,15 +5,12 @@
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { type HoldfastError, isHoldfastError } from 'holdfast/internal'
 import { onFatalStall, type SeedResult, sharedPackages, simulateEach } from '../../sim/index.ts'
+import type { ScenarioPath } from './confirm.ts'
 import { loadTarget } from './load-target.ts'
 import { parseReplayArgument } from './replay.ts'
 
 /** A request to a worker: the scenario, and either seeds or one argument of `holdfast replay`. */
-export type WorkerRequest = {
-  readonly path: string
-  /** The folder in which the previous version is checked out. */
-  readonly previousPath?: string | undefined
-} & ({ readonly seeds: readonly number[] } | { readonly token: string })
+export type WorkerRequest = ScenarioPath & ({ readonly seeds: readonly number[] } | { readonly token: string })
 
 /** A worker's response to a request. */
 export type WorkerResponse =
@@ -40,7 +37,7 @@ if (import.meta.main) {
 
 async function run(request: WorkerRequest): Promise<WorkerResponse> {
   try {
-    const { system, scenario } = await loadTarget(request.path, request.previousPath)
+    const { system, scenario } = await loadTarget(request.path, request.previousPath, request.database)
     const runOptions =
       'token' in request ? parseReplayArgument(request.token) : { seeds: request.seeds }
     const results = await simulateEach(system, {

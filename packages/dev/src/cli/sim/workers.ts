@@ -13,6 +13,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { assert, HoldfastError } from 'holdfast/internal'
 import type { SeedResult } from '../../sim/index.ts'
+import type { ScenarioPath } from './confirm.ts'
 import type { WorkerRequest, WorkerResponse } from './worker.ts'
 
 /** The maximum number of seeds in a batch, which is a few seconds of work. */
@@ -40,15 +41,13 @@ export interface FinishedSeeds {
  * Runs the seeds in `workers` processes. Calls `onProgress` with the results of each finished
  * batch.
  */
-export async function runInWorkers(options: {
-  readonly path: string
-  readonly previousPath?: string | undefined
+export async function runInWorkers(options: ScenarioPath & {
   readonly seeds: readonly number[]
   readonly workers: number
   readonly signal: AbortSignal
   readonly onProgress: (results: readonly SeedResult[]) => void
 }): Promise<FinishedSeeds> {
-  const { path, previousPath } = options
+  const { path, previousPath, database } = options
   const batches = splitIntoBatches(options.seeds, options.workers)
   const finished: FinishedSeeds['each'][] = batches.map(() => [])
   const onFailure = new AbortController()
@@ -60,7 +59,7 @@ export async function runInWorkers(options: {
       while (next < batches.length && !signal.aborted) {
         const batchIndex = next++
         const seeds = batches[batchIndex] ?? []
-        const results = (await worker.run({ path, previousPath, seeds }, signal))?.results
+        const results = (await worker.run({ path, previousPath, database, seeds }, signal))?.results
         if (results === undefined) return
         finished[batchIndex] = results.map((result, index) => [seeds[index] ?? 0, result])
         options.onProgress(results)

@@ -48,6 +48,8 @@ export interface Violation {
   readonly atMs: number
   /** The faults that had been injected by then. */
   readonly faults: readonly string[]
+  /** Set if the run used a real server, on which a seed gives another run than on PGlite. */
+  readonly database?: 'postgres'
   /** The fault plan, if the run had one. */
   readonly plan?: readonly string[]
   readonly trace?: readonly string[]

@@ -6,10 +6,13 @@ import type { QueryRunner } from '../database/execute.ts'
 import type { Postgres } from '../database/postgres.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../kernel/process.ts'
+import { type Query } from '../database/transaction-state.ts'
 import type { PreparedDatabase } from './prepared-database.ts'
 
 /** The hooks of a server that a feature creates. */
 export interface ServerHooks {
+  /** Observes the statements of sessions on a real server, where `wrapRunner` has no effect. */
+  readonly onExactStatement: (query: Query) => void
   readonly wrapRunner: (run: QueryRunner, postgres: Postgres) => QueryRunner
   readonly onCommit: (ordinal: number, client: Incarnation) => void
 }

@@ -14,6 +14,7 @@ import {
 } from 'holdfast/internal'
 import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { createTestIssuer } from '../../tokens/index.ts'
+import type { EngineLimit } from '../database/engine-limit.ts'
 import { FencingMonitor } from '../database/fencing-monitor.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
 import { never } from '../kernel/current-process.ts'
@@ -99,6 +100,7 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly surroundings: ProcessHost
   /** Called after each commit on any server. */
   readonly onCommit: () => void
+  readonly onEngineLimit?: (limit: EngineLimit) => void
   /** Called when a server has accepted a stale fencing token. */
   readonly onFencingViolation: (violation: MonitorViolation) => void
 }
@@ -308,7 +310,9 @@ function createDatabaseServer(
     onCommit,
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     isSynchronous,
+    onLimit: clusterOptions.onEngineLimit,
     wrapRunner: hooks?.wrapRunner,
+    onExactStatement: hooks?.onExactStatement,
     connectionsMax: hasProgram || isSynchronous ? POSTGRES_CONNECTIONS_MAX : connectionsMax,
   })
 }

@@ -93,6 +93,8 @@ const KNOWN_KEYWORD =
   /^(?:begin|start|(?:re)?set|savepoint|release|commit|end|rollback|abort|select|with|values|table|show|insert|update|delete|merge|truncate|create|alter|drop|lock|notify|listen)\b/i
 const ISOLATION =
   /^\s*(?:begin|start\s+transaction|set\s+transaction)\b.*\bisolation\s+level\s+(repeatable|serializable)/is
+const SETS_ISOLATION =
+  /^\s*set\s+(?:(?:local|session)\s+)?transaction_isolation\s*(?:=|to\b)\s*'?(repeatable|serializable)/i
 const NO_SNAPSHOT =
   /^\s*(?:begin|start\s+transaction|(?:re)?set|savepoint|release|commit|end|rollback|abort)\b/i
 
@@ -169,7 +171,8 @@ export function hasTag(text: string, tag: StatementTag): boolean {
 
 function classify(original: string): StatementInfo {
   const text = normalize(original)
-  const isolation = ISOLATION.exec(text)?.[1]?.toLowerCase()
+  const [, level] = SETS_ISOLATION.exec(original) ?? []
+  const isolation = (ISOLATION.exec(text)?.[1] ?? level)?.toLowerCase()
   // A snapshot can be imported only before the first savepoint.
   const isScript =
     SECOND_STATEMENT.test(text) && (isolation === 'repeatable' || !CONTROL_SEQUENCE.test(text))

@@ -85,6 +85,7 @@ export class Interleaver implements Engine {
   readonly #isInTransaction: () => boolean
   readonly #shouldYield: () => boolean
   readonly #note: (detail: string) => void
+  readonly #onInvented: ((query: Query, reason: string) => void) | undefined
   #owner: TransactionState | undefined
   readonly #routines: StoredRoutines
   readonly #snapshots: MvccSnapshots
@@ -107,12 +108,15 @@ export class Interleaver implements Engine {
      */
     readonly shouldYield: () => boolean
     readonly note: (detail: string) => void
+    /** Called before a statement gets an error that PostgreSQL might not have given it. */
+    readonly onInvented?: (query: Query, reason: string) => void
   }) {
     this.#run = options.run
     this.#nowUs = options.nowUs
     this.#isInTransaction = options.isInTransaction
     this.#shouldYield = options.shouldYield
     this.#note = options.note
+    this.#onInvented = options.onInvented
     this.#routines = new StoredRoutines(options.run)
     this.#sessionSwitcher = new SessionStateSwitcher(options.run)
     this.#runAsSuperuser = createSuperuserRunner(options.run, {
@@ -142,6 +146,7 @@ export class Interleaver implements Engine {
       'status' in outcome && outcome.status === 'lost' && transaction.state === 'none'
     if (!isRolledBack || transaction.isLost || (hasUserSavepoint && !commits)) return outcome
     this.#note('a suspended transaction could not be resumed and fails with a deadlock error')
+    this.#onInvented?.(query, 'its transaction could not be resumed after another one had run')
     // A failed COMMIT ends the transaction, so there is nothing to reopen.
     if (!commits) this.#attempt(transaction, BEGIN)
     return this.#raise(transaction, DEADLOCK)
@@ -330,12 +335,17 @@ export class Interleaver implements Engine {
     const isOpen = this.#isInTransaction()
     const isDeadlock =
       this.#prepared.hasOnly(this.#waiting) && !this.#sessionSwitcher.hasLockHolders
-    if (isOpen && transaction.isSerializable) return this.#raise(transaction, SERIALIZATION_FAILURE)
+    if (isOpen && transaction.isSerializable) {
+      this.#onInvented?.(query, 'it had to wait for a lock in a serializable transaction')
+      return this.#raise(transaction, SERIALIZATION_FAILURE)
+    }
     if (isOpen && isDeadlock) return this.#raise(transaction, DEADLOCK)
     this.#waiting.add(transaction)
     // A transaction that cannot be suspended would block the lock holder that it is waiting for.
-    if (isOpen && !this.#suspend(transaction, { waits: true }))
+    if (isOpen && !this.#suspend(transaction, { waits: true })) {
+      this.#onInvented?.(query, 'it had to wait for a lock in a transaction that cannot be suspended')
       return this.#raise(transaction, DEADLOCK)
+    }
     return this.#releaseOrphans() ? this.#attempt(transaction, query) : { status: 'blocked' }
   }
 

@@ -16,9 +16,10 @@ import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
 import { type ExecutionContext, never, runAs } from '../kernel/current-process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { DatabaseContext } from './server-clock.ts'
-import type { AttemptOutcome } from './engine.ts'
+import type { ExecutionOutcome } from './execute.ts'
+import { PrivateServer } from './lockstep/private-server.ts'
 import { type QueryResult, runQuery, type Query, toWireResult } from './transaction-state.ts'
-import type { DatabaseSnapshot, Postgres, WireResult } from './postgres.ts'
+import type { Postgres, WireResult } from './postgres.ts'
 import type { DatabaseServer } from './server.ts'
 import { classifyStatement } from './classify-statement.ts'
 import { ConnectionLostError } from './statement.ts'
@@ -87,8 +88,8 @@ export class Replica {
   readonly #scheduler: Scheduler
   readonly #primary: Primary
   readonly #actor: DatabaseContext
-  /** The snapshot that is read during a lag, and the primary's commit count when it was taken. */
-  #stale: { readonly snapshot: DatabaseSnapshot; readonly commits: number } | undefined
+  /** The data that is read during a lag, and the primary's commit count when it was taken. */
+  #stale: { readonly view: View; readonly commits: number } | undefined
   #isLagging = false
   #statements = 0
 
@@ -115,10 +116,11 @@ export class Replica {
     const { server, postgres } = this.#primary
     this.#whenIdle('falls behind', WAIT_US_MAX, async (isIdle) => {
       if (isIdle) {
-        const snapshot = await runAs(this.#actor, async () => postgres.takeSnapshot([]))
-        this.#stale = { snapshot, commits: server.commits }
+        const view = await runAs(this.#actor, async () => takeView(postgres))
+        this.#stale = { view, commits: server.commits }
       }
       const catchUp = (): void => {
+        this.#stale?.view.close()
         this.#stale = undefined
         this.#isLagging = false
       }
@@ -188,7 +190,7 @@ export class Replica {
    * Runs a read on the snapshot if the replica has missed commits, and otherwise on the primary's
    * data.
    */
-  async #read(query: Query): Promise<Exclude<AttemptOutcome, { readonly status: unknown }>> {
+  async #read(query: Query): Promise<ExecutionOutcome> {
     if (CONTROL.test(query.text)) return { result: EMPTY_RESULT }
     const { server, postgres } = this.#primary
     const stale = this.#stale
@@ -196,20 +198,36 @@ export class Replica {
       this.#actor.begin()
       if (stale === undefined || stale.commits === server.commits)
         return runReadOnly(postgres, query)
-      const current = await postgres.takeSnapshot([])
-      await postgres.restore(stale.snapshot)
-      const outcome = runReadOnly(postgres, query)
-      await postgres.restore(current)
+      const outcome = await stale.view.read(query)
       this.#scheduler.note(this.#actor.name, 'sql', 'stale read from a lagging replica')
       return outcome
     })
   }
 }
 
+/** The committed data of one moment. */
+interface View {
+  read(query: Query): Promise<ExecutionOutcome>
+  close(): void
+}
+
+async function takeView(postgres: Postgres): Promise<View> {
+  if (postgres instanceof PrivateServer) return postgres.openView()
+  const snapshot = await postgres.takeSnapshot([])
+  const read: View['read'] = async (query) => {
+    const current = await postgres.takeSnapshot([])
+    await postgres.restore(snapshot)
+    const outcome = runReadOnly(postgres, query)
+    await postgres.restore(current)
+    return outcome
+  }
+  return { read, close: () => {} }
+}
+
 function runReadOnly(
   postgres: Postgres,
   query: Query,
-): Exclude<AttemptOutcome, { readonly status: unknown }> {
+): ExecutionOutcome {
   postgres.script('begin transaction read only')
   try {
     return { result: runQuery(postgres, query) }

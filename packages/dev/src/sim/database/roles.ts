@@ -15,10 +15,13 @@ const CATALOG_SQL = `
   select array(select rolname::text from pg_roles where rolsuper) as superusers,
     array(select rolname::text from pg_roles where not rolsuper) as others,
     exists (select from pg_policy join pg_class on pg_class.oid = polrelid where relrowsecurity)
-      as has_row_security`
+      as has_row_security,
+    (select coalesce(json_agg(json_build_array(rolname, setting) order by setrole <> 0, setdatabase <> 0), '[]')
+     from pg_db_role_setting left join pg_roles on pg_roles.oid = setrole, unnest(setconfig) as setting
+     where setdatabase in (0, (select oid from pg_database where datname = current_database()))) as defaults`
 
 /** A false match costs only one query. */
-const MAY_CHANGE_CATALOG = /\b(?:create|alter|drop)\b.*\b(?:role|user|security|policy)\b/is
+const MAY_CHANGE_CATALOG = /\b(?:create|alter|drop)\b.*\b(?:role|user|security|policy|database)\b/is
 
 /**
  * How a connection runs. `unknown` means that its role does not exist although policies do, so
@@ -49,6 +52,21 @@ export class RoleCatalog {
     if (row === undefined) return
     this.#row = row
     this.#isStale = false
+  }
+
+  /** Returns what ALTER DATABASE and ALTER ROLE have set for the sessions of this user. */
+  findDefaults(user: string): ReadonlyMap<string, string> {
+    const role = this.findLogin(user) === 'role' ? user : SUPERUSER
+    const all = this.#row?.['defaults']
+    const entries: readonly (readonly [string | null, string])[] = Array.isArray(all) ? all : []
+    return new Map(
+      entries
+        .filter(([owner]) => owner === null || owner === role || owner === user)
+        .map(([, setting]) => {
+          const [name = '', value = ''] = setting.split(/=(.*)/s)
+          return [name.toLowerCase(), value]
+        }),
+    )
   }
 
   /** Returns how a connection of this user runs (U1). */

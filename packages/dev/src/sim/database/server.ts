@@ -30,6 +30,7 @@ import {
   BlockedStatements,
 } from './blocked-statements.ts'
 import type { AttemptOutcome, Engine } from './engine.ts'
+import type { EngineLimit } from './engine-limit.ts'
 import { Interleaver } from './interleaver.ts'
 import { Lockstep } from './lockstep/lockstep.ts'
 import { PrivateServer } from './lockstep/private-server.ts'
@@ -49,7 +50,8 @@ import {
   pauseWeight,
 } from './statement-faults.ts'
 import { Notifications } from './notifications.ts'
-import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog } from './roles.ts'
+import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog, SUPERUSER } from './roles.ts'
+import { buildSetSql, withoutTimeouts } from './session-settings.ts'
 import { Session } from './session.ts'
 import { buildRaiseSql, CANCELED } from './sql-error.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
@@ -100,6 +102,10 @@ export class DatabaseServer {
   readonly #actor: DatabaseContext
   readonly #clockError: ClockError
   readonly #onCommit: (ordinal: number, client: Incarnation) => void
+  readonly #onLimit: ((limit: EngineLimit) => void) | undefined
+  readonly #onExactStatement: ((query: Query) => void) | undefined
+  /** Cancels the timer that ends a session which stays idle. */
+  readonly #idleTimers = new Map<Session, () => void>()
   readonly #fencing: FencingMonitor | undefined
   readonly #connectionQueue: ConnectionQueue
   readonly #run: QueryRunner
@@ -132,9 +138,12 @@ export class DatabaseServer {
     readonly connectionsMax?: number | undefined
     /** Called when a commit takes effect, with its ordinal and the client that sent it. */
     readonly onCommit: (ordinal: number, client: Incarnation) => void
+    readonly onLimit?: ((limit: EngineLimit) => void) | undefined
     readonly fencing?: FencingMonitor
     /** True if commits wait for a standby. @defaultValue false */
     readonly isSynchronous?: boolean
+    /** Observes the statements of sessions on a real server, where `wrapRunner` has no effect. */
+    readonly onExactStatement?: ((query: Query) => void) | undefined
     /** Observes every statement that runs on the backend. */
     readonly wrapRunner?: ((run: QueryRunner, postgres: Postgres) => QueryRunner) | undefined
   }) {
@@ -144,6 +153,8 @@ export class DatabaseServer {
     this.#faults = options.faults
     this.#postgres = options.postgres
     this.#onCommit = options.onCommit
+    this.#onLimit = options.onLimit
+    this.#onExactStatement = options.onExactStatement
     this.#fencing = options.fencing
     const { name, seed, scheduler, clockError } = options
     this.#clockError = clockError
@@ -179,7 +190,7 @@ export class DatabaseServer {
         for (const session of this.#open)
           if (session.transaction === transaction) this.#notifications.deliver(session, notification)
       },
-      onUncontrolled: () => {},
+      onUncontrolled: (query, reason) => this.#reportLimit(query, reason, { isUnreliable: true }),
     })
   }
 
@@ -190,6 +201,7 @@ export class DatabaseServer {
       isInTransaction: () => this.#postgres.isInTransaction,
       shouldYield: () => shouldYield(this.#seed, this.name, this.#statements),
       note: (detail) => this.#scheduler.note(this.#actor.name, 'engine', detail),
+      onInvented: (query, reason) => this.#reportLimit(query, reason, { isUnreliable: true }),
     })
   }
 
@@ -366,6 +378,7 @@ export class DatabaseServer {
   end(session: Session): void {
     // Delete it first, so that a crash triggered by this commit does not end the session twice.
     if (!this.#open.delete(session)) return
+    this.#cancelIdleTimer(session)
     const isExecuted = randomFor(this.#seed, `${this.name} cut off`, this.#statements) < 0.5
     const pending = session.terminate()
     if (isExecuted) this.#executeInFlight(session, pending)
@@ -427,12 +440,22 @@ export class DatabaseServer {
     }
     const { promise, resolve, reject } = Promise.withResolvers<Session>()
     const session = new Session(this, client, resolve, { isUserManaged })
-    if (this.#connectsAsOwner) this.#engine.logIn(session.transaction, AS_OWNER)
+    if (!isUserManaged) this.#logIn(session)
     const onTimeout = (): void =>
       reject(unreachableError(this.name, `no connection became available within ${waitMsMax} ms`))
     if (this.#hasFreeConnection) this.#connect(session)
     else this.#connectionQueue.enqueue(session, waitMsMax, onTimeout)
     return promise
+  }
+
+  /** A program logs in through the wire protocol instead. */
+  #logIn({ settings, transaction }: Session): void {
+    this.roles.refresh()
+    settings.defaults = this.roles.findDefaults(SUPERUSER)
+    const queries = new Map(this.#connectsAsOwner ? AS_OWNER : [])
+    for (const [name, value] of settings.defaults)
+      queries.set(name, { text: withoutTimeouts(buildSetSql(name, value)), params: undefined })
+    this.#engine.logIn(transaction, queries)
   }
 
   /** True if a connection is available, which implies that the queue is empty. */
@@ -456,6 +479,7 @@ export class DatabaseServer {
 
   #execute(session: Session, statement: Statement, trip: RoundTrip): void {
     if (!session.isPending(statement)) return
+    this.#cancelIdleTimer(session)
     const weight = connectionLossWeight(statement)
     if (
       this.#faults.maybeInject('db-connection-lost', `before ${this.name}`, trip.ordinal, weight)
@@ -481,7 +505,7 @@ export class DatabaseServer {
     if ('status' in outcome) {
       session.requeue(statement)
       if (outcome.status === 'lost')
-        return this.#dropConnection(session, statement, trip, replayFailedError())
+        return this.#dropConnection(session, statement, trip, this.#engine.isExact ? undefined : replayFailedError())
       if (outcome.status === 'blocked') return this.#block(blocked)
       this.#unblock()
       return this.#blocked.retryAfter(blocked, chooseCommitUs(this.#seed, this.name, trip.ordinal))
@@ -510,6 +534,7 @@ export class DatabaseServer {
     }
     const run = (): void =>
       'error' in outcome ? statement.reject(outcome.error) : statement.resolve(outcome.result)
+    this.#watchIdleSession(session)
     const afterUs = trip.responseUs + this.#actor.sleptUs
     const label = `reply ${this.name}#${trip.ordinal}`
     this.replication.respond(session, {
@@ -533,8 +558,41 @@ export class DatabaseServer {
       const sinceUs = this.#scheduler.nowUs
       return this.#executeOrWait({ ...blocked, replacement, sinceUs })
     }
+    if (forLock && !this.#engine.isExact && classifyStatement(statement.text).isUserStatement)
+      this.#reportLimit(statement, 'it waited for a lock', { isUnreliable: false })
     if (forLock) this.#unblock()
     this.#blocked.add(blocked, { forLock })
+  }
+
+  #reportLimit({ text }: Query, reason: string, kind: Pick<EngineLimit, 'isUnreliable'>): void {
+    this.#onLimit?.({ statement: classifyStatement(text).summary, reason, ...kind })
+  }
+
+  /** Starts the timer of `idle_in_transaction_session_timeout` and its relatives, in virtual time. */
+  #watchIdleSession(session: Session): void {
+    if (!this.#engine.isExact && !session.isUserManaged) return
+    const { settings, transaction, status } = session
+    const elapsedMs = (this.#scheduler.nowUs - transaction.beganAtUs) / 1_000
+    const limitsMs =
+      status === 'idle'
+        ? [settings.readMs('idle_session_timeout') || Infinity]
+        : [
+            settings.readMs('idle_in_transaction_session_timeout') || Infinity,
+            (settings.readMs('transaction_timeout') || Infinity) - elapsedMs,
+          ]
+    const afterUs = Math.min(...limitsMs) * 1_000
+    if (afterUs === Infinity) return
+    const run = (): void => {
+      session.fail(new ConnectionLostError())
+      this.end(session)
+    }
+    const label = `idle timeout ${this.name}`
+    this.#idleTimers.set(session, this.#scheduler.at({ afterUs, label, run, recurs: 'poll' }))
+  }
+
+  #cancelIdleTimer(session: Session): void {
+    this.#idleTimers.get(session)?.()
+    this.#idleTimers.delete(session)
   }
 
   #unblock(): void {
@@ -547,6 +605,7 @@ export class DatabaseServer {
     { responseUs }: RoundTrip,
     error = new ConnectionLostError(),
   ): void {
+    if (error.limit !== undefined) this.#reportLimit(statement, error.limit, { isUnreliable: true })
     if (session.isNext(statement)) session.dequeue()
     session.fail(error)
     this.end(session)
@@ -572,6 +631,7 @@ export class DatabaseServer {
     else
       this.#note(session, statement, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
+    if (this.#engine.isExact && 'result' in outcome) this.#onExactStatement?.(statement)
     this.observer?.onStatement(session, statement, 'result' in outcome)
     if (session.isUserManaged) {
       const result = 'result' in outcome ? toWireResult(outcome.result) : undefined

@@ -3,6 +3,7 @@
  * PostgreSQL cannot be asked, because the session may be waiting or may not have the backend.
  */
 import { classifyStatement } from './classify-statement.ts'
+import { quoteLiteral, quoteName, toName } from './quote.ts'
 import { type InjectedError, LOCK_TIMEOUT, STATEMENT_TIMEOUT } from './sql-error.ts'
 import type { Query } from './transaction-state.ts'
 
@@ -33,6 +34,14 @@ const MS_BY_UNIT: Readonly<Record<string, number>> = {
 /** Turns timeouts into custom settings. A real one would fire at a time that the seed does not control. */
 export function withoutTimeouts(text: string): string {
   return SETS_DEFAULT.test(text) ? text : text.replaceAll(SHIELDED, '$1simulated.$2')
+}
+
+/** Returns the SET statement for a value as a startup message or the catalog has it. */
+export function buildSetSql(name: string, value: string): string {
+  const values =
+    name === 'search_path' ? value.split(',').map((each) => toName(each.trim())) : [value]
+  const target = /^[\w.]+$/.test(name) ? name : quoteName(name)
+  return `set ${target} to ${values.map(quoteLiteral).join(', ')}`
 }
 
 /** How long a session waits for a lock, and the error that it then gets. */

@@ -28,15 +28,15 @@ export const messageOf = (error: unknown): string =>
 export class ConnectionLostError extends Error {
   readonly code = '08006'
   /**
-   * True if the cause is a limit of the simulation rather than an injected fault, so the user
-   * should be notified.
+   * Set if the cause is a limit of the simulation rather than an injected fault, so the user should
+   * be notified.
    */
-  readonly isSimulatorLimit: boolean
+  readonly limit: string | undefined
 
   constructor(limit?: string) {
     const suffix =
       limit === undefined ? '' : `: a limit of the simulation was reached because ${limit}`
     super(`Connection terminated unexpectedly${suffix}`)
-    this.isSimulatorLimit = limit !== undefined
+    this.limit = limit
   }
 }

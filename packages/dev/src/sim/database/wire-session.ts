@@ -3,6 +3,7 @@
  * `WireRequest` as their shape.
  */
 import type { Notification, WireError, WireRequest, WireResult } from './postgres.ts'
+import type { SessionSettings } from './session-settings.ts'
 import type { Query } from './transaction-state.ts'
 
 /** Whether a transaction is open, as the client sees it. */
@@ -23,6 +24,8 @@ export interface WireSession {
    */
   exchange(queries: readonly Query[]): Promise<WireOutcome>
   readonly status: TransactionStatus
+  /** Absent on a replica, whose statements never wait. */
+  readonly settings?: SessionSettings
   /** Resolves when the connection is lost. */
   readonly broken: Promise<void>
   /** Receives the committed notifications of the channels that the session listens on. */

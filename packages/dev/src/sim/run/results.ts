@@ -3,12 +3,13 @@
  */
 import type { Outcomes } from '../checks/verdict/outcomes.ts'
 import type { Violation } from '../checks/violation.ts'
+import type { EngineLimit } from '../database/engine-limit.ts'
 import type { SagaStepCoverage } from '../features/sagas/coverage.ts'
 import type { FaultTargets, FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { TraceStep } from '../kernel/trace.ts'
 
 /** The result of one seed. */
-export interface SeedResult {
+export interface SeedResult extends Pick<SimulationResult, 'unconfirmed' | 'engineLimits'> {
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
   /**
@@ -47,6 +48,10 @@ export interface SeedResult {
 export interface SimulationResult {
   readonly seeds: number
   readonly violations: readonly Violation[]
+  /** The failures that followed an unreliable outcome of a statement, and may therefore be impossible. */
+  readonly unconfirmed: readonly Violation[]
+  /** The statements whose behavior on a real server the database engine did not reproduce. */
+  readonly engineLimits: readonly EngineLimit[]
   readonly simulatedMs: number
   readonly wallMs: number
   /** The number of scheduler events in all seeds. See `SeedResult.events`. */

@@ -22,6 +22,7 @@ import {
 import { SimulatedBroker } from '../network/broker.ts'
 import type { CheckFailure } from '../checks/invariants/invariants.ts'
 import { collectFaultTargets } from './fault-targets.ts'
+import { type EngineLimit, mergeLimits } from '../database/engine-limit.ts'
 import { DatabaseContext } from '../database/server-clock.ts'
 import { type Standby, createStandbys } from '../database/standby.ts'
 import { Faults } from '../kernel/faults/fault.ts'
@@ -117,6 +118,9 @@ export class Run {
   /** The start of the fault phase. */
   #faultsStartedAtUs = 0
   #clients = 0
+  #engineLimits: readonly EngineLimit[] = []
+  /** True if a statement had an unreliable outcome before the first violation. */
+  #isUnreliable = false
   #hasWorkloadReturned = false
 
   constructor(
@@ -175,6 +179,7 @@ export class Run {
       faults,
       network,
       onCommit: () => this.#invariants.markChanged(),
+      onEngineLimit: (limit) => this.#onEngineLimit(limit),
       onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
       surroundings: this.#createProcessHost(),
     })
@@ -294,7 +299,9 @@ export class Run {
     }
     this.#tearDown()
     return {
-      violations: this.#violations,
+      violations: this.#isUnreliable ? [] : this.#violations,
+      unconfirmed: this.#isUnreliable ? this.#violations.slice(0, 1) : [],
+      engineLimits: this.#engineLimits,
       simulatedMs: this.#scheduler.nowUs / 1_000,
       events: this.#scheduler.eventCount,
       hash: this.#trace.hash,
@@ -335,6 +342,12 @@ export class Run {
     const network = this.#network.connect(incarnation)
     const isWorkload = incarnation.process.name === CLIENT
     return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
+  }
+
+  #onEngineLimit(limit: EngineLimit): void {
+    if (this.#violations.length > 0) return
+    this.#isUnreliable ||= limit.isUnreliable
+    this.#engineLimits = mergeLimits([...this.#engineLimits, limit])
   }
 
   #onPromote(database: string): void {
@@ -623,6 +636,7 @@ export class Run {
       ...(edge === undefined ? {} : { edge }),
       atMs: this.#scheduler.nowUs / 1_000,
       faults: [...this.#faults.fired],
+      ...(this.#options.database === 'postgres' ? { database: 'postgres' } : {}),
       ...(this.#options.plan === undefined ? {} : { plan: this.#options.plan }),
       ...(this.#trace.lines === undefined ? {} : { trace: this.#trace.lines }),
     })

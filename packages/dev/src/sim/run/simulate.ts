@@ -60,13 +60,14 @@ export async function simulate(
 
 /**
  * Returns a separate result for each seed, so that results from several processes can be passed to
- * `summarize`.
+ * `summarize`. No further seed runs once `shouldContinue` has returned false.
  */
 export async function simulateEach(
   system: System,
   options: SimulateOptionsWithEngine,
+  shouldContinue: (result: SeedResult) => boolean = () => true,
 ): Promise<readonly SeedResult[]> {
-  return runExclusively(async () => runSeeds(system, options))
+  return runExclusively(async () => runSeeds(system, options, shouldContinue))
 }
 
 async function runExclusively<T>(work: () => Promise<T>): Promise<T> {
@@ -101,6 +102,7 @@ export function returnPool(postgres: OpenPostgres, pool: InstancePool): void {
 async function runSeeds(
   system: System,
   options: SimulateOptionsWithEngine,
+  shouldContinue: (result: SeedResult) => boolean,
 ): Promise<readonly SeedResult[]> {
   const seeds = parseSeeds(options.seeds ?? SEEDS_DEFAULT)
   validateAllow(system, options)
@@ -141,8 +143,9 @@ async function runSeeds(
         resetDatabases(pool, preparations),
       )
       const run = new Run(seed, system, prepared, { ...options, stubs, sagaTests })
-      results.push(await withWatchdog(`seed ${seed} to finish`, async () => run.finish()))
-      if (hasReachedViolationLimit(results)) break
+      const result = await withWatchdog(`seed ${seed} to finish`, async () => run.finish())
+      results.push(result)
+      if (!shouldContinue(result) || hasReachedViolationLimit(results)) break
     }
   } catch (error) {
     // The abandoned run may still be using the databases.

@@ -5,6 +5,7 @@
  *   Y1. The summary depends only on the ordered results, not on how many processes produced them.
  */
 import { fnv1aString } from 'holdfast/internal'
+import { mergeLimits } from '../database/engine-limit.ts'
 import { computeCoverage, kindOf, type FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { SimulateOptions } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
@@ -54,6 +55,8 @@ export function summarize(
   return {
     seeds: results.length,
     violations: results.flatMap((result) => result.violations),
+    unconfirmed: results.flatMap((result) => result.unconfirmed).slice(0, VIOLATIONS_MAX),
+    engineLimits: mergeLimits(results.flatMap((result) => result.engineLimits)),
     simulatedMs: sum((result) => result.simulatedMs),
     wallMs,
     events: sum((result) => result.events),
@@ -99,6 +102,8 @@ export function mergeSummaries(
   return {
     seeds: first.seeds + second.seeds,
     violations: [...first.violations, ...second.violations].slice(0, VIOLATIONS_MAX),
+    unconfirmed: [...first.unconfirmed, ...second.unconfirmed].slice(0, VIOLATIONS_MAX),
+    engineLimits: mergeLimits([...first.engineLimits, ...second.engineLimits]),
     simulatedMs: first.simulatedMs + second.simulatedMs,
     wallMs: first.wallMs + second.wallMs,
     events: first.events + second.events,

@@ -7,7 +7,8 @@
 import { type ScriptStatement, splitScript } from 'holdfast/internal'
 import { classifyStatement } from '../classify-statement.ts'
 import type { Subscription } from '../postgres.ts'
-import { withoutTimeouts } from '../session-settings.ts'
+import { quoteLiteral, quoteName, toName } from '../quote.ts'
+import { buildSetSql, withoutTimeouts } from '../session-settings.ts'
 import { buildRaiseSql } from '../sql-error.ts'
 
 /** One statement of a client. */
@@ -75,13 +76,9 @@ export function createHiddenCommand(text: string): Command {
 
 /** Returns the commands that apply the settings of a startup message. */
 export function createSettingCommands(settings: ReadonlyMap<string, string>): readonly Command[] {
-  return [...settings].map(([name, value]) => {
-    const values =
-      name === 'search_path' ? value.split(',').map((each) => toName(each.trim())) : [value]
-    const target = /^[\w.]+$/.test(name) ? name : quoteName(name)
-    const text = `set ${target} to ${values.map(quoteLiteral).join(', ')}`
-    return createHiddenCommand(withoutTimeouts(text))
-  })
+  return [...settings].map(([name, value]) =>
+    createHiddenCommand(withoutTimeouts(buildSetSql(name, value))),
+  )
 }
 
 /** Returns the command that gives a session the privileges of its user. */
@@ -143,12 +140,3 @@ function translateListen(isListen: boolean, name: string): Command {
   return { text: NO_OPERATION, offset: 0, tag: 'UNLISTEN', subscription }
 }
 
-/** Returns the name that an identifier stands for. */
-function toName(identifier: string): string {
-  return identifier.startsWith('"')
-    ? identifier.slice(1, -1).replaceAll('""', '"')
-    : identifier.toLowerCase()
-}
-
-const quoteLiteral = (text: string): string => `'${text.replaceAll("'", "''")}'`
-const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`

@@ -37,6 +37,7 @@ export function servePostgres(
     return new WireConnection(socket, {
       sessions,
       findLogin: (user) => server.roles.findLogin(user),
+      findDefaults: (user) => server.roles.findDefaults(user),
       nextProcessId: () => processId++,
       openSession: async () =>
         replica?.openSession(incarnation) ?? server.acquire(incarnation, WAIT_MS_MAX, true),

@@ -29,6 +29,8 @@ export interface WireServer {
   readonly sessions: Map<number, WireSession>
   nextProcessId(): number
   findLogin(user: string): Login
+  /** Returns the settings with which a session of this user starts. */
+  findDefaults(user: string): ReadonlyMap<string, string>
 }
 
 /** The settings that PostgreSQL reports at startup and that drivers read. */
@@ -117,10 +119,10 @@ export class WireConnection implements SocketListener {
       this.#deliverNotifications()
     }
     this.#guard(session.broken.then(() => this.#onLost()))
-    const settings = [
-      ...this.#logIn(parameters.get('user') || SUPERUSER),
-      ...createSettingCommands(readSettings(parameters)),
-    ]
+    const user = parameters.get('user') || SUPERUSER
+    const defaults = new Map([...this.#server.findDefaults(user), ...readSettings(parameters)])
+    if (session.settings !== undefined) session.settings.defaults = defaults
+    const settings = [...this.#logIn(user), ...createSettingCommands(defaults)]
     const { results, error } = await session.exchange(settings.map((each) => toQuery(each)))
     if (error !== undefined) return this.#failWith(error)
     this.#write([
@@ -174,7 +176,7 @@ export class WireConnection implements SocketListener {
     work.catch((error: unknown) => {
       if (!(error instanceof ConnectionLostError))
         this.#failWith({ code: '08006', message: messageOf(error) })
-      else if (error.isSimulatorLimit) this.#failWith(error)
+      else if (error.limit !== undefined) this.#failWith(error)
       else this.#close()
     })
   }

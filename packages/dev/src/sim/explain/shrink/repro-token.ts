@@ -4,7 +4,7 @@
  *
  * For example, `hf1.51f3.9a8b7c6d~2.c0-3_7.o12` is seed 0x51f3 with one fault whose duration is
  * halved twice, clients 0 to 3 and 7, and 12 operations. An optional suffix such as `.v1a2b3c4d` is
- * the hash of the code that failed. A token needs no quoting in a shell.
+ * the hash of the code that failed, and `.pg` means a run on PostgreSQL. A token needs no quoting in a shell.
  *
  * Invariants:
  *   K1. `parseReproToken(formatReproToken(subset))` returns the subset, with hashes in place of
@@ -31,6 +31,7 @@ export interface Repro {
   readonly plan: readonly string[] | undefined
   readonly onlyClients: readonly number[] | undefined
   readonly operationsMax: number | undefined
+  readonly database: 'pglite' | 'postgres'
   /** The hash of the code that failed, or `undefined` if the token does not include one. */
   readonly code: string | undefined
 }
@@ -40,13 +41,13 @@ export const CLIENTS_MAX = 64
 
 const FAULT_HASH = '[0-9a-f]{8}(?:~\\d)?'
 const TOKEN = new RegExp(
-  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(?:\\.v([0-9a-f]{8}))?$`,
+  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(\\.pg)?(?:\\.v([0-9a-f]{8}))?$`,
 )
 
 /** Parses a repro token. Returns `undefined` if the text is not a valid token. */
 export function parseReproToken(token: string): Repro | undefined {
   const match = TOKEN.exec(token)
-  const [, planned, seed = '', faults = '', clients, operations, code] = match ?? []
+  const [, planned, seed = '', faults = '', clients, operations, postgres, code] = match ?? []
   if (match === null) return undefined
   const onlyFaults = faults === 'none' ? [] : faults.split('-')
   return {
@@ -56,8 +57,14 @@ export function parseReproToken(token: string): Repro | undefined {
     plan: planned === 'p' ? onlyFaults.map((fault) => fault.replace(/~\d$/, '')) : undefined,
     onlyClients: clients?.split('_').flatMap(parseRange),
     operationsMax: operations === undefined ? undefined : Number(operations),
+    database: postgres === undefined ? 'pglite' : 'postgres',
     code,
   }
+}
+
+/** Records in a repro token which database engine it belongs to. */
+export function appendDatabase(token: string, database: string | undefined): string {
+  return database === 'postgres' ? `${token}.pg` : token
 }
 
 /** Appends the hash of the failing code to a repro token. */

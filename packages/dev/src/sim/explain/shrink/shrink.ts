@@ -28,7 +28,7 @@ import type { SeedResult } from '../../run/results.ts'
 import type { Violation, ViolationKind } from '../../checks/violation.ts'
 import { TrialRunner, isSameCheck, range } from './trial-runner.ts'
 import { findSingleClientFailure, type SingleClientResult, TriedPoints } from './single-client.ts'
-import { CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
+import { appendDatabase, CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
 
 /** The budget of scheduler events for the steps that follow fault minimization. */
 const EVENTS_MAX = 8_000
@@ -165,7 +165,7 @@ export function toShrinkResult(violation: Violation, found: SingleClientResult):
     ...subset,
     seed: violation.seed,
     violation,
-    token: formatReproToken(violation.seed, subset, 'planned'),
+    token: appendDatabase(formatReproToken(violation.seed, subset, 'planned'), violation.database),
     result: found.failing,
     passing: found.passing,
     otherViolation: undefined,
@@ -268,7 +268,7 @@ export class ShrinkSearch {
       ...subset,
       seed,
       violation: this.violation,
-      token: formatReproToken(seed, subset, this.#options.plan === undefined ? 'drawn' : 'planned'),
+      token: appendDatabase(formatReproToken(seed, subset, this.#options.plan === undefined ? 'drawn' : 'planned'), this.#options.database),
       result,
       passing: await runner.findNearestPassingRun(subset),
       otherViolation: runner.otherViolation,

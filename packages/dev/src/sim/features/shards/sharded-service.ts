@@ -19,6 +19,7 @@ import {
   SHARD_SIMULATOR_SQL as SQL,
   type Sharding,
 } from 'holdfast/internal'
+import { hasTag } from '../../database/classify-statement.ts'
 import { createQueryRunner } from '../../database/execute.ts'
 import type { Postgres } from '../../database/postgres.ts'
 import { DatabaseContext } from '../../database/server-clock.ts'
@@ -85,7 +86,7 @@ export class ShardedService {
         run.onViolation('handler', nameShardCheck(operation, 'ownRows'), detail)
       },
     })
-    const shards = this.#createShards(parts, rehearsal)
+    const shards = this.#createShards(parts, rehearsal, (bucket) => nemesis.onBucketUsed(bucket))
     const ownership = new Ownership(sharding, shards)
     const mover = this.#createOperator(`${name}-mover`, parts)
     const reverter = this.#createOperator(`${name}-reverter`, parts)
@@ -161,7 +162,7 @@ export class ShardedService {
     this.#violate('noLeftovers', this.#ownership.findLeftovers())
   }
 
-  #createShards(parts: ShardedServiceParts, rehearsal: Rehearsal): readonly SimulatedShard[] {
+  #createShards(parts: ShardedServiceParts, rehearsal: Rehearsal, onBucketUsed: (bucket: number) => void): readonly SimulatedShard[] {
     const { names, others } = parts.prepared
     return [parts.first, ...others].map((postgres, index) => {
       const name = names[index] ?? ''
@@ -169,6 +170,9 @@ export class ShardedService {
         { name: shardDatabaseName(this.name, names, name), postgres },
         {
           wrapRunner: (run) => rehearsal.wrap(run, postgres),
+          onExactStatement: ({ text, params = [] }) => {
+            if (hasTag(text, 'enter-bucket')) onBucketUsed(Number(params[0]))
+          },
           onCommit: (ordinal, client) => this.#onCommit(server, ordinal, client),
         },
       )

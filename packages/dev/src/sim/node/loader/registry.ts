@@ -18,6 +18,7 @@ import { delimiter, dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { isFrameworkFrame } from 'holdfast/internal'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
+import { isModuleNamespaceObject } from 'node:util/types'
 import { type CompiledFile, compileFile, readJson } from './compile.ts'
 import { createModuleApi, type ModuleApi, type ModuleRecord } from './module-api.ts'
 import { toCyclicNamespace, toNodeNamespace, toTranspiledNamespace } from './namespace.ts'
@@ -261,7 +262,8 @@ export class ModuleRegistry {
     }
     if (format === 'transpiled')
       return toTranspiledNamespace(module.exports, hasModuleInterop(importer))
-    if (Reflect.get(Object(module.exports), Symbol.toStringTag) === 'Module')
+    // Bundlers give CommonJS exports the tag of a namespace, but Node.js ignores it.
+    if (isModuleNamespaceObject(module.exports))
       return Object(module.exports) as object
     return (state.nodeNamespace ??= toNodeNamespace(module.exports))
   }
