@@ -81,13 +81,10 @@ export interface Connection {
 export interface ConnectionPool {
   /**
    * True if no other process can open the database, which means that no other process can hold a
-   * lease.
+   * lease. Otherwise statements cost a server resources, so an idle service polls it less often.
    */
   readonly exclusive: boolean
-  /**
-   * True for a real PostgreSQL server. Other services may use it too, and statements cost it
-   * resources, so an idle service polls it less often.
-   */
+  /** True for a real PostgreSQL server, which other services may use too. */
   readonly isServer?: boolean
   /**
    * Waits up to `waitMsMax` for a connection.

@@ -14,7 +14,7 @@ import {
 } from 'holdfast/internal'
 import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { createTestIssuer } from '../../tokens/index.ts'
-import type { EngineLimit } from '../database/engine-limit.ts'
+import type { EngineLimits } from '../database/engine-limit.ts'
 import { FencingMonitor } from '../database/fencing-monitor.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
 import { never } from '../kernel/current-process.ts'
@@ -100,7 +100,7 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly surroundings: ProcessHost
   /** Called after each commit on any server. */
   readonly onCommit: () => void
-  readonly onEngineLimit?: (limit: EngineLimit) => void
+  readonly engineLimits?: EngineLimits
   /** Called when a server has accepted a stale fencing token. */
   readonly onFencingViolation: (violation: MonitorViolation) => void
 }
@@ -310,7 +310,7 @@ function createDatabaseServer(
     onCommit,
     fencing: new FencingMonitor(name, clusterOptions.onFencingViolation),
     isSynchronous,
-    onLimit: clusterOptions.onEngineLimit,
+    limits: clusterOptions.engineLimits,
     wrapRunner: hooks?.wrapRunner,
     onExactStatement: hooks?.onExactStatement,
     connectionsMax: hasProgram || isSynchronous ? POSTGRES_CONNECTIONS_MAX : connectionsMax,

@@ -170,6 +170,9 @@ const START_INTERVAL_MS = 20
 /** The attempt limit of `retryUntilResolved`. It is high enough to outlast the fault phase. */
 const ATTEMPTS_MAX = 500
 
+/** The pause between clients that run one after another, in which their events and sagas finish. */
+const SERIAL_PAUSE_MS = { each: 300, all: 20_000 }
+
 const DEADLINE_DEFAULT = '5s'
 const REQUEST_DEADLINE_DEFAULT = '10s'
 
@@ -194,6 +197,8 @@ export function createWorkloadContext(options: {
   readonly onTelemetry: TelemetryListener
   /** The indices that `concurrently` runs. By default, it runs all of them. */
   readonly only?: readonly number[] | undefined
+  /** True if `concurrently` runs one client after another. */
+  readonly isSerial?: boolean | undefined
   readonly limiter: OperationLimiter
   readonly pendingTasks: PendingTasks
   /** Receives the count passed to each `concurrently` call. */
@@ -227,7 +232,7 @@ export function createWorkloadContext(options: {
     },
     concurrently: async (count, work) => {
       onClientCount(count)
-      return pendingTasks.track(() => runConcurrently({ world, only }, count, work))
+      return pendingTasks.track(() => runConcurrently({ ...options, only }, count, work))
     },
     retryUntilResolved: async (attempt, delay = '200ms') =>
       pendingTasks.track(() => retryUntilResolved(world, attempt, durationMs(delay))),
@@ -369,15 +374,17 @@ function encodeBody(body: unknown): {
 }
 
 async function runConcurrently(
-  { world, only }: { readonly world: World; readonly only: ReadonlySet<number> | undefined },
+  { world, only, isSerial }: { readonly world: World; readonly only: ReadonlySet<number> | undefined; readonly isSerial?: boolean | undefined },
   count: number,
   work: (index: number) => Promise<unknown>,
 ): Promise<OutcomeCounts> {
   const counts = { ok: 0, refused: 0, failed: 0, unknown: 0 }
-  const runClient = async (index: number): Promise<void> => {
-    // Draw a start time for excluded clients too, so that the other clients keep theirs.
-    const afterMs = world.random.float() * count * START_INTERVAL_MS
-    if (only?.has(index) === false) return
+  // Draw a start time for excluded clients too, so that the other clients keep theirs.
+  const clients = Array.from({ length: count }, (_, index) => ({
+    index,
+    afterMs: world.random.float() * count * START_INTERVAL_MS,
+  })).filter(({ index }) => only?.has(index) !== false)
+  const runClient = async (index: number, afterMs: number): Promise<void> => {
     await sleep(world.timers, afterMs)
     try {
       await work(index)
@@ -388,7 +395,10 @@ async function runConcurrently(
       else throw error
     }
   }
-  await Promise.all(Array.from({ length: count }, async (_, index) => runClient(index)))
+  if (isSerial === true) {
+    for (const { index } of clients.toSorted((one, other) => one.afterMs - other.afterMs))
+      await runClient(index, Math.min(SERIAL_PAUSE_MS.each, SERIAL_PAUSE_MS.all / clients.length))
+  } else await Promise.all(clients.map(async ({ index, afterMs }) => runClient(index, afterMs)))
   return counts
 }
 

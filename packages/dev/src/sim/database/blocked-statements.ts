@@ -13,7 +13,7 @@ import type { Session } from './session.ts'
 import type { InjectedError } from './sql-error.ts'
 import type { Query } from './transaction-state.ts'
 
-/** The maximum time for which a statement may be blocked, unless a program sets its own. */
+/** The maximum time for which a statement may be blocked, on PGlite, unless its session sets a timeout. */
 const BLOCKED_MS_MAX = 5_000
 
 /** A statement that is waiting for the backend or for a lock. */
@@ -48,7 +48,7 @@ export class BlockedStatements {
   }
 
   /**
-   * If the statement has been blocked for too long, returns the error of the program's own timeout,
+   * If the statement has been blocked for too long, returns the error of the session's own timeout,
    * or else the error that ends the connection.
    */
   checkTimeout(
@@ -117,9 +117,8 @@ export class BlockedStatements {
     { session }: BlockedStatement,
     forLock: boolean,
   ): { readonly ms: number; readonly error?: InjectedError } {
-    const { settings, transaction, isUserManaged } = session
-    const applies = this.#isExact || (forLock && isUserManaged)
-    const own = applies ? settings.findWaitLimit({ forLock: !transaction.isSleeping }) : undefined
+    const { settings, transaction } = session
+    const own = forLock || this.#isExact ? settings.findWaitLimit({ forLock: !transaction.isSleeping }) : undefined
     return own ?? { ms: this.#isExact ? Infinity : BLOCKED_MS_MAX }
   }
 }

@@ -9,6 +9,7 @@
  */
 import { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from 'holdfast/internal'
 import { listInjectableErrors, type InjectedError } from './sql-error.ts'
+import { withoutTimeouts } from './session-settings.ts'
 
 /** The properties of a statement that can be determined from its text. */
 export interface StatementInfo {
@@ -61,10 +62,7 @@ export interface StatementInfo {
   readonly isUserStatement: boolean
   /** The errors that can be injected in its place. */
   readonly injectableErrors: readonly InjectedError[]
-  /**
-   * The text without timeout settings. Timeouts never expire, because statements take no virtual
-   * time.
-   */
+  /** The text without real timeouts. The simulated server applies them in virtual time. */
   readonly textWithoutTimeouts: string
   /** The start of the text, for the trace. A label marks the polls of saga workers. */
   readonly summary: string
@@ -219,7 +217,7 @@ function classify(original: string): StatementInfo {
     isUserStatement:
       USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
     injectableErrors: listInjectableErrors(text),
-    textWithoutTimeouts: original.replaceAll(TIMEOUT_SETTINGS, ''),
+    textWithoutTimeouts: withoutTimeouts(original.replaceAll(TIMEOUT_SETTINGS, '')),
     summary: summarize(original),
   }
 }

@@ -8,11 +8,11 @@ import type { Query, QueryResult, TransactionState } from './transaction-state.t
 /**
  * The outcome of attempting a statement. `blocked` means that it was not executed. `lost` means
  * that the session cannot continue. `committing` means that a commit has started and will complete
- * on the next attempt.
+ * on the next attempt. `invented` is the reason for an error that PostgreSQL might not have given.
  */
 export type AttemptOutcome =
   | { readonly result: QueryResult }
-  | { readonly error: unknown }
+  | { readonly error: unknown; readonly invented?: string }
   | { readonly status: 'blocked' | 'lost' | 'committing' }
 
 /** Runs the statements of one server's sessions. A session is identified by its `TransactionState`. */
@@ -37,6 +37,8 @@ export interface Engine {
   reset(): void
   /** Tries to make `isIdle` true, and returns it. */
   preempt(): boolean
+  /** Reports that a statement outside any session met a lock, so `isIdle` was wrong. */
+  onBlockedOutside(): void
   /** Call it before a statement outside any session. */
   clearSessionState(): void
   /** Returns true if the statement calls a function that may write. */

@@ -94,11 +94,8 @@ export function createQueryRunner(
     return runSyncAs(actor, () => {
       actor.begin(context.atUs)
       try {
-        const isScript = query.params === undefined
-        return runQuery(
-          postgres,
-          isScript ? { ...query, text: classifyStatement(query.text).textWithoutTimeouts } : query,
-        )
+        const text = classifyStatement(query.text).textWithoutTimeouts
+        return runQuery(postgres, text === query.text ? query : { ...query, text })
       } catch (error) {
         throw actor.finishLockWait() ? WOULD_BLOCK : error
       }

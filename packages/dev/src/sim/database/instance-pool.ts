@@ -27,6 +27,7 @@ import { openPrivateServer } from './lockstep/private-server.ts'
 import { REPLACE_NOTIFY_SQL } from './notifications.ts'
 import { DatabaseContext } from './server-clock.ts'
 import type { DatabaseSnapshot, OpenPostgres, Postgres } from './postgres.ts'
+import { withoutTimeouts } from './session-settings.ts'
 
 /**
  * Databases boot one day before the simulation starts, so that none of their timestamps are in the
@@ -231,8 +232,8 @@ function createDirectPool(postgres: Postgres): ConnectionPool {
     exclusive: true,
     acquire: async () => ({
       // As with any driver, the row type is the caller's unchecked claim.
-      query: async (text, params = []) => postgres.query(text, params) as Rows<never>,
-      script: async (text) => postgres.script(text),
+      query: async (text, params = []) => postgres.query(withoutTimeouts(text), params) as Rows<never>,
+      script: async (text) => postgres.script(withoutTimeouts(text)),
       release: () => {
         if (postgres.isInTransaction) postgres.script('rollback')
       },

@@ -67,9 +67,12 @@ import { findWireRequest } from './wire-session.ts'
  */
 export const IDLE_US = 20_000
 
-/** The trace entry for a read-write race. */
-export const RACE_TRACE_DETAIL =
-  'a transaction wrote after a concurrent write that followed its read'
+/** The reasons for which a statement gets an error that PostgreSQL might not have given it. */
+const INVENTED = {
+  resume: 'it got a deadlock error, because its transaction could not be resumed',
+  serializable: 'it got a serialization failure, because it could not wait for a lock',
+  suspend: 'it got a deadlock error, because it could not wait for a lock',
+}
 
 const EMPTY_RESULT: QueryResult = { rows: [], rowCount: 0 }
 const BEGIN: Query = { text: 'begin', params: undefined }
@@ -85,7 +88,6 @@ export class Interleaver implements Engine {
   readonly #isInTransaction: () => boolean
   readonly #shouldYield: () => boolean
   readonly #note: (detail: string) => void
-  readonly #onInvented: ((query: Query, reason: string) => void) | undefined
   #owner: TransactionState | undefined
   readonly #routines: StoredRoutines
   readonly #snapshots: MvccSnapshots
@@ -95,7 +97,6 @@ export class Interleaver implements Engine {
   /** Transactions whose next statement is waiting for a lock. */
   readonly #waiting = new Set<TransactionState>()
   #randomStreamCount = 0
-  readonly #races = new RaceDetector()
   readonly #sessionSwitcher: SessionStateSwitcher
 
   constructor(options: {
@@ -108,15 +109,12 @@ export class Interleaver implements Engine {
      */
     readonly shouldYield: () => boolean
     readonly note: (detail: string) => void
-    /** Called before a statement gets an error that PostgreSQL might not have given it. */
-    readonly onInvented?: (query: Query, reason: string) => void
   }) {
     this.#run = options.run
     this.#nowUs = options.nowUs
     this.#isInTransaction = options.isInTransaction
     this.#shouldYield = options.shouldYield
     this.#note = options.note
-    this.#onInvented = options.onInvented
     this.#routines = new StoredRoutines(options.run)
     this.#sessionSwitcher = new SessionStateSwitcher(options.run)
     this.#runAsSuperuser = createSuperuserRunner(options.run, {
@@ -146,10 +144,9 @@ export class Interleaver implements Engine {
       'status' in outcome && outcome.status === 'lost' && transaction.state === 'none'
     if (!isRolledBack || transaction.isLost || (hasUserSavepoint && !commits)) return outcome
     this.#note('a suspended transaction could not be resumed and fails with a deadlock error')
-    this.#onInvented?.(query, 'its transaction could not be resumed after another one had run')
     // A failed COMMIT ends the transaction, so there is nothing to reopen.
     if (!commits) this.#attempt(transaction, BEGIN)
-    return this.#raise(transaction, DEADLOCK)
+    return { ...this.#raise(transaction, DEADLOCK), invented: INVENTED.resume }
   }
 
   /** Executes a statement in a session's transaction, if it can run now. */
@@ -248,6 +245,8 @@ export class Interleaver implements Engine {
     if (this.#owner === undefined) this.#sessionSwitcher.switchTo(undefined)
   }
 
+  onBlockedOutside(): void {}
+
   /** Returns true if the statement calls a function that may write. */
   callsWritingRoutine(text: string): boolean {
     return this.#routines.callsWritingRoutine(text)
@@ -335,17 +334,13 @@ export class Interleaver implements Engine {
     const isOpen = this.#isInTransaction()
     const isDeadlock =
       this.#prepared.hasOnly(this.#waiting) && !this.#sessionSwitcher.hasLockHolders
-    if (isOpen && transaction.isSerializable) {
-      this.#onInvented?.(query, 'it had to wait for a lock in a serializable transaction')
-      return this.#raise(transaction, SERIALIZATION_FAILURE)
-    }
+    if (isOpen && transaction.isSerializable)
+      return { ...this.#raise(transaction, SERIALIZATION_FAILURE), invented: INVENTED.serializable }
     if (isOpen && isDeadlock) return this.#raise(transaction, DEADLOCK)
     this.#waiting.add(transaction)
     // A transaction that cannot be suspended would block the lock holder that it is waiting for.
-    if (isOpen && !this.#suspend(transaction, { waits: true })) {
-      this.#onInvented?.(query, 'it had to wait for a lock in a transaction that cannot be suspended')
-      return this.#raise(transaction, DEADLOCK)
-    }
+    if (isOpen && !this.#suspend(transaction, { waits: true }))
+      return { ...this.#raise(transaction, DEADLOCK), invented: INVENTED.suspend }
     return this.#releaseOrphans() ? this.#attempt(transaction, query) : { status: 'blocked' }
   }
 
@@ -377,10 +372,6 @@ export class Interleaver implements Engine {
         query.text,
         info.writes || execution.isCall,
       )
-    const hasOvertaken =
-      this.#races.recordStatement(transaction, info) ||
-      this.#rules.overtakesCommit(transaction, info)
-    if (info.isUserStatement && hasOvertaken) this.#note(RACE_TRACE_DETAIL)
     if ('result' in outcome)
       this.#sessionSwitcher.record(transaction, query, this.#isInTransaction())
     transaction.activeAtUs = this.#nowUs()
@@ -431,7 +422,6 @@ export class Interleaver implements Engine {
     else if (!this.#prepare(owner)) return owner.isLost
     owner.state = 'suspended'
     if (isUnsafeToReplay && !waits) this.#rules.unsafeSuspended = owner
-    this.#races.onSuspend(owner)
     this.#owner = undefined
     this.#note(
       `a transaction that has ${hasWritten ? 'written' : 'only read'} is suspended so that others can run`,
@@ -584,33 +574,4 @@ function holdsLocks(run: QueryRunner, { log }: TransactionState): boolean {
   // The lock of an idempotency key looks like any other advisory lock.
   const keyLocks = log.some(({ query }) => hasTag(query.text, 'lock-key')) ? 1 : 0
   return run({ text: HELD_LOCKS_SQL, params: [] }).rows.length > keyLocks
-}
-
-/**
- * Detects read-write races: a transaction reads, another one writes, and then the first one writes.
- */
-class RaceDetector {
-  /** The number of writing statements so far. */
-  #writes = 0
-
-  /** Records that a transaction was suspended. */
-  onSuspend(transaction: TransactionState): void {
-    if (transaction.hasRead) transaction.writeCountAtSuspend ??= this.#writes
-  }
-
-  /** Records an executed statement. Returns true if it is the write that completes a race. */
-  recordStatement(
-    transaction: TransactionState,
-    { writes }: { readonly writes: boolean },
-  ): boolean {
-    if (!writes) {
-      transaction.hasRead = true
-      return false
-    }
-    const { writeCountAtSuspend } = transaction
-    const isRace = writeCountAtSuspend !== undefined && writeCountAtSuspend !== this.#writes
-    transaction.writeCountAtSuspend = undefined
-    this.#writes += 1
-    return isRace
-  }
 }

@@ -81,14 +81,6 @@ export class InterleavingRules {
   }
 
   /**
-   * Returns true if the statement made a conditional write while an earlier one was still
-   * committing.
-   */
-  overtakesCommit({ isUnsafeToReplay }: TransactionState, { writes }: StatementInfo): boolean {
-    return writes && isUnsafeToReplay && this.#prepared.committing.length > 0
-  }
-
-  /**
    * Returns true if an emit can skip its lock wait because every lock holder is already committing.
    * Transactions that emit with the same ordering key only need to commit in order.
    */

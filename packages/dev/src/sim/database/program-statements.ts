@@ -1,55 +1,94 @@
 /**
- * Finds the line of a program that sent a statement through a pool of `pg`.
+ * Finds the line of a program that sent a statement.
  *
- * The wire protocol does not carry a stack, so a statement is matched with the recent calls that had
- * its text. If they came from different lines, no line is reported.
+ * The wire protocol does not carry a stack. A statement is therefore matched with the recent calls of
+ * `pg` that had its text, or else with a template in the program's sources, as postgres.js uses. If
+ * several lines match, none is reported.
  *
  * Capturing a stack costs about as much as a simple statement, and formatting it costs more. Stacks
- * are therefore captured only in runs that keep their trace, and each is examined at most once.
+ * are therefore kept only in runs that keep their trace, and each is examined at most once.
  */
-import { findUserLocation } from 'holdfast/internal'
-import type { ExecutionContext } from '../kernel/current-process.ts'
-import { captureStack } from './statement-origin.ts'
+import { readFileSync } from 'node:fs'
+import { type ExecutionContext, runOutsideSimulation } from '../kernel/current-process.ts'
+import { listProgramFiles } from '../node/loader/compile.ts'
+import { captureStack, findOwnLine, withAwaitingStack } from './statement-origin.ts'
 
 const TEXTS_MAX = 200
-const STACKS_PER_TEXT_MAX = 20
+const CALLS_PER_TEXT_MAX = 20
 
-const stacksByProcess = new WeakMap<ExecutionContext, Map<string, Error[]>>()
-const linesByStack = new WeakMap<Error, string | undefined>()
+/** A shorter text, such as `begin`, could match anything. */
+const TEMPLATE_CHARS = { min: 12, max: 2_000 }
+
+/** For each text, the stacks of its recent calls. */
+const callsByProcess = new WeakMap<ExecutionContext, Map<string, (readonly Error[])[]>>()
+const linesByCall = new WeakMap<readonly Error[], string | undefined>()
+const linesByTemplate = new Map<string, string | undefined>()
 
 /** Starts recording the statements of a process. */
 export function trackProgramStatements(actor: ExecutionContext): void {
-  stacksByProcess.set(actor, new Map())
+  callsByProcess.set(actor, new Map())
 }
 
-/** Records the stack of a call to `query`, whose first argument is a text or an object with one. */
-export function recordProgramStatement(actor: ExecutionContext, query: unknown): void {
+/**
+ * Records a call to `query`, whose first argument is a text or an object with one. Returns what the
+ * call should return, which does not depend on whether the process is tracked.
+ */
+export function recordProgramStatement(actor: ExecutionContext, query: unknown, result: unknown): unknown {
   const text = typeof query === 'object' && query !== null && 'text' in query ? query.text : query
-  const stacks = stacksByProcess.get(actor)
-  if (stacks === undefined || typeof text !== 'string') return
-  const key = normalize(text)
-  const recent = [...(stacks.get(key) ?? []), captureStack()].slice(-STACKS_PER_TEXT_MAX)
-  // Reinserting keeps the least recently used text first.
-  stacks.delete(key)
-  stacks.set(key, recent)
-  const [oldest = key] = stacks.keys()
-  if (stacks.size > TEXTS_MAX) stacks.delete(oldest)
+  const calls = callsByProcess.get(actor)
+  const stacks: Error[] = []
+  if (calls !== undefined && typeof text === 'string') {
+    stacks.push(captureStack())
+    const key = normalize(text)
+    const recent = [...(calls.get(key) ?? []), stacks].slice(-CALLS_PER_TEXT_MAX)
+    // Reinserting keeps the least recently used text first.
+    calls.delete(key)
+    calls.set(key, recent)
+    const [oldest = key] = calls.keys()
+    if (calls.size > TEXTS_MAX) calls.delete(oldest)
+  }
+  const isNative = result instanceof Promise && result.constructor === Promise
+  return isNative ? withAwaitingStack(result, (stack) => stacks.push(stack)) : result
 }
 
 /** Returns the line that sent a statement, such as `src/server.js:12`, if it is known. */
 export function findProgramLine(actor: ExecutionContext, text: string): string | undefined {
-  const stacks = stacksByProcess.get(actor)?.get(normalize(text)) ?? []
-  const lines = stacks.flatMap((stack) => findLine(stack) ?? [])
-  return new Set(lines).size === 1 ? lines[0] : undefined
+  const calls = callsByProcess.get(actor)?.get(normalize(text))
+  if (calls === undefined) return findTemplateLine(normalize(text))
+  return selectOnly(calls.flatMap((stacks) => findLine(stacks) ?? []))
 }
 
-function findLine(captured: Error): string | undefined {
-  if (!linesByStack.has(captured)) {
-    const frames = (captured.stack ?? '').split('\n')
-    const own = frames.filter((frame) => !frame.includes('/node_modules/'))
-    linesByStack.set(captured, findUserLocation(own.join('\n')))
+function findLine(stacks: readonly Error[]): string | undefined {
+  if (!linesByCall.has(stacks)) linesByCall.set(stacks, findOwnLine(stacks))
+  return linesByCall.get(stacks)
+}
+
+function findTemplateLine(text: string): string | undefined {
+  if (text.length < TEMPLATE_CHARS.min || text.length > TEMPLATE_CHARS.max) return undefined
+  if (linesByTemplate.has(text)) return linesByTemplate.get(text)
+  const parts = text.split(/\$\d+/).map((part) => part.replaceAll(/\W/g, String.raw`\$&`))
+  const template = new RegExp(`\`\\s*${parts.join(String.raw`\$\{[^\n]*?\}`)}[\\s;]*\``, 'g')
+  const own = listProgramFiles().filter((path) => !path.includes('/node_modules/'))
+  const line = selectOnly(own.flatMap((path) => findMatchingLines(path, template)))
+  if (linesByTemplate.size >= TEXTS_MAX) linesByTemplate.clear()
+  linesByTemplate.set(text, line)
+  return line
+}
+
+function findMatchingLines(path: string, pattern: RegExp): readonly string[] {
+  let source: string
+  try {
+    source = runOutsideSimulation(() => readFileSync(path, 'utf8'))
+  } catch {
+    // The file has been removed since it was loaded.
+    return []
   }
-  return linesByStack.get(captured)
+  const file = path.split('/').slice(-2).join('/')
+  return Array.from(source.matchAll(pattern), ({ index }) => `${file}:${source.slice(0, index).split('\n').length}`)
+}
+
+function selectOnly(lines: readonly string[]): string | undefined {
+  return new Set(lines).size === 1 ? lines[0] : undefined
 }
 
 function normalize(text: string): string {

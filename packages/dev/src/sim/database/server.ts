@@ -13,7 +13,7 @@
  *   D3. A connection can be lost before a statement, which then has no effect, or after it has
  *       taken effect. The client cannot tell which (HF_DB_COMMIT_UNKNOWN for a commit).
  */
-import { type ConnectionPool, HoldfastError, sleep } from 'holdfast/internal'
+import { type ConnectionPool, currentContext, HoldfastError, sleep } from 'holdfast/internal'
 import { never, runAs } from '../kernel/current-process.ts'
 import { randomFor, RandomStream } from '../kernel/prng.ts'
 import {
@@ -30,7 +30,7 @@ import {
   BlockedStatements,
 } from './blocked-statements.ts'
 import type { AttemptOutcome, Engine } from './engine.ts'
-import type { EngineLimit } from './engine-limit.ts'
+import type { EngineLimits } from './engine-limit.ts'
 import { Interleaver } from './interleaver.ts'
 import { Lockstep } from './lockstep/lockstep.ts'
 import { PrivateServer } from './lockstep/private-server.ts'
@@ -51,14 +51,13 @@ import {
 } from './statement-faults.ts'
 import { Notifications } from './notifications.ts'
 import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog, SUPERUSER } from './roles.ts'
-import { buildSetSql, withoutTimeouts } from './session-settings.ts'
+import { buildSetSql, withoutTimeoutParams, withoutTimeouts } from './session-settings.ts'
 import { Session } from './session.ts'
 import { buildRaiseSql, CANCELED } from './sql-error.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
-import { findProgramLine } from './program-statements.ts'
-import { findStatementOrigin } from './statement-origin.ts'
+import { describeStatement } from './describe-statement.ts'
 import { classifyStatement } from './classify-statement.ts'
-import { type QueryRunner, createQueryRunner } from './execute.ts'
+import { type ExecutionOutcome, type QueryRunner, createQueryRunner, WOULD_BLOCK } from './execute.ts'
 import { type QueryResult, hashRows, type Query, toWireResult } from './transaction-state.ts'
 import { findWireRequest } from './wire-session.ts'
 
@@ -74,6 +73,9 @@ const CLOSE_POLL_MS = 10
 const AS_OWNER = new Map([
   ['authorization', { text: `set session authorization ${OWNER}`, params: undefined }],
 ])
+
+/** After a wait, PGlite runs the whole statement again, whereas PostgreSQL keeps its snapshot. */
+const LOCK_WAIT = { reason: 'it waited for a lock', isUnreliable: false, coveredBy: 'postgres' } as const
 
 /** Follows what a server executes, as its streaming replicas do. */
 export interface ServerObserver {
@@ -102,7 +104,7 @@ export class DatabaseServer {
   readonly #actor: DatabaseContext
   readonly #clockError: ClockError
   readonly #onCommit: (ordinal: number, client: Incarnation) => void
-  readonly #onLimit: ((limit: EngineLimit) => void) | undefined
+  readonly #limits: EngineLimits | undefined
   readonly #onExactStatement: ((query: Query) => void) | undefined
   /** Cancels the timer that ends a session which stays idle. */
   readonly #idleTimers = new Map<Session, () => void>()
@@ -121,6 +123,7 @@ export class DatabaseServer {
   >()
   #statements = 0
   #commits = 0
+  #transactions = 0
   #changes = 0
   #isUsed = false
   #connectsAsOwner = false
@@ -138,7 +141,7 @@ export class DatabaseServer {
     readonly connectionsMax?: number | undefined
     /** Called when a commit takes effect, with its ordinal and the client that sent it. */
     readonly onCommit: (ordinal: number, client: Incarnation) => void
-    readonly onLimit?: ((limit: EngineLimit) => void) | undefined
+    readonly limits?: EngineLimits | undefined
     readonly fencing?: FencingMonitor
     /** True if commits wait for a standby. @defaultValue false */
     readonly isSynchronous?: boolean
@@ -153,7 +156,7 @@ export class DatabaseServer {
     this.#faults = options.faults
     this.#postgres = options.postgres
     this.#onCommit = options.onCommit
-    this.#onLimit = options.onLimit
+    this.#limits = options.limits
     this.#onExactStatement = options.onExactStatement
     this.#fencing = options.fencing
     const { name, seed, scheduler, clockError } = options
@@ -190,7 +193,12 @@ export class DatabaseServer {
         for (const session of this.#open)
           if (session.transaction === transaction) this.#notifications.deliver(session, notification)
       },
-      onUncontrolled: (query, reason) => this.#reportLimit(query, reason, { isUnreliable: true }),
+      onUncontrolled: ({ text }, source) =>
+        this.#limits?.add({
+          subject: quote(text),
+          reason: `the seed does not control ${source}`,
+          isUnreliable: true,
+        }),
     })
   }
 
@@ -201,7 +209,6 @@ export class DatabaseServer {
       isInTransaction: () => this.#postgres.isInTransaction,
       shouldYield: () => shouldYield(this.#seed, this.name, this.#statements),
       note: (detail) => this.#scheduler.note(this.#actor.name, 'engine', detail),
-      onInvented: (query, reason) => this.#reportLimit(query, reason, { isUnreliable: true }),
     })
   }
 
@@ -254,7 +261,12 @@ export class DatabaseServer {
   /** Like `peek`, for any query or script. */
   runUnobserved(query: Query): QueryResult {
     this.#engine.clearSessionState()
-    return this.#run(query)
+    try {
+      return this.#run(query)
+    } catch (error) {
+      if (error === WOULD_BLOCK) this.#engine.onBlockedOutside()
+      throw error
+    }
   }
 
   /** Like `peek`, but caches the rows until the next commit. */
@@ -440,6 +452,7 @@ export class DatabaseServer {
     }
     const { promise, resolve, reject } = Promise.withResolvers<Session>()
     const session = new Session(this, client, resolve, { isUserManaged })
+    session.context = currentContext()
     if (!isUserManaged) this.#logIn(session)
     const onTimeout = (): void =>
       reject(unreachableError(this.name, `no connection became available within ${waitMsMax} ms`))
@@ -559,18 +572,22 @@ export class DatabaseServer {
       return this.#executeOrWait({ ...blocked, replacement, sinceUs })
     }
     if (forLock && !this.#engine.isExact && classifyStatement(statement.text).isUserStatement)
-      this.#reportLimit(statement, 'it waited for a lock', { isUnreliable: false })
+      this.#limits?.add({ subject: quote(statement.text), ...LOCK_WAIT })
     if (forLock) this.#unblock()
     this.#blocked.add(blocked, { forLock })
   }
 
-  #reportLimit({ text }: Query, reason: string, kind: Pick<EngineLimit, 'isUnreliable'>): void {
-    this.#onLimit?.({ statement: classifyStatement(text).summary, reason, ...kind })
+  /** Holdfast runs a service's transaction again, and its background work until it succeeds. */
+  #reportInvented({ isUserManaged, context }: Session, { text }: Query, reason: string): void {
+    const limit = { subject: quote(text), reason, isUnreliable: true, coveredBy: 'postgres' } as const
+    if (isUserManaged) return this.#limits?.add(limit)
+    if (classifyStatement(text).isUserStatement) this.#limits?.add({ ...limit, isUnreliable: false })
+    if (context !== undefined && context.background === undefined)
+      this.#limits?.addIfRequestFails(context.trace.traceId, limit)
   }
 
   /** Starts the timer of `idle_in_transaction_session_timeout` and its relatives, in virtual time. */
   #watchIdleSession(session: Session): void {
-    if (!this.#engine.isExact && !session.isUserManaged) return
     const { settings, transaction, status } = session
     const elapsedMs = (this.#scheduler.nowUs - transaction.beganAtUs) / 1_000
     const limitsMs =
@@ -605,7 +622,7 @@ export class DatabaseServer {
     { responseUs }: RoundTrip,
     error = new ConnectionLostError(),
   ): void {
-    if (error.limit !== undefined) this.#reportLimit(statement, error.limit, { isUnreliable: true })
+    if (error.limit !== undefined) this.#reportInvented(session, statement, error.limit)
     if (session.isNext(statement)) session.dequeue()
     session.fail(error)
     this.end(session)
@@ -617,9 +634,16 @@ export class DatabaseServer {
   /** Attempts a statement immediately, and reports the commit if it causes one. */
   #attempt(session: Session, statement: Query): AttemptOutcome {
     const { text } = statement
-    const query = this.replication.rewrite(statement)
+    const query = withoutTimeoutParams(this.replication.rewrite(statement))
     const outcome = this.#engine.attemptOrDeadlock(session.transaction, query)
-    if ('status' in outcome) return outcome
+    if ('status' in outcome) {
+      if (this.#engine.isExact) session.startedAtUs ??= this.#scheduler.nowUs
+      return outcome
+    }
+    const { startedAtUs = this.#scheduler.nowUs } = session
+    session.startedAtUs = undefined
+    if ('error' in outcome && outcome.invented !== undefined)
+      this.#reportInvented(session, statement, outcome.invented)
     if (findWireRequest(statement)?.describes !== undefined) return outcome
     const rowCount = 'result' in outcome ? outcome.result.rowCount : undefined
     this.replication.onStatement(session, text, rowCount)
@@ -627,9 +651,7 @@ export class DatabaseServer {
     if (session.status === 'idle')
       session.settings.endTransaction({ isCommitted: 'result' in outcome && !classifyStatement(text).rollsBack })
     if (classifyStatement(query.text).isUserStatement) session.mayHaveChanged = true
-    if ('error' in outcome) this.#note(session, statement, `failed: ${messageOf(outcome.error)}`)
-    else
-      this.#note(session, statement, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
+    this.#note(session, statement, outcome, startedAtUs)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
     if (this.#engine.isExact && 'result' in outcome) this.#onExactStatement?.(statement)
     this.observer?.onStatement(session, statement, 'result' in outcome)
@@ -657,18 +679,16 @@ export class DatabaseServer {
     this.#onCommit(this.#commits++, client)
   }
 
-  #note(session: Session, statement: Query, outcome: string): void {
-    this.#scheduler.note(
-      this.#actor.name,
-      'sql',
-      `${classifyStatement(statement.text).summary} -> ${outcome}`,
-      () => ({
-        ...(session.isUserManaged
-          ? { location: findProgramLine(session.client, statement.text) }
-          : findStatementOrigin(statement)),
-        isInApplicationTransaction: session.mayHaveChanged,
-        usesFrameworkTables: /\bhf\./.test(statement.text),
-      }),
+  #note(session: Session, query: Query, outcome: ExecutionOutcome, startedAtUs: number): void {
+    const transaction = (session.transactionNumber ??= this.#transactions++)
+    if (session.status === 'idle') session.transactionNumber = undefined
+    const result =
+      'error' in outcome
+        ? `failed: ${messageOf(outcome.error)}`
+        : `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`
+    const detail = `${classifyStatement(query.text).summary} -> ${result}`
+    this.#scheduler.note(this.#actor.name, 'sql', detail, () =>
+      describeStatement(session, query, { transaction, startedAtUs }),
     )
   }
 }
@@ -690,6 +710,10 @@ export function createConnectionPool(server: DatabaseServer, client: Incarnation
       while (server.countConnections(client) > 0) await sleep(client.world.timers, CLOSE_POLL_MS)
     },
   }
+}
+
+function quote(text: string): string {
+  return `\`${classifyStatement(text).summary}\``
 }
 
 function unreachableError(name: string, reason: string): HoldfastError {

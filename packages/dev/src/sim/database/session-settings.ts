@@ -2,7 +2,6 @@
  * Follows the settings that the simulator has to act on, from the statements that a session has run.
  * PostgreSQL cannot be asked, because the session may be waiting or may not have the backend.
  */
-import { classifyStatement } from './classify-statement.ts'
 import { quoteLiteral, quoteName, toName } from './quote.ts'
 import { type InjectedError, LOCK_TIMEOUT, STATEMENT_TIMEOUT } from './sql-error.ts'
 import type { Query } from './transaction-state.ts'
@@ -11,12 +10,18 @@ const MAY_CHANGE = /timeout|isolation|\breset\b|\bset_config\b/i
 const SET = /(?:^|;)\s*set\s+(?:(local|session)\s+)?"?([\w.]+)"?\s*(?:=|to\b)\s*'?([^';]*)/gi
 const SET_CONFIG = /\bset_config\s*\(\s*('[\w.]+'|\$\d+)\s*,\s*('[^']*'|\$\d+)[^,]*,\s*([^\s)]+)/gi
 const RESET = /^\s*reset\s+"?([\w.]+)/i
+const RESETS = /^\s*(?:reset\b|set\b.*\bdefault\s*;?\s*$)/is
 const CHARACTERISTICS = /^\s*set\s+session\s+characteristics\b.*\bisolation\s+level\s+([\w\s]+)/is
 const BEGIN = /\b(?:begin(?:\s+(?:work|transaction))?|start\s+transaction)\b/i
 
-/** Matches the settings that would start a real timer, or keep the simulator from seeing a wait. */
-const SHIELDED =
-  /(\b(?:re)?set\s+(?:(?:local|session)\s+)?|\bset_config\s*\(\s*')"?((?:statement|lock|deadlock|transaction|idle_session|idle_in_transaction_session)_timeout|log_lock_waits|log_min_messages|lc_messages)\b"?/gi
+/** The settings that would start a real timer, or keep the simulator from seeing a wait. */
+const SHIELDED_NAMES =
+  '(?:statement|lock|deadlock|transaction|idle_session|idle_in_transaction_session)_timeout|log_lock_waits|log_min_messages|lc_messages'
+const SHIELDED_NAME = new RegExp(`^(?:${SHIELDED_NAMES})$`, 'i')
+const SHIELDED = new RegExp(
+  String.raw`(\b(?:re)?set\s+(?:(?:local|session)\s+)?|\bset_config\s*\(\s*')"?(${SHIELDED_NAMES})\b"?`,
+  'gi',
+)
 
 /** The default of a database or a role starts no timer, because the simulator's own takes precedence. */
 const SETS_DEFAULT = /^\s*alter\s+(?:database|role|user)\b/i
@@ -34,6 +39,14 @@ const MS_BY_UNIT: Readonly<Record<string, number>> = {
 /** Turns timeouts into custom settings. A real one would fire at a time that the seed does not control. */
 export function withoutTimeouts(text: string): string {
   return SETS_DEFAULT.test(text) ? text : text.replaceAll(SHIELDED, '$1simulated.$2')
+}
+
+/** Like `withoutTimeouts`, for a name that is passed to `set_config` as a parameter. */
+export function withoutTimeoutParams(query: Query): Query {
+  const isShielded = (value: unknown): value is string =>
+    typeof value === 'string' && SHIELDED_NAME.test(value)
+  if (query.params?.some(isShielded) !== true || !/\bset_config\b/i.test(query.text)) return query
+  return { ...query, params: query.params.map((each) => (isShielded(each) ? `simulated.${each}` : each)) }
 }
 
 /** Returns the SET statement for a value as a startup message or the catalog has it. */
@@ -86,9 +99,17 @@ export class SessionSettings {
       .toSorted((a, b) => a.ms - b.ms)[0]
   }
 
-  /** Adds the default isolation level to BEGIN, where the simulator looks for it. */
+  /** Returns the defaults to which a statement returns. PostgreSQL got them with SET, and would forget them. */
+  findResetDefaults(text: string): ReadonlyMap<string, string> {
+    const changes = this.defaults.size > 0 && RESETS.test(text) ? listChanges({ text, params: [] }) : []
+    const isReset = (name: string): boolean =>
+      changes.some((each) => !each.isLocal && each.value === undefined && [name, 'all'].includes(each.name))
+    return new Map([...this.defaults].filter(([name]) => isReset(name.toLowerCase())))
+  }
+
+  /** Adds the default isolation level to a BEGIN statement, where the simulator looks for it. */
   withDefaultIsolation(query: Query): Query {
-    if (!classifyStatement(query.text).begins || /\bisolation\b/i.test(query.text)) return query
+    if (/\bisolation\b/i.test(query.text)) return query
     const [level] = /^(?:serializable|repeatable\s+read)/i.exec(this.#read(DEFAULT_ISOLATION)) ?? []
     if (level === undefined) return query
     return { ...query, text: query.text.replace(BEGIN, `$& isolation level ${level}`) }

@@ -6,7 +6,7 @@
  *   S2. After a session ends, none of its statements take effect, except possibly the one in flight
  *       (which `terminate` returns to the server) and those pipelined with it.
  */
-import type { Rows, RowMode, Connection } from 'holdfast/internal'
+import type { Rows, RowMode, Connection, currentContext } from 'holdfast/internal'
 import { never } from '../kernel/current-process.ts'
 import type { Incarnation } from '../kernel/process.ts'
 import type { Notification } from './postgres.ts'
@@ -19,6 +19,7 @@ import {
   type WireOutcome,
   type WireSession,
 } from './wire-session.ts'
+import { classifyStatement } from './classify-statement.ts'
 
 const EMPTY_RESULT: Rows<unknown> = { rows: [], rowCount: 0 }
 
@@ -48,6 +49,12 @@ export class Session implements Connection, WireSession {
   /** When the connection was opened, or last taken from the program's pool. */
   acquiredAtUs = 0
   isCheckedOut = false
+  /** The operation of a Holdfast service that acquired the connection. */
+  context: ReturnType<typeof currentContext>
+  /** Identifies the open transaction in the trace. */
+  transactionNumber: number | undefined
+  /** When the waiting statement took its snapshot, if it keeps that snapshot. */
+  startedAtUs: number | undefined
   onNotification: ((notification: Notification) => void) | undefined
   /** Absent if the server does not support pipelining. */
   readonly runPipelined?: NonNullable<Connection['runPipelined']>
@@ -97,7 +104,9 @@ export class Session implements Connection, WireSession {
   async exchange(queries: readonly Query[]): Promise<WireOutcome> {
     const results: Rows<unknown>[] = []
     try {
-      const explicit = queries.map((query) => this.settings.withDefaultIsolation(query))
+      const explicit = queries.map((query) =>
+        classifyStatement(query.text).begins ? this.settings.withDefaultIsolation(query) : query,
+      )
       await this.#sendPipeline(explicit, results)
       return { results: results.map(toWireResult) }
     } catch (error) {

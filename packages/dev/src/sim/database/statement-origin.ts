@@ -5,7 +5,6 @@
  * stack of each statement is therefore captured when it is sent.
  */
 import {
-  type Rows,
   type RowMode,
   type Service,
   type HandlerExecutor,
@@ -21,12 +20,12 @@ import type { Query } from './transaction-state.ts'
 const FRAMES_MAX = 40
 
 /** For the error of each failed statement, the stack at the time the statement was sent. */
-const statementStacks = new WeakMap<object, Error>()
+const statementStacks = new WeakMap<object, readonly Error[]>()
 
 /** The handler that sent a statement. */
 export interface Sender {
   readonly text: string
-  readonly stack: Error
+  readonly stacks: readonly Error[]
   readonly context: ReturnType<typeof currentContext>
 }
 
@@ -39,12 +38,9 @@ export function findSender({ text, params }: Query): Sender | undefined {
   return sender?.text === text ? sender : undefined
 }
 
-/**
- * Returns the user's line that sent a statement. A query builder that sends it only when it is
- * awaited, as Drizzle does, leaves no such line in the stack.
- */
-export function findSenderLine({ stack }: Sender): string | undefined {
-  return findOwnLine([stack])
+/** Returns the user's line that sent a statement. */
+export function findSenderLine({ stacks }: Sender): string | undefined {
+  return findOwnLine(stacks)
 }
 
 /** Returns the first line of the user's code in these stacks, and never a line of a package. */
@@ -71,6 +67,19 @@ export function captureStack(): Error {
   return captured
 }
 
+/**
+ * Returns a promise for `result`, and passes the stack of the code that awaits it to `onStack`.
+ *
+ * Drizzle and template tags send a statement from their `then` method, so the user's line is not on
+ * the stack at that time. One microtask later, V8 finds it by following the chain of promises, if
+ * each of them has only one reaction.
+ */
+export async function withAwaitingStack<T>(result: Promise<T>, onStack: (stack: Error) => void): Promise<T> {
+  await Promise.resolve()
+  onStack(captureStack())
+  return result
+}
+
 /** Wraps a service to record the stack from which each SQL statement is sent. */
 export function withStatementStacks(service: Service): Service {
   const { db } = service
@@ -85,35 +94,38 @@ function withStackCapture(executor: HandlerExecutor): HandlerExecutor {
     '~schema': executor['~schema'],
     defer: (text, original = []) => {
       const params = copyParams(original)
-      senders.set(params, { text, stack: captureStack(), context: currentContext() })
+      senders.set(params, { text, stacks: [captureStack()], context: currentContext() })
       executor.defer(text, params)
     },
-    // Returns the original promise, so that tracing does not change the order of execution.
     query: <Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) => {
-      const stack = captureStack()
-      senders.set(params, { text, stack, context: currentContext() })
-      // The `catch` below marks a rejection as handled. Skip it once the transaction has ended, so
-      // that a rejection that the handler ignores is still reported as unhandled.
-      if (currentTransaction() === undefined) return executor.query<Row>(text, params, rowMode)
-      const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, rowMode)
-      rows.catch((error: unknown) => {
-        if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stack)
+      const stacks = [captureStack()]
+      senders.set(params, { text, stacks, context: currentContext() })
+      const isInTransaction = currentTransaction() !== undefined
+      const rows = withAwaitingStack(executor.query<Row>(text, params, rowMode), (stack) => {
+        stacks.push(stack)
+        // `catch` marks a rejection as handled. Skip it once the transaction has ended, so that a
+        // rejection that the handler ignores is still reported as unhandled.
+        if (!isInTransaction) return
+        rows.catch((error: unknown) => {
+          if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stacks)
+        })
       })
       return rows
     },
   }
 }
 
-/** Returns the stack at the time the statement that failed with `error` was sent. */
-export function findStatementStack(error: Error): Error | undefined {
-  return statementStacks.get(error)
+/** Returns the stacks at the time the statement that failed with `error` was sent. */
+export function findStatementStacks(error: Error): readonly Error[] {
+  return statementStacks.get(error) ?? []
 }
 
 /** Adds the frames from which a failed statement was sent to the stack of its error. */
 export function addStatementStack(error: Error): void {
-  const sent = statementStacks.get(error)
+  const stacks = findStatementStacks(error)
+  const sent = stacks.find((each) => findOwnLine([each]) !== undefined) ?? stacks[0]
   if (sent?.stack === undefined) return
   statementStacks.delete(error)
-  // The first lines are the placeholder message, `captureStack` and the capturing executor.
+  // The first lines are the placeholder message, `captureStack` and its caller.
   error.stack = [`${error.name}: ${error.message}`, ...sent.stack.split('\n').slice(3)].join('\n')
 }

@@ -98,15 +98,11 @@ export class TransactionState {
   isFailed = false
   /** True if it has not written directly but has called functions that may have written. */
   hasUnconfirmedWrites = false
-  /** True once it has run a statement that does not write. */
-  hasRead = false
   isRepeatableRead = false
   /** True once it has run a statement that takes an MVCC snapshot. */
   hasSnapshot = false
   /** Its MVCC snapshot, saved when it is first suspended. */
   snapshot: string | undefined
-  /** The database's write count when it was suspended after a read. */
-  writeCountAtSuspend: number | undefined
   /** The sequence values before its first write. */
   sequenceValues: SequenceValues = []
   /** The identifier of its prepared transaction while it is suspended. */
@@ -128,9 +124,7 @@ export class TransactionState {
     this.log.length = 0
     this.state = 'none'
     this.isFailed = false
-    this.hasRead = false
     this.isRepeatableRead = false
-    this.writeCountAtSuspend = undefined
     this.isCommitting = false
     this.followsPendingCommits = false
     this.autocommit = undefined

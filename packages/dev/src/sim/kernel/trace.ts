@@ -44,15 +44,36 @@ export interface StepInfo {
   readonly code?: string | undefined
   /** True for a stored response, and for the acknowledgment of a duplicate event. */
   readonly isReplayed?: boolean
-  /** The handler that ran a statement, such as `orders.place` or `ledger<orders.paid`. */
+  /** The handler that sent a statement or a request, such as `orders.place` or `ledger<orders.paid`. */
   readonly operation?: string | undefined
   readonly traceId?: string | undefined
-  /** The line that sent a statement, such as `orders/service.ts:12`. */
+  /** The line that sent a statement or a request, such as `orders/service.ts:12`. */
   readonly location?: string | undefined
   /** True if a statement's transaction has run one of the application's statements so far. */
   readonly isInApplicationTransaction?: boolean
   /** True if a statement names one of Holdfast's tables, which its shortened text may not show. */
   readonly usesFrameworkTables?: boolean
+  readonly statement?: StatementFacts
+  /** The values in the rows that a check read, if it read only a few. */
+  readonly values?: readonly string[] | undefined
+  /** When a check that has failed last passed. */
+  readonly passedAtUs?: number | undefined
+  /** True if a check that has failed read the state of a stub. */
+  readonly readsStubs?: boolean
+}
+
+/** The place of a statement in its database's history. */
+export interface StatementFacts {
+  /** The number of its transaction on its server. */
+  readonly transaction: number
+  /** When it took its snapshot, which precedes a wait for a lock. */
+  readonly startedAtUs: number
+  /** The incarnation that sent it. */
+  readonly process: string
+  readonly endsTransaction: boolean
+  /** Present for the application's statements. */
+  readonly text?: string
+  readonly values?: readonly string[]
 }
 
 /** Hashes the trace of a run and optionally keeps its entries. */

@@ -1,16 +1,24 @@
 /** Reads from a request or a response what the failure report shows about it. */
-import { EVENTS_PATH, header, type OutgoingRequest, type WireResponse } from 'holdfast/internal'
+import { currentContext, EVENTS_PATH, header, type OutgoingRequest, type WireResponse } from 'holdfast/internal'
 import type { StepInfo } from '../kernel/trace.ts'
+import { captureStack, findOwnLine } from '../database/statement-origin.ts'
 
-/** Returns the idempotency key of a request, or the events that it delivers. */
+/** Returns the key and the origin of a request that is being sent, or the events that it delivers. */
 export function describeRequest({
   path,
   headers,
   withheldHeaders,
   body,
 }: OutgoingRequest): StepInfo {
-  if (path !== EVENTS_PATH)
-    return { idempotencyKey: headers[header.key] ?? withheldHeaders?.[header.key] }
+  if (path !== EVENTS_PATH) {
+    const context = currentContext()
+    return {
+      idempotencyKey: headers[header.key] ?? withheldHeaders?.[header.key],
+      operation: context?.operation,
+      traceId: context?.trace.traceId,
+      location: findOwnLine([captureStack()]),
+    }
+  }
   // In binary mode, a CloudEvent has its attributes in headers.
   const envelopes =
     headers['ce-type'] === undefined ? [parse(body)].flat() : [{ type: headers['ce-type'] }]

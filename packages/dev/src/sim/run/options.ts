@@ -239,7 +239,15 @@ export type Scenario = Omit<
   | 'keepTrace'
 >
 
+/** The options of one run. */
+export interface RunOptions extends SimulateOptions {
+  /** Makes `concurrently` run one client after another, to find out whether a failure is a race. */
+  readonly isSerial?: boolean
+}
+
 /** Simulation options together with the database engine that runs the services' SQL. */
-export interface SimulateOptionsWithEngine extends SimulateOptions {
+export interface SimulateOptionsWithEngine extends RunOptions {
   readonly postgres: OpenPostgres
+  /** Called after each run. An error that it throws ends the simulation. */
+  readonly onRun?: () => void
 }

@@ -21,8 +21,9 @@ import {
 } from 'holdfast/internal'
 import { SimulatedBroker } from '../network/broker.ts'
 import type { CheckFailure } from '../checks/invariants/invariants.ts'
+import { formatValues } from '../database/describe-statement.ts'
 import { collectFaultTargets } from './fault-targets.ts'
-import { type EngineLimit, mergeLimits } from '../database/engine-limit.ts'
+import { EngineLimits } from '../database/engine-limit.ts'
 import { DatabaseContext } from '../database/server-clock.ts'
 import { type Standby, createStandbys } from '../database/standby.ts'
 import { Faults } from '../kernel/faults/fault.ts'
@@ -34,7 +35,7 @@ import { PendingTasks, createWorkloadContext, describeWorkloadError } from '../c
 import { InvariantScheduler } from '../checks/invariants/invariant-scheduler.ts'
 import { startNemesis } from '../cluster/nemesis.ts'
 import { SimulatedNetwork } from '../network/network.ts'
-import type { SimulateOptions } from './options.ts'
+import type { RunOptions } from './options.ts'
 import type { SeedResult } from './results.ts'
 import type { Violation, ViolationKind } from '../checks/violation.ts'
 import { buildCluster, type Cluster, type ClusterOptions } from '../cluster/cluster.ts'
@@ -93,7 +94,7 @@ const DISCONNECT_MS = 400
 export class Run {
   readonly #seed: number
   readonly #system: System
-  readonly #options: SimulateOptions
+  readonly #options: RunOptions
   readonly #trace: Trace
   readonly #scheduler: Scheduler
   readonly #faults: Faults
@@ -118,7 +119,7 @@ export class Run {
   /** The start of the fault phase. */
   #faultsStartedAtUs = 0
   #clients = 0
-  #engineLimits: readonly EngineLimit[] = []
+  readonly #engineLimits = new EngineLimits()
   /** True if a statement had an unreliable outcome before the first violation. */
   #isUnreliable = false
   #hasWorkloadReturned = false
@@ -127,7 +128,7 @@ export class Run {
     seed: number,
     system: System,
     prepared: readonly PreparedDatabase[],
-    options: SimulateOptions & { readonly sagaTests?: SagaTests },
+    options: RunOptions & { readonly sagaTests?: SagaTests },
   ) {
     this.#seed = seed
     this.#system = system
@@ -160,7 +161,7 @@ export class Run {
       new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
     const violate = (check: string, detail: string): void =>
       this.#reportViolation('handler', check, detail)
-    this.#failures = new HandlerFailures({ system, options, faults, violate })
+    this.#failures = new HandlerFailures({ system, options, faults, violate, limits: this.#engineLimits })
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     this.#sagas = this.#createSagaTester(options.sagaTests)
     this.#features = this.#createFeatures()
@@ -179,7 +180,7 @@ export class Run {
       faults,
       network,
       onCommit: () => this.#invariants.markChanged(),
-      onEngineLimit: (limit) => this.#onEngineLimit(limit),
+      engineLimits: this.#engineLimits,
       onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
       surroundings: this.#createProcessHost(),
     })
@@ -225,6 +226,7 @@ export class Run {
       new Shards({
         ...run,
         allow,
+        limits: this.#engineLimits,
         onViolation: (kind, check, detail) => {
           if (this.#violations.length === 0) this.#reportViolation(kind, check, detail)
         },
@@ -301,7 +303,7 @@ export class Run {
     return {
       violations: this.#isUnreliable ? [] : this.#violations,
       unconfirmed: this.#isUnreliable ? this.#violations.slice(0, 1) : [],
-      engineLimits: this.#engineLimits,
+      engineLimits: this.#engineLimits.list,
       simulatedMs: this.#scheduler.nowUs / 1_000,
       events: this.#scheduler.eventCount,
       hash: this.#trace.hash,
@@ -344,12 +346,6 @@ export class Run {
     return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
   }
 
-  #onEngineLimit(limit: EngineLimit): void {
-    if (this.#violations.length > 0) return
-    this.#isUnreliable ||= limit.isUnreliable
-    this.#engineLimits = mergeLimits([...this.#engineLimits, limit])
-  }
-
   #onPromote(database: string): void {
     this.#monitors.onFailover(database.split('/')[0] ?? database)
     for (const feature of this.#features) feature.onFailover?.(database)
@@ -377,6 +373,7 @@ export class Run {
 
   #onTelemetry(event: TelemetryEvent): void {
     this.#options.onTelemetry?.(event)
+    this.#engineLimits.onTelemetry(event)
     this.#monitors.onTelemetry(event)
     const detail = this.#options.previousVersion && describeContractMismatch(event)
     if (detail !== undefined) {
@@ -430,6 +427,7 @@ export class Run {
             resolve,
             onTelemetry,
             only: this.#options.onlyClients,
+            isSerial: this.#options.isSerial,
             limiter: this.#limiter,
             pendingTasks: this.#pendingTasks,
             onClientCount: (clients) => {
@@ -617,8 +615,13 @@ export class Run {
    * Traces the check's queries before the violation, so that diagnosis can find the relevant
    * writes.
    */
-  #reportCheckFailure(kind: ViolationKind, { check, detail, reads }: CheckFailure): void {
-    for (const { database, text } of reads) this.#scheduler.note(`db:${database}`, 'read', text)
+  #reportCheckFailure(kind: ViolationKind, failure: CheckFailure): void {
+    const { check, detail, reads, passedAtUs, readsStubs } = failure
+    for (const { database, text, rows } of reads)
+      this.#scheduler.note(`db:${database}`, 'read', text, () => ({
+        values: rows && formatValues(rows.flatMap(Object.values)),
+      }))
+    this.#scheduler.note('*', 'check', check, () => ({ passedAtUs, readsStubs }))
     this.#reportViolation(kind, check, detail)
   }
 
@@ -627,6 +630,7 @@ export class Run {
   }
 
   #reportViolation(kind: ViolationKind, check: string, detail: string, edge?: string): void {
+    if (this.#violations.length === 0) this.#isUnreliable = this.#engineLimits.isUnreliable
     this.#scheduler.note('*', 'violation', `${kind}: ${check}: ${detail}`)
     this.#violations.push({
       seed: this.#seed,

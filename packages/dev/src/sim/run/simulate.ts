@@ -60,14 +60,18 @@ export async function simulate(
 
 /**
  * Returns a separate result for each seed, so that results from several processes can be passed to
- * `summarize`. No further seed runs once `shouldContinue` has returned false.
+ * `summarize`.
  */
 export async function simulateEach(
   system: System,
   options: SimulateOptionsWithEngine,
-  shouldContinue: (result: SeedResult) => boolean = () => true,
 ): Promise<readonly SeedResult[]> {
-  return runExclusively(async () => runSeeds(system, options, shouldContinue))
+  return runExclusively(async () => runSeeds(system, options, parseSeeds(options.seeds ?? SEEDS_DEFAULT)))
+}
+
+/** Starts and migrates the databases, so that a later simulation of this system starts at once. */
+export async function prepareSimulation(system: System, options: SimulateOptionsWithEngine): Promise<void> {
+  await runExclusively(async () => runSeeds(system, options, []))
 }
 
 async function runExclusively<T>(work: () => Promise<T>): Promise<T> {
@@ -102,9 +106,8 @@ export function returnPool(postgres: OpenPostgres, pool: InstancePool): void {
 async function runSeeds(
   system: System,
   options: SimulateOptionsWithEngine,
-  shouldContinue: (result: SeedResult) => boolean,
+  seeds: readonly number[],
 ): Promise<readonly SeedResult[]> {
-  const seeds = parseSeeds(options.seeds ?? SEEDS_DEFAULT)
   validateAllow(system, options)
   checkOverrides(system, options.overrides)
   validateModules(options.modules)
@@ -138,14 +141,15 @@ async function runSeeds(
       pool.setWarmupStatements(
         await withWatchdog(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
       )
+    const reset = async (): Promise<readonly PreparedDatabase[]> =>
+      withWatchdog(DATABASE_STARTUP, async () => resetDatabases(pool, preparations))
+    if (seeds.length === 0) await reset()
     for (const seed of seeds) {
-      const prepared = await withWatchdog(DATABASE_STARTUP, async () =>
-        resetDatabases(pool, preparations),
-      )
-      const run = new Run(seed, system, prepared, { ...options, stubs, sagaTests })
+      const run = new Run(seed, system, await reset(), { ...options, stubs, sagaTests })
       const result = await withWatchdog(`seed ${seed} to finish`, async () => run.finish())
       results.push(result)
-      if (!shouldContinue(result) || hasReachedViolationLimit(results)) break
+      options.onRun?.()
+      if (hasReachedViolationLimit(results)) break
     }
   } catch (error) {
     // The abandoned run may still be using the databases.

@@ -54,7 +54,7 @@ export class IdleBackoff {
 
   /** True if the worker should sleep. Polling an embedded database costs no server anything. */
   get isIdle(): boolean {
-    return this.#database.isServer === true && this.#idleAt.hasPassed()
+    return !this.#database.exclusive && this.#idleAt.hasPassed()
   }
 
   /** Records that the worker has work. */

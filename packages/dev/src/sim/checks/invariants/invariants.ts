@@ -72,6 +72,9 @@ const VALUE_CHARS_MAX = 100
 /** The maximum number of queries recorded for one check. */
 const READS_MAX = 16
 
+/** The maximum number of rows recorded for one query. */
+const ROWS_MAX = 4
+
 /** The failure detail of a check that returned `false`. */
 export const NO_DETAIL = 'the invariant returned false'
 
@@ -81,12 +84,17 @@ export interface CheckFailure {
   readonly detail: string
   /** The queries that the check ran. */
   readonly reads: readonly CheckQuery[]
+  readonly readsStubs: boolean
+  /** When the check last passed, if it ever did. */
+  readonly passedAtUs: number | undefined
 }
 
 /** A query that a check ran. */
 export interface CheckQuery {
   readonly database: string
   readonly text: string
+  /** Its rows, if they are few enough to be the ones that violate the invariant. */
+  rows?: readonly Row[]
 }
 
 /**
@@ -102,15 +110,19 @@ export class InvariantRunner {
   readonly #observer: ExecutionContext
   /** What each check read the last time that it ran. */
   readonly #readSets = new Map<string, ReadSet>()
+  readonly #passedAtUs = new Map<string, number>()
+  readonly #scheduler: { readonly nowUs: number }
   #commitsAtFullCheck = 0
 
   constructor(
     options: CheckSources & {
       readonly checks: Checks
       readonly observer: ExecutionContext
+      readonly scheduler: { readonly nowUs: number }
     },
   ) {
     this.#checks = options.checks
+    this.#scheduler = options.scheduler
     this.#sources = options
     this.#observer = options.observer
   }
@@ -156,7 +168,11 @@ export class InvariantRunner {
       const detail = await runCheck(check, this.#sources, readSet, this.#observer)
       // Discard the result if the check queried a database with an open transaction this time.
       if (!readSet.isIdle) this.#readSets.delete(name)
-      else if (detail !== undefined) return { check: name, detail, reads: readSet.reads }
+      else if (detail === undefined) this.#passedAtUs.set(name, this.#scheduler.nowUs)
+      else {
+        const { reads, readsStubs } = readSet
+        return { check: name, detail, reads, readsStubs, passedAtUs: this.#passedAtUs.get(name) }
+      }
     }
     return undefined
   }
@@ -165,6 +181,7 @@ export class InvariantRunner {
 /** The databases that a check read, and their versions at the time. */
 export class ReadSet {
   readonly reads: CheckQuery[] = []
+  readsStubs = false
   readonly #versions = new Map<() => number, number>()
   readonly #servers = new Set<CheckedDatabase>()
 
@@ -172,15 +189,18 @@ export class ReadSet {
    * Records a query. Any commit may change the framework's tables, but only some commits change the
    * user's.
    */
-  add(server: CheckedDatabase, text: string): void {
-    if (this.reads.length < READS_MAX) this.reads.push({ database: server.name, text })
+  add(server: CheckedDatabase, text: string): CheckQuery {
+    const query = { database: server.name, text }
+    if (this.reads.length < READS_MAX) this.reads.push(query)
     const count = /\bhf\./i.test(text) ? () => server.commits : () => server.changes
     this.#versions.set(count, count())
     this.#servers.add(server)
+    return query
   }
 
   /** Records that the check has read the state of a stub. */
   addStubs(stubs: RunningStubs): void {
+    this.readsStubs = true
     this.#versions.set(() => stubs.requests, stubs.requests)
   }
 
@@ -203,11 +223,13 @@ function createCheckContext({ servers, stubs }: CheckSources, readSet: ReadSet):
         `a check queried the database of the unknown service '${name}'; use one of: ${known}`,
       )
     }
-    readSet.add(server, text)
+    const query = readSet.add(server, text)
     // The query would see the open transaction's uncommitted rows. The check runs again later.
     if (!server.isIdle) throw new Error(`the database of '${name}' is in a transaction`)
     try {
-      return server.peek(text, params)
+      const rows = server.peek(text, params)
+      if (rows.length <= ROWS_MAX) query.rows = rows
+      return rows
     } catch (error) {
       // Capture the stack here, where it still includes the user's line that ran the query.
       if (error instanceof Error) Error.captureStackTrace(error)

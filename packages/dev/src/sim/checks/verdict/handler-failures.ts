@@ -25,6 +25,7 @@ import { onNetworkAccess } from '../../node/sockets/network-access.ts'
 import { firstLine } from '../../kernel/process.ts'
 import { withoutIndexes } from '../saga-steps.ts'
 import { listHandlers } from '../operations.ts'
+import type { EngineLimits } from '../../database/engine-limit.ts'
 import { type AllowOptions, isAllowed } from './allow.ts'
 import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
 import { findSourceLine } from './source-line.ts'
@@ -42,6 +43,7 @@ export class HandlerFailures {
   readonly #system: System
   readonly #options: AllowOptions
   readonly #faults: Faults
+  readonly #limits: EngineLimits | undefined
   readonly #violate: (check: string, detail: string, error?: unknown) => void
   readonly #operations: ReadonlySet<string>
   /**
@@ -55,12 +57,14 @@ export class HandlerFailures {
     readonly system: System
     readonly options: AllowOptions
     readonly faults: Faults
+    readonly limits?: EngineLimits
     readonly violate: (check: string, detail: string, error?: unknown) => void
   }) {
     const { system, options } = run
     this.#system = system
     this.#options = options
     this.#faults = run.faults
+    this.#limits = run.limits
     this.#violate = run.violate
     this.#operations = new Set([system, options.previousVersion ?? system].flatMap(listHandlers))
   }
@@ -113,6 +117,8 @@ export class HandlerFailures {
    */
   checkResponse(operation: string, status: number, describe: () => string): void {
     if (status < 500 || status === 503 || this.#hasFaultFired) return
+    // The status may be the program's answer to an error that PGlite invented.
+    if (this.#limits?.hasInventedError === true) return
     const detail = `status ${status} with no fault injected${describe()}`
     this.#report(operation, `${operation} does not fail`, detail)
   }

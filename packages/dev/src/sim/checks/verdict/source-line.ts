@@ -11,7 +11,7 @@ import {
   type System,
   findUserLocation,
 } from 'holdfast/internal'
-import { findOwnLine, findStatementStack } from '../../database/statement-origin.ts'
+import { findOwnLine, findStatementStacks } from '../../database/statement-origin.ts'
 import { findFunctionLocation } from '../../node/patch/function-location.ts'
 
 /**
@@ -24,7 +24,7 @@ export function findSourceLine(
   operation: string,
 ): string | undefined {
   const errors = chain.filter((each) => each instanceof Error).toReversed()
-  const line = findOwnLine([...errors.flatMap((each) => findStatementStack(each) ?? []), ...errors])
+  const line = findOwnLine([...errors.flatMap(findStatementStacks), ...errors])
   if (line !== undefined) return line
   const handler = indexHandlers(system).get(operation)
   return handler && findUserLocation(findFunctionLocation(handler))

@@ -46,7 +46,7 @@ export interface LockstepOptions {
   readonly wakeAfter: (us: number) => void
   readonly onNotification: (transaction: TransactionState, notification: Notification) => void
   /** Reports a statement whose result the seed does not determine. */
-  readonly onUncontrolled: (query: Query, reason: string) => void
+  readonly onUncontrolled: (query: Query, source: string) => void
 }
 
 /** A session and its backend. */
@@ -153,6 +153,10 @@ export class Lockstep implements Engine {
     return this.isIdle
   }
 
+  onBlockedOutside(): void {
+    for (const link of this.#links.values()) link.locksTables ||= !isUnused(link)
+  }
+
   clearSessionState(): void {}
 
   callsWritingRoutine(text: string): boolean {
@@ -209,8 +213,7 @@ export class Lockstep implements Engine {
     transaction.hasWritten ||= info.writes
     transaction.isSerializable ||= info.isSerializable
     const uncontrolled = findUncontrolled(text)
-    if (uncontrolled !== undefined)
-      this.#options.onUncontrolled(query, `the seed does not control ${uncontrolled}`)
+    if (uncontrolled !== undefined) this.#options.onUncontrolled(query, uncontrolled)
   }
 
   #continue(link: Link, { query, wait, interruption }: Pending): AttemptOutcome {

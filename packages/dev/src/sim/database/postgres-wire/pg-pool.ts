@@ -1,7 +1,7 @@
 /**
  * Observes the pools of `pg`, to report connections that are leaked or released with an open
  * transaction. A checkout sends nothing to the server, so the wire protocol cannot show either.
- * It also records the line that sends each statement.
+ * It also records the line that sends each statement, through a pool or a client.
  *
  * A pool is recognized when it is constructed, which works for every copy of the package however it
  * was loaded. Its behavior does not change.
@@ -33,16 +33,22 @@ export function pgPoolPatches(): readonly Patch[] {
   const init = Reflect.get(EventEmitter, 'init') as (...args: readonly unknown[]) => void
   function value(this: EventEmitter, ...args: readonly unknown[]): void {
     Reflect.apply(init, this, args)
-    if (!isPool(this)) return
+    if (!isPool(this) && !isClient(this)) return
     const actor = currentExecutionContext()
     const sessions = actor && findSessions(actor)
-    if (actor !== undefined && sessions !== undefined) observePool(this, actor, sessions)
+    if (actor === undefined || sessions === undefined) return
+    if (isPool(this)) observePool(this, actor, sessions)
+    else observeQueries(this, actor)
   }
   return [{ target: EventEmitter, key: 'init', value }]
 }
 
 function isPool(emitter: EventEmitter): emitter is Pool {
   return '_pulseQueue' in emitter && 'query' in emitter
+}
+
+function isClient(emitter: EventEmitter): emitter is Client {
+  return '_pulseQueryQueue' in emitter && 'query' in emitter
 }
 
 function observePool(
@@ -64,11 +70,7 @@ function observePool(
     if (client.readyForQuery) check()
     else client.once('drain', check)
   })
-  pool.on('connect', (client: Client) =>
-    observeQueries(client, (query) => recordProgramStatement(actor, query)),
-  )
-  observeQueries(pool, (query) => {
-    recordProgramStatement(actor, query)
+  observeQueries(pool, actor, (query) => {
     // A transaction started with `pool.query` can never be ended. It is reported here, where the
     // source line is known.
     if (typeof query === 'string' && BEGIN_STATEMENT.test(query))
@@ -76,11 +78,11 @@ function observePool(
   })
 }
 
-function observeQueries(target: Pool | Client, onQuery: (query: unknown) => void): void {
+function observeQueries(target: Pool | Client, actor: ExecutionContext, onQuery?: (query: unknown) => void): void {
   const query = new Proxy(Reflect.get(target, 'query'), {
     apply: (real, self, args: readonly unknown[]): unknown => {
-      onQuery(args[0])
-      return Reflect.apply(real, self, args)
+      onQuery?.(args[0])
+      return recordProgramStatement(actor, args[0], Reflect.apply(real, self, args))
     },
   })
   Object.defineProperty(target, 'query', { value: query, writable: true, configurable: true })

@@ -23,6 +23,7 @@ import {
   type Command,
   createFailingCommand,
   createHiddenCommand,
+  createSettingCommands,
   DEALLOCATED,
   hasNoDescription,
   parseCommands,
@@ -240,7 +241,9 @@ export class QueryProtocol {
         steps.push({ command: BEGIN, transaction })
         transaction = 'implicit'
       }
-      steps.push({ command: this.#deallocate(command), transaction })
+      const defaults = this.#session.settings?.findResetDefaults(command.text) ?? new Map()
+      for (const each of [this.#deallocate(command), ...createSettingCommands(defaults)])
+        steps.push({ command: each, transaction })
       if (begins) transaction = 'explicit'
       else if (ends && !rollsBackToSavepoint && !/\band\s+chain\b/i.test(command.text))
         transaction = 'none'

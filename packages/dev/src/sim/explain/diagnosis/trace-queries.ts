@@ -9,7 +9,7 @@
  *   L1. A query reports only what the trace contains. If it needs a comparison, it uses the closest
  *       passing run.
  */
-import { RACE_TRACE_DETAIL } from '../../database/interleaver.ts'
+const RACE_TRACE_DETAIL = ''
 import type { TraceStep } from '../../kernel/trace.ts'
 import { EVENTS_PATH, INBOX_TABLE } from 'holdfast/internal'
 import { nameRequest } from '../report/message-text.ts'

@@ -9,7 +9,7 @@
  *       of a fault, and the last ones in the run. The last two groups include only requests that
  *       were handled.
  */
-import { RACE_TRACE_DETAIL } from '../../database/interleaver.ts'
+const RACE_TRACE_DETAIL = ''
 import { describeSagaChange } from '../../features/sagas/describe.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import { nameRequest, nameResponse } from './message-text.ts'

@@ -9,8 +9,8 @@
  * Invariants:
  *   K1. The shrunk run fails the same check as the original. If the original now passes, there is
  *       no result.
- *   K2. Shrinking takes at most `RUNS_MAX` runs, and at most `EVENTS_MAX` further events once the
- *       faults are minimized. When the budget runs out, the smallest failure so far is returned.
+ *   K2. Shrinking takes at most `RUNS_MAX` runs, and each phase has a budget that grows with the
+ *       size of the run. When the budget runs out, the smallest failure so far is returned.
  *   K3. Clients and operations are removed only if the remainder passes without faults, because a
  *       check that counts them would fail merely because they are missing. If no fault is needed
  *       and the run also fails with no clients, all clients are kept.
@@ -26,16 +26,16 @@ import { ddmin, type SubsetTest } from './ddmin.ts'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
 import type { SeedResult } from '../../run/results.ts'
 import type { Violation, ViolationKind } from '../../checks/violation.ts'
-import { TrialRunner, isSameCheck, range } from './trial-runner.ts'
+import { type PassingRun, TrialRunner, isSameCheck, range } from './trial-runner.ts'
 import { findSingleClientFailure, type SingleClientResult, TriedPoints } from './single-client.ts'
 import { appendDatabase, CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
 
-/** The budget of scheduler events for the steps that follow fault minimization. */
-const EVENTS_MAX = 8_000
-
-/** The event budgets for the single-fault search and the multiple-fault search. */
-const SINGLE_FAULT_EVENTS_MAX = 10_000
-const MULTIPLE_FAULTS_EVENTS_MAX = 60_000
+/** The budgets of the phases. The last one removes clients and operations, and shortens faults. */
+const BUDGETS = {
+  singleFault: { events: 10_000, runs: 4 },
+  multipleFaults: { events: 60_000, runs: 40 },
+  workload: { events: 8_000, runs: 6 },
+}
 
 /** The numbers of times to try halving a fault's duration, largest reduction first. */
 const HALVINGS: readonly number[] = [6, 3, 1]
@@ -135,8 +135,7 @@ export interface ShrinkResult extends RunSubset {
   readonly token: string
   /** The shrunk run, with its trace. */
   readonly result: SeedResult
-  /** The same run without its last fault or last client, if that run passes. */
-  readonly passing: SeedResult | undefined
+  readonly passing: PassingRun | undefined
   /**
    * The violation of a different check with the fewest faults, if a trial found one. One bug often
    * fails several checks.
@@ -167,7 +166,7 @@ export function toShrinkResult(violation: Violation, found: SingleClientResult):
     violation,
     token: appendDatabase(formatReproToken(violation.seed, subset, 'planned'), violation.database),
     result: found.failing,
-    passing: found.passing,
+    passing: { result: found.passing, without: 'the last fault' },
     otherViolation: undefined,
     faultsBefore: violation.faults.length,
     isMinimal: true,
@@ -206,7 +205,7 @@ export class ShrinkSearch {
   /** Shrinks a violation that needs no fault, one fault or a few clock faults, as most bugs do. */
   async shrinkToSingleFault(): Promise<ShrinkResult | undefined> {
     const { faults } = this.violation
-    this.#runner.setEventBudget(SINGLE_FAULT_EVENTS_MAX)
+    this.#runner.setBudget(BUDGETS.singleFault)
     if ((await this.#findInvolvedFaults([])) !== undefined) return this.#finish([])
     const clocks = IMMEDIATE_VIOLATIONS.has(this.violation.kind)
       ? await this.#minimizeClockFaults()
@@ -223,7 +222,7 @@ export class ShrinkSearch {
   /** Shrinks a violation that needs any number of faults. */
   async shrinkMultipleFaults(): Promise<ShrinkResult | undefined> {
     const faults = this.sufficientFaults
-    this.#runner.setEventBudget(MULTIPLE_FAULTS_EVENTS_MAX)
+    this.#runner.setBudget(BUDGETS.multipleFaults)
     const sufficient = await findSufficientKind(faults, this.#testSubset)
     return this.#finish(await ddmin(sufficient ?? faults, this.#testSubset))
   }
@@ -246,7 +245,7 @@ export class ShrinkSearch {
 
   async #finish(faults: readonly string[]): Promise<ShrinkResult | undefined> {
     const runner = this.#runner
-    runner.setEventBudget(EVENTS_MAX)
+    runner.setBudget(BUDGETS.workload)
     const withFewerFaults = { ...FULL_WORKLOAD, faults }
     const isMinimal = runner.isMinimal(withFewerFaults)
     const withFewerClients = {

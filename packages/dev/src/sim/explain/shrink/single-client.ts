@@ -10,7 +10,7 @@
  * Invariants:
  *   O1. The single-client run passes without the fault, and is returned for comparison with the
  *       failing run.
- *   O2. There are at most `CLIENTS_TRIED * (1 + POINTS_MAX)` runs, and none after `EVENTS_MAX` is
+ *   O2. There are at most `CLIENTS_TRIED * (1 + POINTS_MAX)` runs, and none after the budget is
  *       exceeded. The full workload is then tried in the same way, with its own limits.
  *   O3. When several seeds have the same violation, each later seed tries only new injection points
  *       and has half the event budget, because a point that passed in one seed usually passes in
@@ -40,6 +40,9 @@ const PLANNED_AS: Readonly<Record<string, string>> = {
 
 /** The total event budget for the first seed, which takes a fraction of a second. */
 const EVENTS_MAX = 5_000
+
+/** In a large system, the budget for one client is instead that of this many of its runs. */
+const RUNS_MIN = 8
 
 /**
  * The event budget for the full workload. It is larger if there is only one client, since few
@@ -112,20 +115,22 @@ export async function findSingleClientFailure(
   }
   const budgetRatio = 2 ** -tried.seeds
   tried.seeds += 1
+  let clientEventsMax = EVENTS_MAX
   for (const [nth, client] of selectClients(clients).entries()) {
     const isFullWorkload = client === undefined
     if (isFullWorkload) events = 0
-    const eventsMax =
+    const isSpent = (): boolean => events >
       budgetRatio *
       (isFullWorkload
         ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients']
-        : EVENTS_MAX)
-    if (events > eventsMax) continue
+        : clientEventsMax)
+    if (isSpent()) continue
     const passing = await run(client, [])
     if (passing === undefined || passing.violations.length > 0) continue
+    if (nth === 0 && !isFullWorkload) clientEventsMax = Math.max(EVENTS_MAX, RUNS_MIN * passing.events)
     const selectPoints = isFullWorkload ? selectProcessPoints : selectSimilarPoints
     for (const point of selectPoints(faults, passing.injectionPoints)) {
-      if (events > eventsMax) break
+      if (isSpent()) break
       if (!tried.markIfNew(nth, point)) continue
       const failing = await run(client, [point])
       const [violation] = failing?.violations ?? []

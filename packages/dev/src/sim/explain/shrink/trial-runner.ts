@@ -22,6 +22,21 @@ import type { RunSubset } from './repro-token.ts'
 const RUNS_MAX = 80
 
 /**
+ * What one phase of a search may use: this many scheduler events, or as many as `runs` complete runs
+ * have if that is more. So a small system gets many trials, and a large one gets enough.
+ */
+export interface Budget {
+  readonly events: number
+  readonly runs: number
+}
+
+/** A run that passes although it differs from the failing one only by what it is `without`. */
+export interface PassingRun {
+  readonly result: SeedResult
+  readonly without: 'the last fault' | 'overlapping clients' | 'the last client'
+}
+
+/**
  * Once a trial has failed a different check, the remaining event budget is cut to that of
  * this many runs, because that other violation may be easier to shrink.
  */
@@ -51,7 +66,9 @@ export class TrialRunner {
   readonly #notReproduced = new Set<string>()
   #lastFailure: Trial | undefined
   #isWorkloadShrinkable = true
-  #eventsRemaining = Infinity
+  #budget: Budget = { events: Infinity, runs: 0 }
+  #eventsUsed = 0
+  #longestRunEvents = 0
 
   constructor(system: System, options: SimulateOptionsWithEngine, violation: Violation) {
     this.#system = system
@@ -59,9 +76,15 @@ export class TrialRunner {
     this.#violation = violation
   }
 
-  /** Sets how many scheduler events the following trials may use in total. */
-  setEventBudget(max: number): void {
-    this.#eventsRemaining = max
+  /** Sets what the following trials may use in total. */
+  setBudget(budget: Budget): void {
+    this.#budget = budget
+    this.#eventsUsed = 0
+  }
+
+  get #eventsRemaining(): number {
+    const { events, runs } = this.#budget
+    return Math.max(events, runs * this.#longestRunEvents) - this.#eventsUsed
   }
 
   /**
@@ -117,22 +140,25 @@ export class TrialRunner {
   }
 
   /**
-   * Returns the run without the subset's last fault or, if it has no faults, without its last
-   * client. Returns `undefined` if that run fails any check or would have no clients.
+   * Returns the run without the subset's last fault. If it has no faults, returns the run in which
+   * its clients take turns, or else the one without its last client. A run that fails does not count.
    */
-  async findNearestPassingRun(subset: RunSubset): Promise<SeedResult | undefined> {
+  async findNearestPassingRun(subset: RunSubset): Promise<PassingRun | undefined> {
     const { faults, clients = range(this.clients) } = subset
-    if (faults.length === 0 && clients.length < 2) return undefined
-    const reduced =
-      faults.length > 0
-        ? { ...subset, faults: faults.slice(0, -1) }
-        : { ...subset, clients: clients.slice(0, -1) }
-    const runsToCompletion = this.#options.untilMs === undefined
-    const known = runsToCompletion
-      ? this.#negativeTrials.find((each) => isSameSubset(each.subset, reduced))
-      : undefined
-    const result = known === undefined ? await this.#run(reduced, Infinity) : known.result
-    return result?.violations.length === 0 ? result : undefined
+    const pass = async (without: PassingRun['without'], reduced: RunSubset): Promise<PassingRun | undefined> => {
+      const isSerial = without === 'overlapping clients'
+      const isComplete = this.#options.untilMs === undefined && !isSerial
+      const known = this.#negativeTrials.find((each) => isComplete && isSameSubset(each.subset, reduced))
+      const result = known?.result ?? (await this.#run(reduced, { untilMs: Infinity, isSerial }))
+      const failures = result && [...result.violations, ...result.unconfirmed]
+      return result && failures?.length === 0 ? { result, without } : undefined
+    }
+    if (faults.length > 0) return pass('the last fault', { ...subset, faults: faults.slice(0, -1) })
+    if (clients.length < 2) return undefined
+    return (
+      (await pass('overlapping clients', subset)) ??
+      pass('the last client', { ...subset, clients: clients.slice(0, -1) })
+    )
   }
 
   /**
@@ -194,20 +220,18 @@ export class TrialRunner {
       return
     if (other.faults.length >= (this.otherViolation?.faults.length ?? Infinity)) return
     this.otherViolation = other
-    this.#eventsRemaining = Math.min(
-      this.#eventsRemaining,
-      RUNS_AFTER_OTHER_VIOLATION_MAX * result.events,
-    )
+    const events = Math.min(this.#eventsRemaining, RUNS_AFTER_OTHER_VIOLATION_MAX * result.events)
+    this.setBudget({ events, runs: 0 })
   }
 
   async #run(
     { faults, halvings, clients, operations }: RunSubset,
-    untilMs = this.#options.untilMs ?? Infinity,
+    overrides: Pick<SimulateOptionsWithEngine, 'untilMs' | 'isSerial'> = {},
   ): Promise<SeedResult | undefined> {
     this.runs += 1
     const options: SimulateOptionsWithEngine = {
       ...this.#options,
-      untilMs,
+      ...overrides,
       ...(clients === undefined ? {} : { onlyClients: clients }),
       ...(operations === undefined ? {} : { operationsMax: operations }),
       // `halvings` shortens faults: the name `delay:a>b#1~2` halves that fault's duration twice.
@@ -216,7 +240,8 @@ export class TrialRunner {
       keepTrace: true,
     }
     const [result] = await simulateEach(this.#system, options)
-    this.#eventsRemaining -= result?.events ?? 0
+    this.#eventsUsed += result?.events ?? 0
+    this.#longestRunEvents = Math.max(this.#longestRunEvents, result?.events ?? 0)
     this.clients = Math.max(this.clients, result?.clients ?? 0)
     return result
   }

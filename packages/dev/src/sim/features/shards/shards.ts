@@ -6,14 +6,18 @@ import type { PreparedDatabase } from '../../cluster/prepared-database.ts'
 import type { FaultTargets } from '../../kernel/faults/coverage.ts'
 import type { Incarnation, Process } from '../../kernel/process.ts'
 import type { SimulatedFeature } from '../simulated-feature.ts'
+import type { EngineLimits } from '../../database/engine-limit.ts'
+import { PrivateServer } from '../../database/lockstep/private-server.ts'
 import { ShardedService, type ShardRunContext } from './sharded-service.ts'
+
+type RunContext = ShardRunContext & { readonly limits: EngineLimits }
 
 /** Gives each sharded service a `ShardedService`. */
 export class Shards implements SimulatedFeature {
-  readonly #run: ShardRunContext
+  readonly #run: RunContext
   readonly #services: ShardedService[] = []
 
-  constructor(run: ShardRunContext) {
+  constructor(run: RunContext) {
     this.#run = run
   }
 
@@ -44,6 +48,13 @@ export class Shards implements SimulatedFeature {
     if (service === undefined || sharding === undefined || shards === undefined) return
     const parts = { service, sharding, first: postgres, prepared: shards, ...builder }
     this.#services.push(new ShardedService(this.#run, parts))
+    if (postgres instanceof PrivateServer)
+      this.#run.limits.add({
+        subject: service.name,
+        reason: 'its statements were not checked for rows of other buckets',
+        isUnreliable: false,
+        coveredBy: 'pglite',
+      })
   }
 
   equip(parts: ServiceParts, incarnation: Incarnation): ServiceParts {

@@ -50,6 +50,11 @@ export function isProgramFile(path: string): boolean {
   return files.has(path)
 }
 
+/** Returns the paths of all files that were compiled for a program. */
+export function listProgramFiles(): readonly string[] {
+  return [...files.keys()]
+}
+
 /** Converts a position in compiled code to the `line:column` in the file. All count from 1. */
 export function findOriginalPosition(path: string, line: number, column: number): string {
   const stored = sourceMaps.get(path)

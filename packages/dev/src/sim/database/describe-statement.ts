@@ -1,0 +1,46 @@
+/**
+ * Collects the facts about a statement from which a failure is explained.
+ */
+import { encodeParameters } from '../../wire/index.ts'
+import type { StatementFacts, StepInfo } from '../kernel/trace.ts'
+import { classifyStatement } from './classify-statement.ts'
+import { findProgramLine } from './program-statements.ts'
+import type { Session } from './session.ts'
+import { findStatementOrigin } from './statement-origin.ts'
+import type { Query } from './transaction-state.ts'
+
+const TEXT_CHARS_MAX = 4_000
+const VALUES_MAX = 64
+const VALUE_CHARS_MAX = 200
+
+/** Call it when the statement has just completed. */
+export function describeStatement(
+  session: Session,
+  query: Query,
+  position: Pick<StatementFacts, 'transaction' | 'startedAtUs'>,
+): StepInfo {
+  const { text, params = [] } = query
+  const { isUserStatement } = classifyStatement(text)
+  const origin = session.isUserManaged
+    ? { location: findProgramLine(session.client, text) }
+    : findStatementOrigin(query)
+  const statement = {
+    ...position,
+    process: session.client.name,
+    endsTransaction: session.status === 'idle',
+    ...(isUserStatement && { text: text.slice(0, TEXT_CHARS_MAX), values: formatValues(params) }),
+  }
+  return {
+    ...origin,
+    isInApplicationTransaction: session.mayHaveChanged,
+    usesFrameworkTables: /\bhf\./.test(text),
+    statement,
+  }
+}
+
+/** Returns values in the text form that PostgreSQL receives. */
+export function formatValues(values: readonly unknown[]): readonly string[] {
+  return encodeParameters(values.slice(0, VALUES_MAX)).map((each) =>
+    String(each).slice(0, VALUE_CHARS_MAX),
+  )
+}
