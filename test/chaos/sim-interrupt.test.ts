@@ -13,7 +13,6 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { assertNoLeaksReported } from './leak-detector.ts'
 import { instrumentFlag } from './market-process.ts'
-import { withoutHeartbeat } from '../support/heartbeat.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const CLI = join(ROOT, 'packages/holdfast/src/cli/main.ts')
@@ -45,9 +44,9 @@ async function runAndInterrupt(
   let [progress, summary] = ['', '']
   child.stdout.on('data', (part: Buffer) => (summary += String(part)))
   child.stderr.on('data', (part: Buffer) => {
-    const isInterrupted = progress !== ''
-    progress += withoutHeartbeat(String(part))
-    if (isInterrupted || progress === '') return
+    if (progress !== '') return
+    progress = /(?<=\] )[1-9]\d* seeds?, .*/.exec(String(part))?.[0] ?? ''
+    if (progress === '') return
     // The terminal signals the whole process group, and npm then forwards the signal again.
     child.kill('SIGINT')
     setTimeout(() => child.kill('SIGINT'), FORWARD_DELAY_MS)
@@ -64,14 +63,17 @@ test('without a terminal, a fuzzing run prints its progress, and Ctrl-C ends it 
 
   const { code, progress, summary } = await runAndInterrupt('examples/bank', ...flags)
 
-  assert.match(progress, /^\d+ seeds, [\d.]+ seeds\/s, \d+ faults covered, none failed, \d+ s left/)
+  assert.match(
+    progress,
+    /^\d+ seeds?, [\d.]+ seeds\/s, \d+ faults covered, none failed, \d+ s left/,
+  )
   assert.match(summary, /^[1-9]\d* seeds?, /)
   assert.match(summary, /no violation/)
   assert.equal(code, 130, 'the exit code tells the shell that the run was interrupted')
 })
 
 test('a fuzzing run without --seed starts at a random seed, and a violation determines the exit code after Ctrl-C', async () => {
-  const flags = ['--duration', '30m', '--workers', '1']
+  const flags = ['--duration', '30m', '--workers', '1', '--keep-going']
 
   const { code, summary } = await runAndInterrupt(
     'test/dev/sim/memory-leak/memory-leak.sim.ts',

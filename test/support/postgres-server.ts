@@ -2,7 +2,7 @@
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { postgresServers, requireServer } from '../../tools/test/servers.ts'
 import { freePorts } from './free-ports.ts'
@@ -38,6 +38,12 @@ const SETTINGS = [
   // The stress run uses commit timestamps to find out which transaction committed first.
   'track_commit_timestamp=on',
 ]
+
+/** Makes `database: 'postgres'` use the version under test, also in child processes. */
+export function selectSimulatorPrograms(): void {
+  const bin = dirname(requireServer(...postgresServers()))
+  process.env['PATH'] = `${bin}${delimiter}${process.env['PATH']}`
+}
 
 /** By default, uses the version in `TEST_POSTGRES_VERSION`, or else the newest installed one. */
 export async function createPostgresDirectory(

@@ -133,7 +133,10 @@ test('a lost update reproduces with few clients and no faults', async () => {
   assert.deepEqual(explained?.faults, [])
   assert.ok((explained?.clients?.length ?? 99) <= 8, String(explained?.clients))
   assert.match(explained?.summary[1] ?? '', /so this is a race/)
-  assert.match(explained?.summary[2] ?? '', /db:bank/)
+  assert.match(
+    explained?.summary[2] ?? '',
+    /^Look at bank\.transfer: it ran `select .* before another run of it committed `update /,
+  )
 })
 
 test('readToken parses a repro token and returns undefined for malformed input', () => {

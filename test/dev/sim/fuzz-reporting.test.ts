@@ -1,6 +1,6 @@
 /**
  * Tests that `holdfast sim` reports the violations that it found even if the fuzzing run itself
- * fails. The scenario always fails, each worker dies in its second batch of seeds, and the results
+ * fails. The scenario always fails, each worker dies in its sixth run, and the results
  * directory may be unwritable.
  */
 import assert from 'node:assert/strict'
@@ -52,7 +52,7 @@ suite('reporting violations when the fuzzing run fails', () => {
     assert.match(stdout, /replay {3}holdfast replay hf1\.1\.\S+ crashing\.sim\.ts/)
     assert.match(
       withoutHeartbeat(stderr),
-      /^Shrinking seed 1, .*: holdfast replay 1 crashing\.sim\.ts\n! could not save the results in \.holdfast\/sim: .*\n$/,
+      /^Shrinking seed 1, .*: holdfast replay hf1\.1\.none crashing\.sim\.ts\n! could not save the results in \.holdfast\/sim: .*\n$/,
     )
   })
 
@@ -60,10 +60,10 @@ suite('reporting violations when the fuzzing run fails', () => {
     mkdirSync(join(root, '.holdfast/sim'), { recursive: true })
     writeFileSync(join(root, 'seeds.txt'), 'crashing, 40, -, it was empty\n')
 
-    const { status, stdout, stderr } = sim('--seeds', '40', '--workers', '2')
+    const { status, stdout, stderr } = sim('--seeds', '40', '--workers', '2', '--keep-going')
 
     assert.equal(status, 1, stderr)
-    assert.match(stdout, /\d seeds \(40, \d/)
+    assert.match(stdout, /\d seeds \(1, 40, \d/)
     assert.match(stdout, /^also ran {2}1 saved regression seed \(40\)$/m)
     assert.match(stderr, /a simulation worker failed: it exited with SIGKILL/)
   })

@@ -128,7 +128,12 @@ function addTestingCommands(cli: Command): void {
     .option('--seeds <count>', 'number of seeds to run', '100')
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
-    .option('--database <engine>', "pglite, or postgres for a temporary real server (default: the scenario's, or pglite)")
+    .option(
+      '--database <engine>',
+      "pglite, or postgres for a temporary real server (default: the scenario's, or pglite)",
+    )
+    .option('--keep-going', 'run all seeds, instead of stopping at the first failure')
+    .option('--coverage', 'list the outcomes, the injected faults and what was not covered')
     .option(
       '--mode <name>',
       'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause',

@@ -22,12 +22,14 @@ import {
   HoldfastError,
   installExtensions,
   librariesFor,
+  pgliteVersion,
 } from 'holdfast/internal'
 import {
   type BackendResponse,
   type Column,
   decodeRows,
   type EncodedMessages,
+  type Field,
   encodeParameters,
   type Notification,
   parseResponse,
@@ -36,7 +38,15 @@ import {
   Writer,
 } from '../wire/index.ts'
 import { getCachedInitdbFiles } from './initdb-cache.ts'
-import { Snapshotter, type PgliteModule, type Snapshot } from './snapshot.ts'
+import {
+  exportSnapshot,
+  hashMemory,
+  importSnapshot,
+  measureFunctionTable,
+  type PortableModule,
+  type PortableSnapshot,
+} from './portable-snapshot.ts'
+import { Snapshotter, type Snapshot } from './snapshot.ts'
 
 /** A snapshot of a `PgliteMemory`, as either a memory image or a dump of its files. */
 export interface PgliteSnapshot {
@@ -47,6 +57,20 @@ export interface PgliteSnapshot {
   readonly prepared: ReadonlyMap<string, PreparedStatement>
   /** The number of extension libraries that had been loaded late. */
   readonly lateLibraryCount: number
+  /** The sizes of the function table and of the memory, neither of which a restore changes. */
+  readonly layout: string
+}
+
+/** See `Portability` in the simulator. */
+interface Portability {
+  identify(base: PgliteSnapshot): string
+  export(snapshot: PgliteSnapshot, base: PgliteSnapshot): unknown
+  import(data: unknown, base: PgliteSnapshot): Promise<PgliteSnapshot>
+}
+
+/** A statement's parsers are functions, so only the names and types of its columns are exported. */
+interface Exported extends PortableSnapshot {
+  readonly prepared: readonly (readonly [text: string, name: string, fields: readonly Field[]])[]
 }
 
 /** Small buffers, a small WAL and no background work minimize what a restore has to copy. */
@@ -287,9 +311,15 @@ export class PgliteMemory {
   async takeSnapshot(statements: readonly string[] = []): Promise<PgliteSnapshot> {
     this.script('deallocate all')
     this.#resetPrepared(new Map())
-    const common = { '~snapshot': true, lateLibraryCount: this.#lateLibraries.length } as const
+    if (this.#snapshotter !== undefined) for (const text of statements) this.#prepare(text)
+    const module = getInternals(this.#database)
+    const layout = `${measureFunctionTable(module)} ${module.HEAPU8.length}`
+    const common = {
+      '~snapshot': true,
+      lateLibraryCount: this.#lateLibraries.length,
+      layout,
+    } as const
     if (this.#snapshotter !== undefined) {
-      for (const text of statements) this.#prepare(text)
       const prepared = new Map(this.#prepared)
       return { ...common, image: this.#snapshotter.take(), files: undefined, prepared }
     }
@@ -314,6 +344,39 @@ export class PgliteMemory {
     await this.#database.close()
     this.#database = await create(files)
     this.#attach()
+  }
+
+  get portability(): Portability | undefined {
+    const snapshotter = this.#snapshotter
+    if (snapshotter === undefined) return undefined
+    const module = getInternals(this.#database)
+    return {
+      identify: ({ image, layout }) => `${pgliteVersion()} ${layout} ${image && hashMemory(image)}`,
+      export: ({ image, layout, prepared }, base): Exported | undefined => {
+        const data =
+          layout === base.layout && image && base.image && exportSnapshot(module, image, base.image)
+        const statements = Array.from(
+          prepared,
+          ([text, { statement, columns = [] }]) =>
+            [text, statement, columns.map(({ name, type }) => ({ name, type }))] as const,
+        )
+        return data ? { ...data, prepared: statements } : undefined
+      },
+      import: async (data, base) => {
+        // The simulator passes back only what `export` returned.
+        const { prepared: statements, ...portable } = data as Exported
+        await this.restore(base)
+        importSnapshot(module, portable)
+        const prepared = new Map(
+          statements.map(([text, statement, fields]) => [
+            text,
+            { statement, columns: fields.map(toColumn) },
+          ]),
+        )
+        this.#resetPrepared(prepared)
+        return { ...base, image: snapshotter.take(), prepared }
+      },
+    }
   }
 
   #attach(): void {
@@ -394,14 +457,13 @@ async function create(files: Blob | undefined): Promise<PGlite> {
 }
 
 /** The members of the Emscripten module that PGlite's types omit. */
-interface ModuleInternals extends PgliteModule {
+interface ModuleInternals extends PortableModule {
   readonly _pg_global_prng_state: number
   readonly _InterruptPending: number
   readonly _QueryCancelPending: number
   /** The address of the pointer to the backend's latch. */
   readonly _MyLatch: number
-  readonly FS: PgliteModule['FS'] & {
-    unlink(path: string): void
+  readonly FS: PortableModule['FS'] & {
     createDevice(folder: string, name: string, read: () => number): void
   }
 }
@@ -411,4 +473,3 @@ function getInternals(database: PGlite): ModuleInternals {
   // build.
   return database.Module as unknown as ModuleInternals
 }
-

@@ -10,14 +10,15 @@
  *   S1. While the database is idle (no running statement or open transaction), `restore` restores
  *       everything that a statement can observe: rows, sequences, transaction IDs, object IDs and
  *       the WAL position.
- *   S2. A snapshot is valid only for the instance that it was taken from.
+ *   S2. A snapshot is valid only for the instance that it was taken from. `portable-snapshot.ts`
+ *       moves one to another instance.
  *
  * This depends on the internals of PGlite 0.5 and Emscripten, so `restorable.ts` first verifies
  * that the same statements give the same result before and after a restore.
  */
 
 /** A file, directory or device in Emscripten's in-memory file system. */
-interface FileNode {
+export interface FileNode {
   mode: number
   usedBytes: number
   /** The bytes of a file or the entries of a directory. */
@@ -67,7 +68,7 @@ const EMPTY_BYTES = 4 * 1024 * 1024
 const IS_DIRECTORY = 0o040000
 
 /** A run of nonzero memory pages. All memory between ranges is zero. */
-interface Range {
+export interface Range {
   readonly from: number
   readonly bytes: Uint8Array
 }
@@ -272,7 +273,7 @@ function copyNonzeroRanges(memory: Uint8Array): readonly Range[] {
 }
 
 /** Copies the ranges back, and zeroes any pages that were written between or after them. */
-function restoreMemory(memory: Uint8Array, ranges: readonly Range[]): void {
+export function restoreMemory(memory: Uint8Array, ranges: readonly Range[]): void {
   let end = 0
   for (const { from, bytes } of ranges) {
     zeroPages(memory, end, from)

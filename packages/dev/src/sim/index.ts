@@ -2,8 +2,10 @@
  * The deterministic simulator: runs services and their real SQL under injected faults, checks
  * invariants, and shrinks a failing seed. Start with `run/run.ts`.
  */
+export { diagnose } from './explain/diagnosis/root-cause.ts'
 export { selectDiagramSteps, summarizeFailure } from './explain/diagnosis/explanation.ts'
 export type { EngineLimit } from './database/engine-limit.ts'
+export { useDiskCache } from './kernel/disk-cache.ts'
 export type { FaultCoverage } from './kernel/faults/coverage.ts'
 export { simulateExhaustively, type ExhaustiveFaultKind } from './run/exhaustive.ts'
 export type { FaultKind } from './kernel/faults/fault.ts'
@@ -25,12 +27,17 @@ export type { CustomServer, CustomServerContext } from './cluster/external-stub.
 export type { Program } from './cluster/program.ts'
 export { renderReport } from './explain/report/space-time-diagram.ts'
 export type { SagaCase, SagaCaseCoverage, SagaStepCoverage } from './features/sagas/coverage.ts'
-export { appendCodeHash, appendDatabase, parseReproToken, formatReproToken } from './explain/shrink/repro-token.ts'
+export {
+  appendCodeHash,
+  appendDatabase,
+  parseReproToken,
+  formatReproToken,
+} from './explain/shrink/repro-token.ts'
 export { shrink, type ShrinkResult } from './explain/shrink/shrink.ts'
 export { shrinkSimplest, selectSimplestViolation } from './explain/shrink/simpler-seed.ts'
 export { isSameCheck } from './explain/shrink/trial-runner.ts'
-export { simulate, simulateEach } from './run/simulate.ts'
-export { mergeSummaries, summarize } from './run/summary.ts'
+export { prepareSimulation, simulate, simulateEach } from './run/simulate.ts'
+export { mergeSummaries, summarize, VIOLATIONS_MAX } from './run/summary.ts'
 export { validateScenario } from './run/validate-options.ts'
 export { withResultCheck } from './run/result-check.ts'
 export type { Client, WorkloadContext } from './cluster/workload.ts'

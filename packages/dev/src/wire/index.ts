@@ -4,6 +4,7 @@
 export {
   type BackendResponse,
   type EncodedMessages,
+  type Field,
   type Notification,
   parseResponse,
   Writer,

@@ -302,7 +302,7 @@ describe('every operation of the workload must produce a result', () => {
   test('the exhaustive modes print the outcomes and exit with 1', async () => {
     const args = ['sim', `${FOLDER}/program`, '--seeds', '1', '--mode', 'exhaustive-crash']
 
-    const { code, out } = await runCli(args)
+    const { code, out } = await runCli([...args, '--coverage'])
 
     assert.equal(code, 1)
     assert.match(out, /^outcomes {2}shop GET \/items\/:id +200 1×$/m)

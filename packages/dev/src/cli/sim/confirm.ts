@@ -13,23 +13,15 @@ import { HoldfastError } from 'holdfast/internal'
 import {
   appendDatabase,
   isSameCheck,
-  type Scenario,
   selectSimplestViolation,
   type Violation,
   formatReproToken,
 } from '../../sim/index.ts'
-import { runInFreshProcess } from './workers.ts'
+import type { ScenarioPath } from './load-target.ts'
+import { Worker } from './workers.ts'
 
 /** The maximum number of seeds, checks or packages that an error message lists. */
 const LISTED_MAX = 10
-
-/** The paths from which a worker loads the scenario. */
-export interface ScenarioPath {
-  readonly path: string
-  readonly previousPath?: string | undefined
-  /** The value of `--database`. */
-  readonly database?: Scenario['database'] | undefined
-}
 
 /** The result of confirming violations. */
 export interface Confirmation {
@@ -39,21 +31,30 @@ export interface Confirmation {
 }
 
 /** Returns the `holdfast replay` argument that repeats the whole run of a violation. */
-export function unshrunkToken({ seed, plan, database }: Violation): string {
-  if (plan === undefined) return appendDatabase(String(seed), database)
-  const whole = { faults: plan, halvings: {}, clients: undefined, operations: undefined }
-  return appendDatabase(formatReproToken(seed, whole, 'planned'), database)
+export function unshrunkToken(
+  { seed, plan, faults, database }: Violation,
+  scenario: ScenarioPath,
+): string {
+  if (plan === undefined && faults.length > 0)
+    // A plain seed runs on the scenario's engine, which `--database` may have replaced.
+    return scenario.database === 'pglite'
+      ? `${seed}.pglite`
+      : appendDatabase(String(seed), database)
+  const whole = { faults: plan ?? [], halvings: {}, clients: undefined, operations: undefined }
+  return appendDatabase(formatReproToken(seed, whole, plan ? 'planned' : 'drawn'), database)
 }
 
-/** Runs what `holdfast replay TOKEN` runs, and returns whether the same check fails. */
+/** Runs what `holdfast replay TOKEN` runs in a worker that has run nothing else, and ends the worker. */
 export async function reproduce(
-  { path, previousPath, database }: ScenarioPath,
+  worker: Worker,
   violation: Violation,
   token: string,
 ): Promise<{ readonly isReproduced: boolean; readonly sharedPackages: readonly string[] }> {
-  const { results, sharedPackages } = await runInFreshProcess({ path, previousPath, database, token })
-  const found = results.flatMap(({ violations }) => violations)
-  return { isReproduced: found.some((each) => isSameCheck(each, violation)), sharedPackages }
+  const done = await worker.run(token, new AbortController().signal)
+  worker.end()
+  const isReproduced =
+    done?.result?.violations.some((each) => isSameCheck(each, violation)) === true
+  return { isReproduced, sharedPackages: done?.sharedPackages ?? [] }
 }
 
 /** Reruns at most two violations of each check, each in its own process. */
@@ -70,7 +71,11 @@ export async function confirm(
     // because the fewest seeds ran before it, so it is the least likely to come from leaked state.
     for (const violation of new Set([selectSimplestViolation(group), group[0]])) {
       if (violation === undefined) continue
-      const rerun = await reproduce(scenario, violation, unshrunkToken(violation))
+      const rerun = await reproduce(
+        new Worker(scenario),
+        violation,
+        unshrunkToken(violation, scenario),
+      )
       for (const name of rerun.sharedPackages) packages.add(name)
       if (rerun.isReproduced) {
         confirmed.push(violation)
@@ -91,7 +96,10 @@ function leakError(refuted: readonly Violation[], packages: readonly string[]): 
     packages.length === 0
       ? ''
       : `. Imported packages that are not isolated: ${packages.slice(0, LISTED_MAX).join(', ')}${more}`
+  const sources = refuted.some(({ database }) => database === 'postgres')
+    ? '. The seed also does not control process IDs, statistics or other state of the server that a statement reads'
+    : ''
   return new HoldfastError('HF_SIM_STATE_LEAK', {
-    detail: `${checks.join(', ')} failed in seed ${seeds.join(' and ')}, but not when the seed ran alone in a fresh process${shared}`,
+    detail: `${checks.join(', ')} failed in seed ${seeds.join(' and ')}, but not when the seed ran alone in a fresh process${shared}${sources}`,
   })
 }

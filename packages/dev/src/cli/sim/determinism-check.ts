@@ -4,32 +4,33 @@
  */
 import type { SeedResult } from '../../sim/index.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
-import type { ScenarioPath } from './confirm.ts'
 import { runInterruptibly } from './interruptible.ts'
-import { Progress, estimateRemaining } from './progress.ts'
-import { runInWorkers, resultsOf } from './workers.ts'
+import { estimateRemaining } from './progress.ts'
+import type { Search } from './search.ts'
+import { Workers } from './workers.ts'
 
 /** Several processes are needed to detect state that one process carries over between runs. */
 const PROCESSES_MIN = 3
 
 /** Runs one seed `count` times, and exits with 1 if any two traces differ. */
-export async function checkDeterminism(options: ScenarioPath & {
-  readonly seed: number
-  readonly count: number
-  readonly workers: number
-  readonly asJson: boolean
-}): Promise<void> {
-  const { path, previousPath, database, seed, count, asJson } = options
+export async function checkDeterminism(
+  options: Search & {
+    readonly seed: number
+    readonly count: number
+    readonly asJson: boolean
+  },
+): Promise<void> {
+  const { seed, count, asJson, progress } = options
   const workers = Math.min(count, Math.max(PROCESSES_MIN, options.workers))
-  const progress = new Progress(estimateRemaining(count))
   const seeds = Array.from({ length: count }, () => seed)
-  const onProgress = progress.record
+  const onResult = progress.countSeeds(estimateRemaining(count))
+  using processes = new Workers(options, workers)
   const finished = await runInterruptibly(async ({ signal }) =>
-    runInWorkers({ path, previousPath, database, seeds, workers, signal, onProgress }),
+    processes.run(seeds, { signal, keepGoing: true, onResult }),
   )
   progress.end()
   if (finished.failure !== undefined) return reportFailure(finished.failure, asJson)
-  const results = resultsOf(finished)
+  const results = [...finished.results.values()]
   const { traceHash, same } = mostCommonTrace(results)
   if (same < results.length || results.length === 0) process.exitCode = 1
   if (asJson) return printJson({ seed, runs: results.length, same, traceHash, processes: workers })

@@ -1,6 +1,8 @@
 /**
- * Builds the failure report: shrinks the simplest violation, explains it, writes its diagram and
- * saves its seed.
+ * Builds the failure report: confirms and shrinks the simplest violation, explains it, writes its
+ * diagram and saves its seed.
+ *
+ * Starting a fresh process takes as long as many runs, so that is done while this one shrinks.
  */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,6 +13,7 @@ import {
   appendCodeHash,
   selectDiagramSteps,
   type Scenario,
+  type ShrinkResult,
   shrinkSimplest,
   selectSimplestViolation,
   type SimulateOptionsWithEngine,
@@ -18,7 +21,10 @@ import {
   type Violation,
 } from '../../sim/index.ts'
 import { hashSources } from './source-hash.ts'
-import { type Confirmation, reproduce, type ScenarioPath, unshrunkToken } from './confirm.ts'
+import { confirm, type Confirmation, reproduce, unshrunkToken } from './confirm.ts'
+import type { ScenarioPath } from './load-target.ts'
+import type { Progress } from './progress.ts'
+import { Worker } from './workers.ts'
 import { RESULTS_FOLDER, trySave, saveRegressionSeed } from './regressions.ts'
 
 /** A violation after shrinking, with its explanation. */
@@ -33,7 +39,7 @@ export interface FailureReport {
   readonly file: string | undefined
 }
 
-/** Returns the options that simulate a scenario with these seeds on PGlite. */
+/** Returns the options that simulate a scenario with these seeds. */
 export function toSimulateOptions(
   scenario: Scenario,
   seeds: readonly number[],
@@ -42,7 +48,7 @@ export function toSimulateOptions(
 }
 
 /** The system and scenario that were simulated. */
-interface SimTarget extends ScenarioPath {
+export interface SimTarget extends ScenarioPath {
   readonly system: System
   readonly scenario: Scenario
   /** The folder that contains the sources. */
@@ -59,59 +65,120 @@ export function formatReplayCommand(
   return `holdfast replay ${token} ${path}${version === undefined ? '' : ` --previous-version ${version}`}`
 }
 
+/** How to follow and stop the work on a failure. */
+export interface ReportControl {
+  /** Ends the shrinking, after which the whole run is reported. */
+  readonly signal: AbortSignal
+  readonly progress: Progress
+  /** Called once, as soon as it is known which violations reproduce. */
+  readonly onConfirmed: (confirmation: Confirmation) => void
+}
+
+const NOT_SHRUNK = {
+  stopped: ['The run was not shrunk, because the command was interrupted.'],
+  leak: [
+    'The run was not shrunk, because repeated runs in one process differ from a run in a fresh process.',
+    'If a package keeps state between runs, add it to `isolatedPackages` in the scenario.',
+  ],
+}
+
 /**
  * Explains the simplest confirmed violation. The returned repro token has failed in a fresh
  * process.
  */
 export async function buildFailureReport(
-  { system, scenario, folder, ...source }: SimTarget,
-  { violations, leak }: Confirmation,
+  target: SimTarget,
+  violations: readonly Violation[],
+  { signal, progress, onConfirmed }: ReportControl,
 ): Promise<FailureReport | undefined> {
-  const chosen = selectSimplestViolation(violations)
-  if (chosen === undefined) return undefined
-  const { plan } = chosen
-  const options = {
-    ...toSimulateOptions(scenario, [chosen.seed]),
-    ...(plan === undefined ? {} : { plan }),
+  const stop = new AbortController()
+  const stopped = AbortSignal.any([signal, stop.signal])
+  const shrinking = shrinkUntil(stopped, target, selectSimplestViolation(violations), progress)
+  const worker = new Worker(target)
+  try {
+    shrinking.catch(() => {})
+    const confirmation = await confirm(target, violations)
+    onConfirmed(confirmation)
+    const chosen = selectSimplestViolation(confirmation.violations)
+    if (chosen === undefined) return undefined
+    // The shrinker runs many seeds in this process, so leaking state would mislead it.
+    if (confirmation.leak !== undefined)
+      return await reportUnshrunk(target, chosen, NOT_SHRUNK.leak)
+    const ready = worker.run(undefined, stopped)
+    ready.catch(() => {})
+    const shrunk = await shrinking
+    if (signal.aborted) return await reportUnshrunk(target, chosen, NOT_SHRUNK.stopped)
+    progress.status = 'confirming the shrunk run'
+    const isConfirmed =
+      shrunk !== undefined &&
+      (shrunk.token === unshrunkToken(chosen, target) ||
+        (await ready.then(async () => reproduce(worker, shrunk.violation, shrunk.token)))
+          .isReproduced)
+    return await (isConfirmed
+      ? reportShrunk(target, shrunk)
+      : reportUnshrunk(target, chosen, NOT_SHRUNK.leak))
+  } finally {
+    stop.abort()
+    worker.end()
+    await Promise.allSettled([shrinking])
   }
-  const saveSeed = async ({ seed, check }: Violation, token: string): Promise<void> => {
-    // A seed that needs a fault plan or a previous version would pass on its own, so it is not
-    // saved.
-    if (plan === undefined && scenario.previousVersion === undefined)
-      await saveRegressionSeed({ folder, scenario: system.name, seed, token, check })
+}
+
+async function shrinkUntil(
+  signal: AbortSignal,
+  { system, scenario }: SimTarget,
+  violation: Violation | undefined,
+  progress: Progress,
+): Promise<ShrinkResult | undefined> {
+  if (violation === undefined) return undefined
+  const { seed, plan } = violation
+  const count = progress.countRuns(`shrinking seed ${seed}`)
+  const onRun = (): void => {
+    count()
+    signal.throwIfAborted()
   }
-  // The shrinker runs many seeds in this process, so leaking state would mislead it.
-  const shrunk = leak === undefined ? await shrinkSimplest(system, options, chosen) : undefined
-  const rerun = shrunk && (await reproduce(source, shrunk.violation, shrunk.token))
-  if (shrunk === undefined || rerun?.isReproduced !== true) {
-    const report = buildUnshrunkReport(chosen)
-    await trySave(async () => saveSeed(chosen, report.token))
-    return report
-  }
+  const options = { ...toSimulateOptions(scenario, [seed]), ...(plan && { plan }), onRun }
+  return shrinkSimplest(system, options, violation).catch((error: unknown) => {
+    if (!signal.aborted) throw error
+    return undefined
+  })
+}
+
+async function reportShrunk(target: SimTarget, shrunk: ShrinkResult): Promise<FailureReport> {
   const { faults, isMinimal, violation } = shrunk
-  const token = appendCodeHash(shrunk.token, await hashSources(folder))
-  const { seed, check } = violation
+  const token = appendCodeHash(shrunk.token, await hashSources(target.folder))
   const summary = summarizeFailure(shrunk)
-  const file = join(RESULTS_FOLDER, `${seed}.html`)
-  const title = `${system.name}: ${check}`
+  const file = join(RESULTS_FOLDER, `${violation.seed}.html`)
+  const title = `${target.system.name}: ${violation.check}`
   const isSaved = await trySave(async () => {
-    const replayCommand = formatReplayCommand(token, source)
+    const replayCommand = formatReplayCommand(token, target)
     await writeFile(
       file,
       renderReport({ title, summary, replayCommand, ...selectDiagramSteps(shrunk) }),
     )
-    await saveSeed(violation, token)
+    await saveSeed(target, violation, token)
   })
   return { violation, token, faults, isMinimal, summary, file: isSaved ? file : undefined }
 }
 
-function buildUnshrunkReport(violation: Violation): FailureReport {
+async function reportUnshrunk(
+  target: SimTarget,
+  violation: Violation,
+  reason: readonly string[],
+): Promise<FailureReport> {
   const { check, detail, faults } = violation
-  const summary = [
-    `“${check}” failed, and failed again in a fresh process: ${detail}`,
-    'The run was not shrunk, because repeated runs in one process differ from a run in a fresh process.',
-    'If a package keeps state between runs, add it to `isolatedPackages` in the scenario.',
-  ]
-  const token = unshrunkToken(violation)
+  const summary = [`“${check}” failed, and failed again in a fresh process: ${detail}`, ...reason]
+  const token = unshrunkToken(violation, target)
+  await trySave(async () => saveSeed(target, violation, token))
   return { violation, token, faults, isMinimal: faults.length === 0, summary, file: undefined }
+}
+
+/** A seed that needs a fault plan or a previous version would pass on its own, so it is not saved. */
+async function saveSeed(
+  { folder, system, scenario }: SimTarget,
+  { seed, check, plan }: Violation,
+  token: string,
+): Promise<void> {
+  if (plan === undefined && scenario.previousVersion === undefined)
+    await saveRegressionSeed({ folder, scenario: system.name, seed, token, check })
 }

@@ -20,6 +20,14 @@ import {
 } from './scenario-template.ts'
 import { findScenarioFile, loadScenario } from '../project/load-scenario.ts'
 
+/** The paths from which a worker loads the scenario. */
+export interface ScenarioPath {
+  readonly path: string
+  readonly previousPath?: string | undefined
+  /** The value of `--database`. */
+  readonly database?: Scenario['database'] | undefined
+}
+
 /** A system and the scenario to run against it. */
 export interface LoadedTarget {
   readonly system: System
@@ -38,7 +46,11 @@ export interface LoadedTarget {
  * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is no scenario; the error includes a template.
  *   HF_USAGE (effect none) if the folder has several scenarios.
  */
-export async function loadTarget(path: string, previousPath?: string, database?: Scenario['database']): Promise<LoadedTarget> {
+export async function loadTarget(
+  path: string,
+  previousPath?: string,
+  database?: Scenario['database'],
+): Promise<LoadedTarget> {
   guardPgPools()
   const loaded = await withWatchdog(`the top-level code of ${path} and its imports`, async () =>
     loadFromPath(path),

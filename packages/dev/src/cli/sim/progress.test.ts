@@ -1,23 +1,24 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { startHeartbeat } from './progress.ts'
+import { Progress } from './progress.ts'
 
-test('the heartbeat writes a line every 30 seconds until it is stopped', () => {
-  const lines: string[] = []
+test('without a terminal, the status is written at each interval, even if no run has finished', () => {
+  let written = ''
   let pending: (() => void) | undefined
-  const stop = startHeartbeat(
-    (line) => lines.push(line),
-    (delayMs, run) => {
-      assert.equal(delayMs, 30_000)
-      pending = run
-      return () => (pending = undefined)
-    },
+  const output = { isTTY: false, write: (text: string) => (written += text) !== '' }
+  const progress = new Progress(output, (_, run) => {
+    pending = run
+    return () => (pending = undefined)
+  })
+
+  pending?.()
+  progress.countRuns('shrinking seed 7')()
+  pending?.()
+  progress.end()
+  pending?.()
+
+  assert.equal(
+    written.replaceAll(/\d+ s\]/g, 'n s]'),
+    '[n s] starting the databases\n[n s] shrinking seed 7, 1 run so far\n',
   )
-
-  pending?.()
-  pending?.()
-  stop()
-  pending?.()
-
-  assert.match(lines.join('\n'), /^Still running after \d+ s\.\nStill running after \d+ s\.$/)
 })

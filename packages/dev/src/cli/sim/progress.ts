@@ -1,32 +1,13 @@
 /**
- * Prints the progress of a simulation. On a terminal it updates one line in place. Otherwise it
- * prints a line every 10 seconds, to keep logs short.
+ * Shows what a simulation command is doing, on standard error. On a terminal it updates one line in
+ * place. Otherwise it prints a line every five seconds.
  */
 import type { SeedResult } from '../../sim/index.ts'
-import { afterUnref, nodeClock, paint, print } from 'holdfast/internal'
+import { afterUnref, nodeClock, paint, plural } from 'holdfast/internal'
 
-/** The interval between lines when standard error is not a terminal. */
-const LINE_INTERVAL_MS = 10_000
+const INTERVAL_MS = { terminal: 250, log: 5_000 }
 
-/** The interval between the lines that show that a command is still running. */
-const HEARTBEAT_INTERVAL_MS = 30_000
-
-/**
- * Writes a line every 30 seconds until the returned function is called. It also covers the phases
- * that have no other progress display, such as a single slow seed and shrinking.
- */
-export function startHeartbeat(
-  write: (line: string) => void,
-  after: (delayMs: number, run: () => void) => () => void = afterUnref,
-): () => void {
-  const startedMs = nodeClock.monotonicMs()
-  const beat = (): void => {
-    write(`Still running after ${((nodeClock.monotonicMs() - startedMs) / 1_000).toFixed(0)} s.`)
-    cancel = after(HEARTBEAT_INTERVAL_MS, beat)
-  }
-  let cancel = after(HEARTBEAT_INTERVAL_MS, beat)
-  return () => cancel()
-}
+const CLEAR_LINE = '\r\u001B[K'
 
 /** Formats the estimated remaining time, such as `20 s left`. */
 export type RemainingTimeFormatter = (progress: {
@@ -36,52 +17,70 @@ export type RemainingTimeFormatter = (progress: {
 
 /** Estimates the remaining time for a fixed number of seeds. */
 export function estimateRemaining(seeds: number): RemainingTimeFormatter {
-  return ({ done, perSecond }) => `${((seeds - done) / perSecond).toFixed(0)} s left`
+  return ({ done, perSecond }) => `${(Math.max(0, seeds - done) / perSecond).toFixed(0)} s left`
 }
 
-/** The progress display of one simulation command. */
+/** The progress display of one command. It runs from its creation until `end`. */
 export class Progress {
-  readonly #formatRemaining: RemainingTimeFormatter
+  /** What the command is doing now. */
+  status = 'starting the databases'
+  readonly #output: Pick<NodeJS.WriteStream, 'isTTY' | 'write'>
   readonly #startedMs = nodeClock.monotonicMs()
-  readonly #covered = new Set<string>()
-  #done = 0
-  #failed = 0
-  #nextLineAtMs = LINE_INTERVAL_MS
+  #cancel: () => void
 
-  constructor(formatRemaining: RemainingTimeFormatter) {
-    this.#formatRemaining = formatRemaining
-  }
-
-  /** Records finished seeds and updates the display. */
-  readonly record = (results: readonly SeedResult[]): void => {
-    this.#done += results.length
-    for (const { violations, faultsFired } of results) {
-      this.#failed += violations.length > 0 ? 1 : 0
-      for (const fault of faultsFired) this.#covered.add(fault.replace(/#\d+$/, ''))
+  constructor(
+    output: Pick<NodeJS.WriteStream, 'isTTY' | 'write'> = process.stderr,
+    after: typeof afterUnref = afterUnref,
+  ) {
+    this.#output = output
+    const intervalMs = output.isTTY ? INTERVAL_MS.terminal : INTERVAL_MS.log
+    const show = (): void => {
+      const line = `[${this.#elapsedSeconds.toFixed(0)} s] ${this.status}`
+      output.write(output.isTTY ? CLEAR_LINE + line : `${line}\n`)
+      this.#cancel = after(intervalMs, show)
     }
-    this.#show()
+    this.#cancel = after(intervalMs, show)
   }
 
-  /** Clears the progress line. */
+  get #elapsedSeconds(): number {
+    return (nodeClock.monotonicMs() - this.#startedMs) / 1_000
+  }
+
+  /** Returns a function that counts a finished seed. */
+  countSeeds(formatRemaining: RemainingTimeFormatter): (result: SeedResult) => void {
+    const covered = new Set<string>()
+    let [done, failed] = [0, 0]
+    return ({ violations, faultsFired }) => {
+      done += 1
+      failed += violations.length > 0 ? 1 : 0
+      for (const fault of faultsFired) covered.add(fault.replace(/#\d+$/, ''))
+      const perSecond = done / Math.max(this.#elapsedSeconds, 0.001)
+      this.status = [
+        plural(done, 'seed'),
+        `${perSecond.toFixed(1)} seeds/s`,
+        `${covered.size} faults covered`,
+        failed === 0 ? 'none failed' : paint('red', `${failed} failed`, process.stderr),
+        formatRemaining({ done, perSecond }),
+      ].join(', ')
+    }
+  }
+
+  /** Returns a function that counts a run of an activity such as `shrinking seed 7`. */
+  countRuns(activity: string): () => void {
+    let runs = 0
+    this.status = activity
+    return () => {
+      this.status = `${activity}, ${plural((runs += 1), 'run')} so far`
+    }
+  }
+
+  /** Call it before other output, which would otherwise continue the line on a terminal. */
+  clear(): void {
+    if (this.#output.isTTY) this.#output.write(CLEAR_LINE)
+  }
+
   end(): void {
-    if (process.stderr.isTTY) process.stderr.write('\r\u001B[K')
-  }
-
-  #show(): void {
-    const nowMs = nodeClock.monotonicMs() - this.#startedMs
-    const perSecond = this.#done / Math.max(nowMs / 1_000, 0.001)
-    const parts = [
-      `${this.#done} seeds`,
-      `${perSecond.toFixed(1)} seeds/s`,
-      `${this.#covered.size} faults covered`,
-      this.#failed === 0 ? 'none failed' : paint('red', `${this.#failed} failed`, process.stderr),
-      this.#formatRemaining({ done: this.#done, perSecond }),
-    ]
-    const line = parts.join(', ')
-    if (process.stderr.isTTY) process.stderr.write(`\r\u001B[K${line}`)
-    else if (nowMs >= this.#nextLineAtMs) {
-      this.#nextLineAtMs = nowMs + LINE_INTERVAL_MS
-      print(line, process.stderr)
-    }
+    this.#cancel()
+    this.clear()
   }
 }

@@ -19,13 +19,18 @@ const SIM_FOLDER = 'sim'
 /** The folder where `holdfast sim` saves seeds and reports. */
 export const RESULTS_FOLDER: string = join(STATE_DIRECTORY, SIM_FOLDER)
 
+/** Creates the results folder if it is missing. */
+export function ensureResultsFolder(): void {
+  ensureStateFolder(STATE_DIRECTORY, SIM_FOLDER)
+}
+
 /**
  * Creates the results folder and calls `write`. If either fails, prints a warning and returns false
  * (K1).
  */
 export async function trySave(write: () => Promise<void>): Promise<boolean> {
   try {
-    ensureStateFolder(STATE_DIRECTORY, SIM_FOLDER)
+    ensureResultsFolder()
     await write()
     return true
   } catch (cause) {

@@ -3,6 +3,8 @@
  */
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { onFatalStall, parseReproToken, simulate } from '../../sim/index.ts'
+import { useCache } from './cache.ts'
+import { printEngineLimits } from './report.ts'
 import { hashSources } from './source-hash.ts'
 import { foldSagaPolling } from './fold-polling.ts'
 import { loadTarget } from './load-target.ts'
@@ -36,18 +38,19 @@ async function runReplay(
   previousPath?: string,
 ): Promise<void> {
   const { system, scenario, folder } = await loadTarget(path, previousPath)
+  await useCache()
   await warnIfSourcesChanged(parseReproToken(seedOrToken)?.code, folder)
   const runOptions = { ...scenario, ...parseReplayArgument(seedOrToken), keepTrace: true }
   const result = await simulate(system, { ...runOptions, postgres: openPgliteMemory })
+  if (result.unconfirmed.length > 0) process.exitCode = 3
   if (result.violations.length > 0) process.exitCode = 1
   if (options.json) return printJson(result)
   for (const line of foldSagaPolling(result.trace ?? [])) print(line)
   for (const each of result.violations) print(`${paint('red', '✗')} ${each.check}  ${each.detail}`)
-  print(
-    result.violations.length === 0
-      ? paint('green', 'no violation')
-      : paint('red', 'violation found'),
-  )
+  printEngineLimits(result)
+  if (result.violations.length > 0) print(paint('red', 'violation found'))
+  else if (result.unconfirmed.length > 0) print(paint('yellow', 'inconclusive'))
+  else print(paint('green', 'no violation'))
 }
 
 /**
@@ -73,9 +76,11 @@ export function parseReplayArgument(seedOrToken: string): {
 } {
   const repro = parseReproToken(seedOrToken)
   if (repro === undefined) {
-    const [, digits = seedOrToken, postgres] = /^(\d+)(\.pg)$/.exec(seedOrToken) ?? []
+    const [, digits = seedOrToken, engine] = /^(\d+)\.(pg|pglite)$/.exec(seedOrToken) ?? []
     const seeds = [parseInteger('SEED', digits, 2 ** 32)]
-    return postgres === undefined ? { seeds } : { seeds, database: 'postgres' }
+    return engine === undefined
+      ? { seeds }
+      : { seeds, database: engine === 'pg' ? 'postgres' : 'pglite' }
   }
   const { seed, onlyFaults, plan, onlyClients, operationsMax, database } = repro
   return {

@@ -9,7 +9,7 @@ import {
   type Violation,
 } from '../../sim/index.ts'
 import { unshrunkToken } from './confirm.ts'
-import { formatReplayCommand, type FailureReport } from './failure-report.ts'
+import { formatReplayCommand, type FailureReport, type SimTarget } from './failure-report.ts'
 import { formatSagaCoverage } from './saga-coverage.ts'
 
 /** The maximum number of seeds listed for one failed check. */
@@ -21,17 +21,14 @@ const UNCOVERED_MAX = 6
 /** The maximum number of operations whose outcomes are listed. */
 const OPERATIONS_MAX = 40
 
-/** The command-line arguments that the replay command has to repeat. */
-interface ReplayArguments {
-  readonly folder: string
-  /**
-   * The value of `--previous-version`. Without it, the repro token would replay a different run.
-   */
-  readonly version: string | undefined
-}
-
-/** Prints the statistics, the coverage and the failed checks of a simulation. */
-export function printSummary(result: SimulationResult, extraSeeds: readonly number[] = []): void {
+/** Prints the statistics and the failed checks of a simulation. */
+export function printSummary(
+  result: SimulationResult,
+  {
+    extraSeeds = [],
+    coverage,
+  }: { readonly extraSeeds?: readonly number[] | undefined; readonly coverage: boolean },
+): void {
   const { seeds, simulatedMs, wallMs, events, traceHash, violations, injectionPoints } = result
   const rate = (seeds / (wallMs / 1_000)).toFixed(1)
   const simulated = `${(simulatedMs / 1_000).toFixed(0)} s simulated in ${(wallMs / 1_000).toFixed(1)} s`
@@ -46,35 +43,46 @@ export function printSummary(result: SimulationResult, extraSeeds: readonly numb
     print(
       `${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`,
     )
-  printCoverage(result)
-  for (const line of formatSagaCoverage(result.sagas)) print(line)
+  if (coverage) printCoverage(result)
+  else if (violations.length === 0) printCoverageGaps(result)
+  // A search that has stopped at a failure says little about what is reachable.
+  if (coverage || violations.length === 0) printUnreached(result)
   printEngineLimits(result)
   const byCheck = Map.groupBy(violations, ({ check }) => check)
   for (const [check, all] of byCheck) print(formatFailedCheck(check, all))
 }
 
-function printEngineLimits({ engineLimits, unconfirmed }: SimulationResult): void {
-  for (const { statement, reason } of engineLimits.slice(0, LISTED_MAX))
-    print(`${paint('yellow', 'not modeled')}  \`${statement}\`: ${reason}`)
+/** Prints what the database engine could not check, and which engine can. */
+export function printEngineLimits({ engineLimits, unconfirmed }: SimulationResult): void {
+  const label = paint('yellow', 'not modeled')
+  for (const { subject, reason } of engineLimits.slice(0, LISTED_MAX))
+    print(`${label}  ${subject}: ${reason}`)
+  if (engineLimits.length > LISTED_MAX)
+    print(`${label}  and ${engineLimits.length - LISTED_MAX} more (use --json to list all)`)
   for (const [check, all] of Map.groupBy(unconfirmed, (each) => each.check)) {
     const seeds = listSeeds(all.map(({ seed }) => seed))
-    print(`${paint('yellow', 'unconfirmed')}  “${check}” failed after such a statement (seeds ${seeds})`)
+    print(
+      `${paint('yellow', 'unconfirmed')}  “${check}” failed after such a statement (seeds ${seeds})`,
+    )
   }
-  if (engineLimits.some(({ reason }) => !reason.startsWith('the seed does not control')))
-    print('PGlite can miss races in these statements. To check them, add `--database postgres`.')
+  for (const engine of new Set(engineLimits.flatMap(({ coveredBy }) => coveredBy ?? [])))
+    print(ENGINE_ADVICE[engine])
+}
+
+const ENGINE_ADVICE = {
+  postgres:
+    'PGlite can miss races in these statements. To check them, run with `--database postgres`.',
+  pglite: 'To check that, also run with `--database pglite`.',
 }
 
 /**
  * Prints how to replay a violation before it is shrunk, which can take minutes. It uses standard
  * error, like other progress, so that it also appears with `--json`.
  */
-export function printUnshrunkReplay(
-  target: Parameters<typeof formatReplayCommand>[1],
-  violations: readonly Violation[],
-): void {
+export function printUnshrunkReplay(target: SimTarget, violations: readonly Violation[]): void {
   const violation = selectSimplestViolation(violations)
   if (violation === undefined) return
-  const command = formatReplayCommand(unshrunkToken(violation), target)
+  const command = formatReplayCommand(unshrunkToken(violation, target), target)
   print(
     `Shrinking seed ${violation.seed}, which can take minutes. To see the whole run now: ${command}`,
     process.stderr,
@@ -83,17 +91,24 @@ export function printUnshrunkReplay(
 
 /** Prints the failure report, if there is one, and then the overall result in one line. */
 export function printVerdict(
-  { seeds, violations }: SimulationResult,
-  replayArguments: ReplayArguments,
+  { seeds, violations, unconfirmed }: SimulationResult,
+  target: SimTarget & { readonly keepGoing: boolean },
   report: FailureReport | undefined,
 ): void {
-  if (report !== undefined) printFailureReport(report, replayArguments)
+  if (report !== undefined) printFailureReport(report, target)
   const failed = new Set(violations.map(({ seed }) => seed)).size
-  if (seeds === 0) print(paint('yellow', 'inconclusive: no seed finished. Allow more time.'))
-  else if (violations.some(({ kind }) => kind === 'no-result'))
+  const hint = target.keepGoing
+    ? ''
+    : paint('dim', '  (--keep-going also runs the seeds after a failure)')
+  if (violations.some(({ kind }) => kind === 'no-result'))
     print(paint('red', 'failed: the workload is missing results'))
-  else if (failed === 0) print(paint('green', 'no violation'))
-  else print(paint('red', `${plural(failed, 'seed')} failed`))
+  else if (failed > 0) print(paint('red', `${plural(failed, 'seed')} failed`) + hint)
+  else if (seeds === 0) print(paint('yellow', 'inconclusive: no seed finished. Allow more time.'))
+  else if (unconfirmed.length > 0)
+    print(
+      paint('yellow', 'inconclusive: a check failed, but the simulated database may be the cause'),
+    )
+  else print(paint('green', 'no violation'))
 }
 
 /** Formats a failed check with the seeds in which it failed and the detail of the first failure. */
@@ -110,24 +125,29 @@ function listSeeds(seeds: readonly number[]): string {
 
 function printFailureReport(
   { violation, token, faults, isMinimal, summary, file }: FailureReport,
-  { folder, version }: ReplayArguments,
+  target: SimTarget,
 ): void {
   const ratio = `${faults.length} of ${violation.faults.length} faults`
   const withFaults = isMinimal ? `${ratio} needed` : `reproduces with ${ratio}, not fully shrunk`
   const needed = faults.length === 0 ? 'no fault needed' : withFaults
   print(`\n${paint('red', 'FAIL')}  “${violation.check}”  seed ${violation.seed}  ${needed}`)
   for (const line of summary) print(`  ${line}`)
-  print(`  replay   ${formatReplayCommand(token, { path: folder, version })}`)
+  print(`  replay   ${formatReplayCommand(token, target)}`)
   print(file === undefined ? '' : `  diagram  ${file}\n`)
 }
 
-function printCoverage({
-  coverage,
-  unreached,
-  unreachedReasons,
-  faultsFired,
-  outcomes,
-}: SimulationResult): void {
+function printCoverageGaps({ coverage, faultsFired }: SimulationResult): void {
+  const faults = Object.values(faultsFired).reduce((sum, count) => sum + count, 0)
+  const gaps = plural(coverage.flatMap(formatUncovered).length, 'target')
+  print(
+    paint(
+      'dim',
+      `${plural(faults, 'fault')} injected, and ${gaps} missed some kind of fault (--coverage has the details)`,
+    ),
+  )
+}
+
+function printCoverage({ coverage, faultsFired, outcomes, sagas }: SimulationResult): void {
   printOutcomes(outcomes)
   print(
     `${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`,
@@ -138,6 +158,10 @@ function printCoverage({
   const omitted = uncovered.length - UNCOVERED_MAX
   if (omitted > 0)
     print(`${paint('dim', 'not covered')}  and ${omitted} more (use --json to list all)`)
+  for (const line of formatSagaCoverage(sagas)) print(line)
+}
+
+function printUnreached({ unreached, unreachedReasons }: SimulationResult): void {
   for (const condition of unreached)
     print(
       `${paint('yellow', 'never satisfied')}  ${condition}  ${unreachedReasons[condition] ?? ''}`.trimEnd(),

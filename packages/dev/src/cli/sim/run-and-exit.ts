@@ -2,7 +2,7 @@
  * Ends the process after a simulation command, because a scenario may have left a real timer or
  * socket open.
  */
-import { exitIfKeptAlive } from '../../sim/index.ts'
+import { enableCompileCache } from 'node:module'
 import { reportFailure } from 'holdfast/internal'
 
 /** Runs the command, reports any error, and exits once the output has been written. */
@@ -10,8 +10,11 @@ export async function runAndExit(
   { json }: { readonly json?: boolean },
   command: () => Promise<void>,
 ): Promise<void> {
+  // It must precede the import of the simulator, whose modules it caches.
+  enableCompileCache()
   await command().catch((error: unknown) => reportFailure(error, json === true))
   await Promise.all([process.stdout, process.stderr].map(flush))
+  const { exitIfKeptAlive } = await import('../../sim/index.ts')
   exitIfKeptAlive()
 }
 

@@ -1,22 +1,33 @@
 /**
- * The entry point of a `holdfast sim` worker process, which runs the seeds that its parent sends
+ * The entry point of a `holdfast sim` worker process, which runs what its parent sends
  * until it is disconnected.
  */
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { type HoldfastError, isHoldfastError } from 'holdfast/internal'
-import { onFatalStall, type SeedResult, sharedPackages, simulateEach } from '../../sim/index.ts'
-import type { ScenarioPath } from './confirm.ts'
-import { loadTarget } from './load-target.ts'
+import {
+  onFatalStall,
+  prepareSimulation,
+  type SeedResult,
+  sharedPackages,
+  simulateEach,
+} from '../../sim/index.ts'
+import { useCache } from './cache.ts'
+import { loadTarget, type ScenarioPath } from './load-target.ts'
 import { parseReplayArgument } from './replay.ts'
 
-/** A request to a worker: the scenario, and either seeds or one argument of `holdfast replay`. */
-export type WorkerRequest = ScenarioPath & ({ readonly seeds: readonly number[] } | { readonly token: string })
+/** A seed, or any other argument of `holdfast replay`. */
+export type RunName = number | string
+
+/** A request to a worker. Without a run, the worker only starts its databases. */
+export interface WorkerRequest extends ScenarioPath {
+  readonly run: RunName | undefined
+}
 
 /** A worker's response to a request. */
 export type WorkerResponse =
   | {
       readonly status: 'done'
-      readonly results: readonly SeedResult[]
+      readonly result: SeedResult | undefined
       /** The worker's memory use, including garbage and databases. */
       readonly memoryBytes: number
       readonly sharedPackages: readonly string[]
@@ -28,27 +39,37 @@ if (import.meta.main) {
   onFatalStall((error) => process.send?.(toStalledResponse(error)))
   process.on(
     'message',
-    (request: WorkerRequest) => void run(request).then((response) => process.send?.(response)),
+    (request: WorkerRequest) => void respond(request).then((response) => process.send?.(response)),
   )
   // Ctrl-C reaches the whole process group, but the parent decides when its workers stop.
   process.on('SIGINT', () => undefined)
   process.once('disconnect', () => process.exit())
 }
 
-async function run(request: WorkerRequest): Promise<WorkerResponse> {
+/** Does what a worker does. */
+export async function runInThisProcess(request: WorkerRequest): Promise<SeedResult | undefined> {
+  const { system, scenario } = await loadTarget(
+    request.path,
+    request.previousPath,
+    request.database,
+  )
+  const options = { ...scenario, postgres: openPgliteMemory }
+  if (request.run === undefined) return void (await prepareSimulation(system, options))
+  const [result] = await simulateEach(system, {
+    ...options,
+    ...parseReplayArgument(String(request.run)),
+  })
+  return result
+}
+
+async function respond(request: WorkerRequest): Promise<WorkerResponse> {
   try {
-    const { system, scenario } = await loadTarget(request.path, request.previousPath, request.database)
-    const runOptions =
-      'token' in request ? parseReplayArgument(request.token) : { seeds: request.seeds }
-    const results = await simulateEach(system, {
-      ...scenario,
-      ...runOptions,
-      postgres: openPgliteMemory,
-    })
+    await useCache()
+    const result = await runInThisProcess(request)
     const { heapUsed, external } = process.memoryUsage()
     return {
       status: 'done',
-      results,
+      result,
       memoryBytes: heapUsed + external,
       sharedPackages: sharedPackages(),
     }

@@ -1,5 +1,5 @@
 /**
- * Distributes seeds over worker processes in small batches, and returns the results in seed order.
+ * Distributes runs over worker processes, and returns the results in the order of the runs.
  *
  * Invariants:
  *   R1. The result does not depend on the number of workers or on their speed.
@@ -7,21 +7,25 @@
  *       user code. It is not replaced earlier, because a new worker is slow for its first hundred
  *       seeds.
  *   R3. When `signal` aborts, or a worker stalls or dies, the other workers stop and the finished
- *       seeds are returned.
+ *       runs are returned.
  */
 import { type ChildProcess, fork } from 'node:child_process'
+import { getCompileCacheDir } from 'node:module'
+import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { assert, HoldfastError } from 'holdfast/internal'
-import type { SeedResult } from '../../sim/index.ts'
-import type { ScenarioPath } from './confirm.ts'
-import type { WorkerRequest, WorkerResponse } from './worker.ts'
-
-/** The maximum number of seeds in a batch, which is a few seconds of work. */
-const BATCH_SIZE_MAX = 5
+import { HoldfastError } from 'holdfast/internal'
+import { type SeedResult, VIOLATIONS_MAX } from '../../sim/index.ts'
+import type { ScenarioPath } from './load-target.ts'
+import {
+  type RunName,
+  runInThisProcess,
+  type WorkerRequest,
+  type WorkerResponse,
+} from './worker.ts'
 
 /**
  * The memory growth at which a worker is replaced (R2). It is several times the garbage that
- * normally accumulates between two batches.
+ * normally accumulates between two runs.
  */
 const GROWTH_BYTES_MAX = 512 * 1024 * 1024
 
@@ -29,92 +33,90 @@ const WORKER_FILE = fileURLToPath(
   new URL(`./worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
 )
 
-/** The results of the seeds that finished. */
-export interface FinishedSeeds {
-  /** The results in the order of the requested seeds. A seed may appear more than once. */
-  readonly each: readonly (readonly [seed: number, result: SeedResult])[]
+/** The results of the runs that finished. */
+export interface FinishedRuns {
+  /** The results by the index of their run, in that order. */
+  readonly results: ReadonlyMap<number, SeedResult>
   /** The error of the worker that failed, if that is why some results are missing. */
   readonly failure: unknown
 }
 
-/**
- * Runs the seeds in `workers` processes. Calls `onProgress` with the results of each finished
- * batch.
- */
-export async function runInWorkers(options: ScenarioPath & {
-  readonly seeds: readonly number[]
-  readonly workers: number
+/** When to stop, and what to call after each run. */
+export interface SearchControl {
   readonly signal: AbortSignal
-  readonly onProgress: (results: readonly SeedResult[]) => void
-}): Promise<FinishedSeeds> {
-  const { path, previousPath, database } = options
-  const batches = splitIntoBatches(options.seeds, options.workers)
-  const finished: FinishedSeeds['each'][] = batches.map(() => [])
-  const onFailure = new AbortController()
-  const signal = AbortSignal.any([options.signal, onFailure.signal])
-  let next = 0
-  const work = async (): Promise<void> => {
-    const worker = new Worker()
-    try {
-      while (next < batches.length && !signal.aborted) {
-        const batchIndex = next++
-        const seeds = batches[batchIndex] ?? []
-        const results = (await worker.run({ path, previousPath, database, seeds }, signal))?.results
-        if (results === undefined) return
-        finished[batchIndex] = results.map((result, index) => [seeds[index] ?? 0, result])
-        options.onProgress(results)
-      }
-    } catch (error) {
-      onFailure.abort(error)
-    } finally {
-      worker.end()
-    }
+  /** If false, the results end with the first run that has a violation. */
+  readonly keepGoing: boolean
+  readonly onResult: (result: SeedResult) => void
+}
+
+type Runner = (run: RunName, signal: AbortSignal) => Promise<SeedResult | undefined>
+
+/** Processes that keep their databases and compiled code from one list of runs to the next. */
+export class Workers implements Disposable {
+  readonly #workers: readonly Worker[]
+  readonly #runners: readonly Runner[]
+
+  /** With a `count` of 0, this process does the work itself. */
+  constructor(scenario: ScenarioPath, count: number) {
+    this.#workers = Array.from({ length: count }, () => new Worker(scenario))
+    this.#runners =
+      count === 0
+        ? [async (run) => runInThisProcess({ ...scenario, run })]
+        : this.#workers.map((each) => async (run, signal) => (await each.run(run, signal))?.result)
   }
-  await Promise.all(Array.from({ length: options.workers }, work))
-  return { each: finished.flat(), failure: onFailure.signal.reason }
+
+  async run(runs: readonly RunName[], control: SearchControl): Promise<FinishedRuns> {
+    const finished: (readonly [number, SeedResult])[] = []
+    const onFailure = new AbortController()
+    const signal = AbortSignal.any([control.signal, onFailure.signal])
+    let [next, end, violations] = [0, runs.length, 0]
+    const work = async (runner: Runner): Promise<void> => {
+      while (next < end && violations < VIOLATIONS_MAX && !signal.aborted) {
+        const index = next++
+        const result = await runner(runs[index] ?? 0, signal)
+        if (result === undefined) return
+        finished.push([index, result])
+        control.onResult(result)
+        violations += result.violations.length
+        if (result.violations.length > 0 && !control.keepGoing) end = Math.min(end, index + 1)
+      }
+    }
+    const onError = (error: unknown): void => {
+      // An error in this process has its stack, and concerns every run.
+      if (this.#workers.length === 0 && finished.length === 0) throw error
+      onFailure.abort(error)
+    }
+    await Promise.all(this.#runners.map(async (runner) => work(runner).catch(onError)))
+    const wanted = finished.filter(([index]) => index < end).toSorted(([a], [b]) => a - b)
+    return { results: new Map(wanted), failure: onFailure.signal.reason }
+  }
+
+  [Symbol.dispose](): void {
+    for (const worker of this.#workers) worker.end()
+  }
 }
 
 type DoneResponse = Extract<WorkerResponse, { readonly status: 'done' }>
 
-/** Runs one request in a process that runs nothing else. */
-export async function runInFreshProcess(request: WorkerRequest): Promise<DoneResponse> {
-  const worker = new Worker()
-  try {
-    const done = await worker.run(request, new AbortController().signal)
-    assert(done !== undefined, 'a request that is never aborted has a response')
-    return done
-  } finally {
-    worker.end()
-  }
-}
-
-/** Returns the results without their seeds. */
-export function resultsOf({ each }: Pick<FinishedSeeds, 'each'>): readonly SeedResult[] {
-  return each.map(([, result]) => result)
-}
-
-/** Splits the seeds into batches that are small enough to give every worker some. */
-function splitIntoBatches(
-  seeds: readonly number[],
-  workers: number,
-): readonly (readonly number[])[] {
-  const seedsPerWorker = Math.floor(seeds.length / workers)
-  const size = Math.min(BATCH_SIZE_MAX, Math.max(1, seedsPerWorker))
-  return Array.from({ length: Math.ceil(seeds.length / size) }, (_, batchIndex) =>
-    seeds.slice(batchIndex * size, (batchIndex + 1) * size),
-  )
-}
-
 /** A worker process that is started on demand and replaced when it grows too large. */
-class Worker {
+export class Worker {
+  readonly #scenario: ScenarioPath
   #process: ChildProcess | undefined
-  /** The memory use after the first batch, which includes the databases. */
+  /** The memory use after the first run, which includes the databases. */
   #baselineBytes: number | undefined
 
-  /** Returns the worker's response, or `undefined` if the signal aborted first. */
-  async run(request: WorkerRequest, signal: AbortSignal): Promise<DoneResponse | undefined> {
-    this.#process ??= fork(WORKER_FILE, { serialization: 'json', execArgv: workerFlags() })
-    const response = await sendRequest(this.#process, request, signal)
+  constructor({ path, previousPath, database }: ScenarioPath) {
+    this.#scenario = { path, previousPath, database }
+  }
+
+  /**
+   * Returns the worker's response, or `undefined` if the signal aborted first. Without a run, the
+   * worker only starts its databases.
+   */
+  async run(run: RunName | undefined, signal: AbortSignal): Promise<DoneResponse | undefined> {
+    this.#process ??= startProcess()
+    const response = await sendRequest(this.#process, { ...this.#scenario, run }, signal)
+    if (response?.status !== 'done') this.end()
     if (response === undefined) return undefined
     if (response.status === 'done') {
       this.#baselineBytes ??= response.memoryBytes
@@ -135,6 +137,13 @@ class Worker {
     this.#process = undefined
     this.#baselineBytes = undefined
   }
+}
+
+function startProcess(): ChildProcess {
+  // Node.js reports the subfolder for its own version.
+  const cache = getCompileCacheDir()
+  const env = { ...(cache && { NODE_COMPILE_CACHE: dirname(cache) }), ...process.env }
+  return fork(WORKER_FILE, { serialization: 'json', execArgv: workerFlags(), env })
 }
 
 async function sendRequest(

@@ -374,7 +374,15 @@ function encodeBody(body: unknown): {
 }
 
 async function runConcurrently(
-  { world, only, isSerial }: { readonly world: World; readonly only: ReadonlySet<number> | undefined; readonly isSerial?: boolean | undefined },
+  {
+    world,
+    only,
+    isSerial,
+  }: {
+    readonly world: World
+    readonly only: ReadonlySet<number> | undefined
+    readonly isSerial?: boolean | undefined
+  },
   count: number,
   work: (index: number) => Promise<unknown>,
 ): Promise<OutcomeCounts> {

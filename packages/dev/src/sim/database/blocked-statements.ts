@@ -118,7 +118,10 @@ export class BlockedStatements {
     forLock: boolean,
   ): { readonly ms: number; readonly error?: InjectedError } {
     const { settings, transaction } = session
-    const own = forLock || this.#isExact ? settings.findWaitLimit({ forLock: !transaction.isSleeping }) : undefined
+    const own =
+      forLock || this.#isExact
+        ? settings.findWaitLimit({ forLock: !transaction.isSleeping })
+        : undefined
     return own ?? { ms: this.#isExact ? Infinity : BLOCKED_MS_MAX }
   }
 }

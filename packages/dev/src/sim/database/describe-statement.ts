@@ -39,7 +39,7 @@ export function describeStatement(
 }
 
 /** Returns values in the text form that PostgreSQL receives. */
-export function formatValues(values: readonly unknown[]): readonly string[] {
+function formatValues(values: readonly unknown[]): readonly string[] {
   return encodeParameters(values.slice(0, VALUES_MAX)).map((each) =>
     String(each).slice(0, VALUE_CHARS_MAX),
   )

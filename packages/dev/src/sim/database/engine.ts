@@ -69,4 +69,3 @@ export function attemptAutocommit(
   const end = attempt(COMMIT)
   return 'result' in end ? { result: autocommit.result } : end
 }
-

@@ -22,6 +22,7 @@ import {
   openDatabase,
 } from 'holdfast/internal'
 import { runAs } from '../kernel/current-process.ts'
+import { readCached, writeCached } from '../kernel/disk-cache.ts'
 import { RandomStream } from '../kernel/prng.ts'
 import { openPrivateServer } from './lockstep/private-server.ts'
 import { REPLACE_NOTIFY_SQL } from './notifications.ts'
@@ -157,7 +158,7 @@ async function resetInstance(
   features: readonly FeatureTables[],
   statements: readonly string[],
 ): Promise<Postgres> {
-  const { postgres, empty, migrated } = instance
+  const { postgres, migrated } = instance
   const used = features.filter(({ isUsed }) => isUsed).map(({ name }) => name)
   const key = JSON.stringify([migrations, used, statements.length > 0])
   const cached = migrated.get(key)
@@ -169,12 +170,30 @@ async function resetInstance(
   }
   const [oldest] = migrated.keys()
   if (migrated.size >= SNAPSHOTS_MAX && oldest !== undefined) migrated.delete(oldest)
+  migrated.set(key, await loadOrMigrate(instance, key, { migrations, features, statements }))
+  return postgres
+}
+
+async function loadOrMigrate(
+  { postgres, empty }: Instance,
+  key: string,
+  contents: Pick<DatabaseContents, 'migrations'> & {
+    readonly features: readonly FeatureTables[]
+    readonly statements: readonly string[]
+  },
+): Promise<DatabaseSnapshot> {
+  const { migrations, features, statements } = contents
+  const { portability } = postgres
+  const getKey = (): string => `${portability?.identify(empty)} ${key} ${statements.join()}`
+  const saved = portability && readCached(getKey)
+  if (portability !== undefined && saved !== undefined) return portability.import(saved, empty)
   await postgres.restore(empty)
   await runInBootContext(async (world) => {
     await migrate(openDatabase(createDirectPool(postgres), world), migrations, { features })
   })
-  migrated.set(key, await runInBootContext(async () => takeWarmSnapshot(postgres, statements)))
-  return postgres
+  const snapshot = await runInBootContext(async () => takeWarmSnapshot(postgres, statements))
+  writeCached(getKey, () => portability?.export(snapshot, empty))
+  return snapshot
 }
 
 /**
@@ -232,7 +251,8 @@ function createDirectPool(postgres: Postgres): ConnectionPool {
     exclusive: true,
     acquire: async () => ({
       // As with any driver, the row type is the caller's unchecked claim.
-      query: async (text, params = []) => postgres.query(withoutTimeouts(text), params) as Rows<never>,
+      query: async (text, params = []) =>
+        postgres.query(withoutTimeouts(text), params) as Rows<never>,
       script: async (text) => postgres.script(withoutTimeouts(text)),
       release: () => {
         if (postgres.isInTransaction) postgres.script('rollback')

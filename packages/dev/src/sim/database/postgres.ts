@@ -109,6 +109,18 @@ export interface Postgres {
    */
   takeSnapshot(statements: readonly string[]): Promise<DatabaseSnapshot>
   restore(snapshot: DatabaseSnapshot): Promise<void>
+  /** Absent if its snapshots cannot be moved to another process. */
+  readonly portability?: Portability | undefined
+}
+
+/** Converts snapshots to and from plain data, relative to `base`, the snapshot of the empty database. */
+export interface Portability {
+  /** Returns a text that is equal for two instances if one can import what the other exports. */
+  identify(base: DatabaseSnapshot): string
+  /** Returns `undefined` if the snapshot depends on more than data. Call it right after taking it. */
+  export(snapshot: DatabaseSnapshot, base: DatabaseSnapshot): unknown
+  /** Restores what `export` returned, and returns its snapshot. */
+  import(data: unknown, base: DatabaseSnapshot): Promise<DatabaseSnapshot>
 }
 
 /** A database snapshot. Only the instance that took it can restore it. */

@@ -33,7 +33,11 @@ export function trackProgramStatements(actor: ExecutionContext): void {
  * Records a call to `query`, whose first argument is a text or an object with one. Returns what the
  * call should return, which does not depend on whether the process is tracked.
  */
-export function recordProgramStatement(actor: ExecutionContext, query: unknown, result: unknown): unknown {
+export function recordProgramStatement(
+  actor: ExecutionContext,
+  query: unknown,
+  result: unknown,
+): unknown {
   const text = typeof query === 'object' && query !== null && 'text' in query ? query.text : query
   const calls = callsByProcess.get(actor)
   const stacks: Error[] = []
@@ -84,7 +88,10 @@ function findMatchingLines(path: string, pattern: RegExp): readonly string[] {
     return []
   }
   const file = path.split('/').slice(-2).join('/')
-  return Array.from(source.matchAll(pattern), ({ index }) => `${file}:${source.slice(0, index).split('\n').length}`)
+  return Array.from(
+    source.matchAll(pattern),
+    ({ index }) => `${file}:${source.slice(0, index).split('\n').length}`,
+  )
 }
 
 function selectOnly(lines: readonly string[]): string | undefined {

@@ -224,10 +224,7 @@ async function takeView(postgres: Postgres): Promise<View> {
   return { read, close: () => {} }
 }
 
-function runReadOnly(
-  postgres: Postgres,
-  query: Query,
-): ExecutionOutcome {
+function runReadOnly(postgres: Postgres, query: Query): ExecutionOutcome {
   postgres.script('begin transaction read only')
   try {
     return { result: runQuery(postgres, query) }

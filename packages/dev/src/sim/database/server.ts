@@ -55,9 +55,15 @@ import { buildSetSql, withoutTimeoutParams, withoutTimeouts } from './session-se
 import { Session } from './session.ts'
 import { buildRaiseSql, CANCELED } from './sql-error.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
+import { findSender } from './statement-origin.ts'
 import { describeStatement } from './describe-statement.ts'
 import { classifyStatement } from './classify-statement.ts'
-import { type ExecutionOutcome, type QueryRunner, createQueryRunner, WOULD_BLOCK } from './execute.ts'
+import {
+  type ExecutionOutcome,
+  type QueryRunner,
+  createQueryRunner,
+  WOULD_BLOCK,
+} from './execute.ts'
 import { type QueryResult, hashRows, type Query, toWireResult } from './transaction-state.ts'
 import { findWireRequest } from './wire-session.ts'
 
@@ -75,7 +81,11 @@ const AS_OWNER = new Map([
 ])
 
 /** After a wait, PGlite runs the whole statement again, whereas PostgreSQL keeps its snapshot. */
-const LOCK_WAIT = { reason: 'it waited for a lock', isUnreliable: false, coveredBy: 'postgres' } as const
+const LOCK_WAIT = {
+  reason: 'it waited for a lock',
+  isUnreliable: false,
+  coveredBy: 'postgres',
+} as const
 
 /** Follows what a server executes, as its streaming replicas do. */
 export interface ServerObserver {
@@ -191,7 +201,8 @@ export class DatabaseServer {
         void scheduler.at({ afterUs, label: `wake ${this.name}`, run: () => this.#unblock() }),
       onNotification: (transaction, notification) => {
         for (const session of this.#open)
-          if (session.transaction === transaction) this.#notifications.deliver(session, notification)
+          if (session.transaction === transaction)
+            this.#notifications.deliver(session, notification)
       },
       onUncontrolled: ({ text }, source) =>
         this.#limits?.add({
@@ -518,7 +529,12 @@ export class DatabaseServer {
     if ('status' in outcome) {
       session.requeue(statement)
       if (outcome.status === 'lost')
-        return this.#dropConnection(session, statement, trip, this.#engine.isExact ? undefined : replayFailedError())
+        return this.#dropConnection(
+          session,
+          statement,
+          trip,
+          this.#engine.isExact ? undefined : replayFailedError(),
+        )
       if (outcome.status === 'blocked') return this.#block(blocked)
       this.#unblock()
       return this.#blocked.retryAfter(blocked, chooseCommitUs(this.#seed, this.name, trip.ordinal))
@@ -571,17 +587,26 @@ export class DatabaseServer {
       const sinceUs = this.#scheduler.nowUs
       return this.#executeOrWait({ ...blocked, replacement, sinceUs })
     }
-    if (forLock && !this.#engine.isExact && classifyStatement(statement.text).isUserStatement)
+    if (
+      forLock &&
+      !this.#engine.isExact &&
+      (session.isUserManaged || findSender(statement) !== undefined)
+    )
       this.#limits?.add({ subject: quote(statement.text), ...LOCK_WAIT })
     if (forLock) this.#unblock()
     this.#blocked.add(blocked, { forLock })
   }
 
   /** Holdfast runs a service's transaction again, and its background work until it succeeds. */
-  #reportInvented({ isUserManaged, context }: Session, { text }: Query, reason: string): void {
-    const limit = { subject: quote(text), reason, isUnreliable: true, coveredBy: 'postgres' } as const
+  #reportInvented({ isUserManaged, context }: Session, query: Query, reason: string): void {
+    const limit = {
+      subject: quote(query.text),
+      reason,
+      isUnreliable: true,
+      coveredBy: 'postgres',
+    } as const
     if (isUserManaged) return this.#limits?.add(limit)
-    if (classifyStatement(text).isUserStatement) this.#limits?.add({ ...limit, isUnreliable: false })
+    if (findSender(query) !== undefined) this.#limits?.add({ ...limit, isUnreliable: false })
     if (context !== undefined && context.background === undefined)
       this.#limits?.addIfRequestFails(context.trace.traceId, limit)
   }
@@ -649,7 +674,9 @@ export class DatabaseServer {
     this.replication.onStatement(session, text, rowCount)
     if ('result' in outcome) session.settings.record(statement)
     if (session.status === 'idle')
-      session.settings.endTransaction({ isCommitted: 'result' in outcome && !classifyStatement(text).rollsBack })
+      session.settings.endTransaction({
+        isCommitted: 'result' in outcome && !classifyStatement(text).rollsBack,
+      })
     if (classifyStatement(query.text).isUserStatement) session.mayHaveChanged = true
     this.#note(session, statement, outcome, startedAtUs)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
@@ -661,7 +688,8 @@ export class DatabaseServer {
       for (const each of this.#postgres.takeNotifications()) this.#notifications.publish(each)
       this.roles.onStatement(text)
     }
-    if (this.#engine.hasEnded(session.transaction)) this.#onTransactionEnd(text, session, 'result' in outcome)
+    if (this.#engine.hasEnded(session.transaction))
+      this.#onTransactionEnd(text, session, 'result' in outcome)
     return outcome
   }
 

@@ -46,7 +46,10 @@ export function withoutTimeoutParams(query: Query): Query {
   const isShielded = (value: unknown): value is string =>
     typeof value === 'string' && SHIELDED_NAME.test(value)
   if (query.params?.some(isShielded) !== true || !/\bset_config\b/i.test(query.text)) return query
-  return { ...query, params: query.params.map((each) => (isShielded(each) ? `simulated.${each}` : each)) }
+  return {
+    ...query,
+    params: query.params.map((each) => (isShielded(each) ? `simulated.${each}` : each)),
+  }
 }
 
 /** Returns the SET statement for a value as a startup message or the catalog has it. */
@@ -101,9 +104,12 @@ export class SessionSettings {
 
   /** Returns the defaults to which a statement returns. PostgreSQL got them with SET, and would forget them. */
   findResetDefaults(text: string): ReadonlyMap<string, string> {
-    const changes = this.defaults.size > 0 && RESETS.test(text) ? listChanges({ text, params: [] }) : []
+    const changes =
+      this.defaults.size > 0 && RESETS.test(text) ? listChanges({ text, params: [] }) : []
     const isReset = (name: string): boolean =>
-      changes.some((each) => !each.isLocal && each.value === undefined && [name, 'all'].includes(each.name))
+      changes.some(
+        (each) => !each.isLocal && each.value === undefined && [name, 'all'].includes(each.name),
+      )
     return new Map([...this.defaults].filter(([name]) => isReset(name.toLowerCase())))
   }
 

@@ -74,7 +74,10 @@ export function captureStack(): Error {
  * the stack at that time. One microtask later, V8 finds it by following the chain of promises, if
  * each of them has only one reaction.
  */
-export async function withAwaitingStack<T>(result: Promise<T>, onStack: (stack: Error) => void): Promise<T> {
+export async function withAwaitingStack<T>(
+  result: Promise<T>,
+  onStack: (stack: Error) => void,
+): Promise<T> {
   await Promise.resolve()
   onStack(captureStack())
   return result
@@ -107,7 +110,8 @@ function withStackCapture(executor: HandlerExecutor): HandlerExecutor {
         // rejection that the handler ignores is still reported as unhandled.
         if (!isInTransaction) return
         rows.catch((error: unknown) => {
-          if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stacks)
+          if (error instanceof Error && !statementStacks.has(error))
+            statementStacks.set(error, stacks)
         })
       })
       return rows

@@ -54,8 +54,6 @@ export interface StepInfo {
   /** True if a statement names one of Holdfast's tables, which its shortened text may not show. */
   readonly usesFrameworkTables?: boolean
   readonly statement?: StatementFacts
-  /** The values in the rows that a check read, if it read only a few. */
-  readonly values?: readonly string[] | undefined
   /** When a check that has failed last passed. */
   readonly passedAtUs?: number | undefined
   /** True if a check that has failed read the state of a stub. */

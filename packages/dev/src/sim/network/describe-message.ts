@@ -1,5 +1,11 @@
 /** Reads from a request or a response what the failure report shows about it. */
-import { currentContext, EVENTS_PATH, header, type OutgoingRequest, type WireResponse } from 'holdfast/internal'
+import {
+  currentContext,
+  EVENTS_PATH,
+  header,
+  type OutgoingRequest,
+  type WireResponse,
+} from 'holdfast/internal'
 import type { StepInfo } from '../kernel/trace.ts'
 import { captureStack, findOwnLine } from '../database/statement-origin.ts'
 

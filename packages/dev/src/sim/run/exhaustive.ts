@@ -29,6 +29,7 @@ export async function simulateExhaustively(
   options: SimulateOptionsWithEngine & {
     readonly kind: ExhaustiveFaultKind
     readonly runsMax: number
+    readonly stopsAtFailure?: boolean
   },
 ): Promise<SimulationResult> {
   const startedMs = stopwatchMs()
@@ -38,12 +39,15 @@ export async function simulateExhaustively(
     kind === 'process-pause' ? LEADER_PAUSE.test(name) : name.startsWith(`${kind}:`),
   )
   const results: SeedResult[] = baseline === undefined ? [] : [baseline]
-  const tried = sampleEvenly(points, runsMax)
-  for (const plan of tried) {
+  let tried = 0
+  for (const plan of sampleEvenly(points, runsMax)) {
+    if (options.stopsAtFailure === true && results.some(({ violations }) => violations.length > 0))
+      break
+    tried += 1
     results.push(...(await simulateEach(system, { ...options, plan: [...base, plan] })))
   }
   const result = summarize(results, { ...options, faults: [kind] }, stopwatchMs() - startedMs)
-  return { ...result, injectionPoints: { tried: tried.length, all: points.length } }
+  return { ...result, injectionPoints: { tried, all: points.length } }
 }
 
 /**

@@ -27,7 +27,8 @@ export function withResultCheck(
   // Skip the check if a run stopped at a violation or was narrowed down, as in shrinking. An
   // operation may then lack a result only because its requests were never sent.
   const isPartial = (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan) !== undefined
-  if (isPartial || result.seeds === 0 || result.violations.length + result.unconfirmed.length > 0) return result
+  if (isPartial || result.seeds === 0 || result.violations.length + result.unconfirmed.length > 0)
+    return result
   const violation = (check: string, detail: string): Violation => {
     return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
   }

@@ -21,7 +21,6 @@ import {
 } from 'holdfast/internal'
 import { SimulatedBroker } from '../network/broker.ts'
 import type { CheckFailure } from '../checks/invariants/invariants.ts'
-import { formatValues } from '../database/describe-statement.ts'
 import { collectFaultTargets } from './fault-targets.ts'
 import { EngineLimits } from '../database/engine-limit.ts'
 import { DatabaseContext } from '../database/server-clock.ts'
@@ -161,7 +160,13 @@ export class Run {
       new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
     const violate = (check: string, detail: string): void =>
       this.#reportViolation('handler', check, detail)
-    this.#failures = new HandlerFailures({ system, options, faults, violate, limits: this.#engineLimits })
+    this.#failures = new HandlerFailures({
+      system,
+      options,
+      faults,
+      violate,
+      limits: this.#engineLimits,
+    })
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     this.#sagas = this.#createSagaTester(options.sagaTests)
     this.#features = this.#createFeatures()
@@ -617,10 +622,7 @@ export class Run {
    */
   #reportCheckFailure(kind: ViolationKind, failure: CheckFailure): void {
     const { check, detail, reads, passedAtUs, readsStubs } = failure
-    for (const { database, text, rows } of reads)
-      this.#scheduler.note(`db:${database}`, 'read', text, () => ({
-        values: rows && formatValues(rows.flatMap(Object.values)),
-      }))
+    for (const { database, text } of reads) this.#scheduler.note(`db:${database}`, 'read', text)
     this.#scheduler.note('*', 'check', check, () => ({ passedAtUs, readsStubs }))
     this.#reportViolation(kind, check, detail)
   }

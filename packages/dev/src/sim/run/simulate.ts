@@ -13,6 +13,7 @@ import { InstancePool } from '../database/instance-pool.ts'
 import { openPrivateServer } from '../database/lockstep/private-server.ts'
 import type { SimulateOptionsWithEngine } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
+import { saveTranspiled } from '../node/loader/transpile.ts'
 import { installModuleHooks } from '../node/patch/modules.ts'
 import { installGlobals } from '../node/patch/install.ts'
 import { switchToUtc } from '../node/patch/time-zone.ts'
@@ -66,11 +67,16 @@ export async function simulateEach(
   system: System,
   options: SimulateOptionsWithEngine,
 ): Promise<readonly SeedResult[]> {
-  return runExclusively(async () => runSeeds(system, options, parseSeeds(options.seeds ?? SEEDS_DEFAULT)))
+  return runExclusively(async () =>
+    runSeeds(system, options, parseSeeds(options.seeds ?? SEEDS_DEFAULT)),
+  )
 }
 
 /** Starts and migrates the databases, so that a later simulation of this system starts at once. */
-export async function prepareSimulation(system: System, options: SimulateOptionsWithEngine): Promise<void> {
+export async function prepareSimulation(
+  system: System,
+  options: SimulateOptionsWithEngine,
+): Promise<void> {
   await runExclusively(async () => runSeeds(system, options, []))
 }
 
@@ -162,6 +168,7 @@ async function runSeeds(
     restoreGlobals()
     restoreTimeZone()
   }
+  saveTranspiled()
   return results
 }
 

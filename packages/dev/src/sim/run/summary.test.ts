@@ -7,6 +7,8 @@ import { mergeSummaries, summarize } from './summary.ts'
 function createResult(seed: number): SeedResult {
   return {
     violations: [],
+    unconfirmed: [],
+    engineLimits: [],
     simulatedMs: 100 * seed,
     events: seed,
     hash: `h${seed}`,

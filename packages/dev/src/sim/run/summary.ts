@@ -14,7 +14,7 @@ import { sumSagaCoverage } from '../features/sagas/coverage.ts'
 import { sumOutcomes } from '../checks/verdict/outcomes.ts'
 
 /** No further seeds run after this many violations. */
-const VIOLATIONS_MAX = 100
+export const VIOLATIONS_MAX = 100
 
 /** Returns true if these results contain so many violations that no further seeds should run. */
 export function hasReachedViolationLimit(results: readonly SeedResult[]): boolean {

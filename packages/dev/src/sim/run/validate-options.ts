@@ -10,7 +10,9 @@ import { FAULT_KINDS } from '../kernel/faults/fault.ts'
 import type { SimulateOptionsWithEngine } from './options.ts'
 
 /** All option names, with those of a scenario first. The type ensures that the list is complete. */
-const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
+const OPTIONS: Readonly<
+  Record<Exclude<keyof SimulateOptionsWithEngine, 'isSerial' | 'onRun'>, true>
+> = {
   workload: true,
   always: true,
   finally: true,

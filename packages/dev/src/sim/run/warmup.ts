@@ -25,6 +25,7 @@ import {
 } from 'holdfast/internal'
 import type { Postgres } from '../database/postgres.ts'
 import type { InstancePool } from '../database/instance-pool.ts'
+import { readCached, writeCached } from '../kernel/disk-cache.ts'
 import { Run } from './run.ts'
 
 /** The seed of the warm-up run. Any value works, because no faults are injected. */
@@ -35,6 +36,8 @@ const DURATION = '40s'
 
 /** The maximum number of statements to collect. The framework has about 30. */
 const STATEMENTS_MAX = 256
+
+const CACHE_KEY = 'warm-up statements'
 
 const stringSchema: Schema<string> = {
   '~standard': { version: 1, vendor: 'holdfast', validate: (value) => ({ value: String(value) }) },
@@ -63,6 +66,8 @@ const warmupSystem: System = system('rehearsal', {
 
 /** Runs the warm-up service and returns the text of its statements in order of first use. */
 export async function collectFrameworkStatements(pool: InstancePool): Promise<readonly string[]> {
+  const saved = readCached<readonly string[]>(CACHE_KEY)
+  if (saved !== undefined) return saved
   const texts = new Set<string>()
   const [database] = await pool.resetDatabases([{ migrations: [], isForService: true }])
   const [warmupService] = warmupSystem.services
@@ -81,7 +86,9 @@ export async function collectFrameworkStatements(pool: InstancePool): Promise<re
       await w.sleep(DURATION)
     },
   }).finish()
-  return [...texts].slice(0, STATEMENTS_MAX)
+  const statements = [...texts].slice(0, STATEMENTS_MAX)
+  writeCached(CACHE_KEY, () => statements)
+  return statements
 }
 
 /** Wraps a database so that the text of every parameterized statement is added to `texts`. */

@@ -13,3 +13,6 @@ jobs:
           node-version: 24
       - run: npm ci
       - run: npm run ci
+      # The simulator starts its own temporary server from these programs. It finds races that PGlite cannot.
+      - run: sudo apt-get update && sudo apt-get install --yes postgresql
+      - run: npm run sim -- --seeds 20 --database postgres

@@ -72,9 +72,6 @@ const VALUE_CHARS_MAX = 100
 /** The maximum number of queries recorded for one check. */
 const READS_MAX = 16
 
-/** The maximum number of rows recorded for one query. */
-const ROWS_MAX = 4
-
 /** The failure detail of a check that returned `false`. */
 export const NO_DETAIL = 'the invariant returned false'
 
@@ -93,8 +90,6 @@ export interface CheckFailure {
 export interface CheckQuery {
   readonly database: string
   readonly text: string
-  /** Its rows, if they are few enough to be the ones that violate the invariant. */
-  rows?: readonly Row[]
 }
 
 /**
@@ -189,13 +184,11 @@ export class ReadSet {
    * Records a query. Any commit may change the framework's tables, but only some commits change the
    * user's.
    */
-  add(server: CheckedDatabase, text: string): CheckQuery {
-    const query = { database: server.name, text }
-    if (this.reads.length < READS_MAX) this.reads.push(query)
+  add(server: CheckedDatabase, text: string): void {
+    if (this.reads.length < READS_MAX) this.reads.push({ database: server.name, text })
     const count = /\bhf\./i.test(text) ? () => server.commits : () => server.changes
     this.#versions.set(count, count())
     this.#servers.add(server)
-    return query
   }
 
   /** Records that the check has read the state of a stub. */
@@ -223,13 +216,11 @@ function createCheckContext({ servers, stubs }: CheckSources, readSet: ReadSet):
         `a check queried the database of the unknown service '${name}'; use one of: ${known}`,
       )
     }
-    const query = readSet.add(server, text)
+    readSet.add(server, text)
     // The query would see the open transaction's uncommitted rows. The check runs again later.
     if (!server.isIdle) throw new Error(`the database of '${name}' is in a transaction`)
     try {
-      const rows = server.peek(text, params)
-      if (rows.length <= ROWS_MAX) query.rows = rows
-      return rows
+      return server.peek(text, params)
     } catch (error) {
       // Capture the stack here, where it still includes the user's line that ran the query.
       if (error instanceof Error) Error.captureStackTrace(error)

@@ -10,7 +10,7 @@ const USER_FRAME = '    at run (file:///srv/orders/service.ts:12:5)'
 
 function lineOf(...frames: readonly string[]): string | undefined {
   const stack = Object.assign(new Error('sent'), { stack: frames.join('\n') })
-  return findSenderLine({ text: 'select 1', stack, context: undefined })
+  return findSenderLine({ text: 'select 1', stacks: [stack], context: undefined })
 }
 
 test("a statement is located in the user's code, and never in a query builder", () => {

@@ -24,7 +24,7 @@ export function callThread(request: Request): Exclude<Reply, { kind: 'failed' }>
   const { port, signal } = (channel ??= runOutsideSimulation(startThread))
   Atomics.store(signal, 0, 0)
   port.postMessage(request)
-  for (let ticks = 0; Atomics.load(signal, 0) === 0; ) {
+  for (let ticks = 0; Atomics.load(signal, 0) === 0;) {
     if (Atomics.wait(signal, 0, 0, TICK_MS) !== 'timed-out') continue
     // The work is in another process, so the watchdog would take this one for idle.
     Atomics.add(progress, 0, 1)

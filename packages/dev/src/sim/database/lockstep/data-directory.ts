@@ -74,6 +74,31 @@ export class DataDirectory {
   }
 }
 
+/** Like `Files`, with `null` for a file that is the same as in the base. */
+export type Changes = ReadonlyMap<string, Changes | Uint8Array | null>
+
+/** Leaves out the contents that `files` shares with `base`. */
+export function listChanges(files: Files, base: Files): Changes {
+  return new Map(
+    Array.from(files, ([name, contents]): [string, Changes | Uint8Array | null] => {
+      const before = base.get(name)
+      if (!(contents instanceof Uint8Array)) return [name, listChanges(contents, toFiles(before))]
+      return [name, contents === before ? null : contents]
+    }),
+  )
+}
+
+/** Reverses `listChanges`. */
+export function applyChanges(changes: Changes, base: Files): Files {
+  return new Map(
+    Array.from(changes, ([name, change]) => {
+      const before = base.get(name) ?? NO_FILES
+      if (change === null) return [name, before]
+      return [name, change instanceof Uint8Array ? change : applyChanges(change, toFiles(before))]
+    }),
+  )
+}
+
 function readFolder(folder: string, known: Files): Files {
   const files = new Map<string, Files | Uint8Array>()
   for (const entry of readdirSync(folder, { withFileTypes: true })) {

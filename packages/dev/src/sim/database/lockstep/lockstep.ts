@@ -170,7 +170,12 @@ export class Lockstep implements Engine {
     const seed = { text: `set seed = ${random.bits() / 2 ** 33}`, params: undefined }
     if (reused === undefined)
       for (const query of [seed, ...(this.#logins.get(transaction) ?? [])]) backend.start(query)
-    const flags = { isListening: false, locksTables: false, hasUserWrites: false, changesSchema: false }
+    const flags = {
+      isListening: false,
+      locksTables: false,
+      hasUserWrites: false,
+      changesSchema: false,
+    }
     const times = { transactionUs: 0, statementUs: 0 }
     const link = { transaction, backend, isSpent: transaction.isUserManaged, ...times, ...flags }
     this.#links.set(transaction, link)

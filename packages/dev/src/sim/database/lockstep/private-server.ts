@@ -7,19 +7,32 @@
  *       positions of rows repeat.
  *   V3. It does nothing in the background that a statement could notice.
  */
+import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { assert, type Rows } from 'holdfast/internal'
 import { currentExecutionContext, runOutsideSimulation } from '../../kernel/current-process.ts'
 import { type ExecutionOutcome, WOULD_BLOCK } from '../execute.ts'
-import type { DatabaseSnapshot, Postgres, ResultShape } from '../postgres.ts'
+import { readCached, writeCached } from '../../kernel/disk-cache.ts'
+import type { DatabaseSnapshot, Portability, Postgres, ResultShape } from '../postgres.ts'
 import type { Query } from '../transaction-state.ts'
 import { Backend } from './backend.ts'
 import { callThread } from './bridge.ts'
-import { DataDirectory, type Files } from './data-directory.ts'
+import {
+  applyChanges,
+  type Changes,
+  DataDirectory,
+  type Files,
+  listChanges,
+} from './data-directory.ts'
 import { findPrograms, type Programs } from './programs.ts'
-import { CLOCK_FILE, formatMoment, type Moment, VIRTUAL_FUNCTIONS_SQL } from './virtual-functions.ts'
+import {
+  CLOCK_FILE,
+  formatMoment,
+  type Moment,
+  VIRTUAL_FUNCTIONS_SQL,
+} from './virtual-functions.ts'
 
 // Captured before the simulation replaces them.
 const { chmodSync, closeSync, mkdtempSync, openSync, writeSync } = fs
@@ -60,28 +73,35 @@ interface Snapshot extends DatabaseSnapshot {
   readonly files: Files
 }
 
+/** The files of each `initdb` differ, and other snapshots are saved as changes to them. */
+interface EmptySnapshot extends Snapshot {
+  readonly identity: string
+}
+
 /** What all servers of this process share. */
 interface Site {
   readonly programs: Programs
   readonly folder: string
   /** An empty database with the virtual functions. */
-  empty?: Snapshot
+  empty?: EmptySnapshot
 }
 
 let site: Site | undefined
 let serverCount = 0
 
 /** Creates a server, in which a snapshot must be restored first. @throws HF_CONFIG_INVALID (effect none) if PostgreSQL is not installed. */
-export async function openPrivateServer(): Promise<PrivateServer & { readonly empty: DatabaseSnapshot }> {
+export async function openPrivateServer(): Promise<
+  PrivateServer & { readonly empty: DatabaseSnapshot }
+> {
   site ??= runOutsideSimulation(createSite)
   const server = new PrivateServer(site)
-  site.empty ??= await server.initialize()
+  site.empty ??= await server.loadOrInitialize()
   return Object.assign(server, { empty: site.empty })
 }
 
 function createSite(): Site {
   const programs = findPrograms()
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-sim-'))
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-postgres-'))
   chmodSync(folder, 0o711)
   callThread({ kind: 'guard', folder })
   return { programs, folder }
@@ -104,8 +124,31 @@ export class PrivateServer implements Postgres {
     this.#directory = new DataDirectory(join(folder, String(this.#number)), programs.owner)
   }
 
-  /** Creates the files of an empty database. */
-  async initialize(): Promise<Snapshot> {
+  /** The simulator passes back only what this class has created, which justifies the casts. */
+  readonly portability: Portability = {
+    identify: (base) => (base as EmptySnapshot).identity,
+    export: (snapshot, base) => listChanges((snapshot as Snapshot).files, (base as Snapshot).files),
+    import: async (changes, base) => {
+      const snapshot = {
+        ...(base as Snapshot),
+        files: applyChanges(changes as Changes, (base as Snapshot).files),
+      }
+      await this.restore(snapshot)
+      return snapshot
+    },
+  }
+
+  /** Returns the snapshot of an empty database. */
+  async loadOrInitialize(): Promise<EmptySnapshot> {
+    const key = `initdb ${this.#programs.folder} ${this.#programs.version}`
+    const saved = readCached<EmptySnapshot>(key)
+    if (saved !== undefined) return saved
+    const empty = { ...(await this.#initialize()), identity: runOutsideSimulation(randomUUID) }
+    writeCached(key, () => empty)
+    return empty
+  }
+
+  async #initialize(): Promise<Snapshot> {
     const { folder, owner } = this.#programs
     // With checksums, hint bits would be written to the WAL.
     const checksums = this.#majorVersion >= 18 ? ['--no-data-checksums'] : []

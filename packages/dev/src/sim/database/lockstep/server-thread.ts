@@ -26,7 +26,12 @@ export type Request =
   | ({ readonly kind: 'run' } & Launch)
   | ({ readonly kind: 'start'; readonly server: number } & Launch)
   | { readonly kind: 'stop'; readonly server: number; readonly isClean: boolean }
-  | { readonly kind: 'connect'; readonly id: number; readonly server: number; readonly path: string }
+  | {
+      readonly kind: 'connect'
+      readonly id: number
+      readonly server: number
+      readonly path: string
+    }
   | { readonly kind: 'send'; readonly id: number; readonly bytes: Uint8Array }
   | {
       readonly kind: 'await' | 'suspend' | 'resume' | 'interrupt' | 'close'
@@ -60,7 +65,8 @@ const SUPERVISE = `"$@" </dev/null & server=$!; signal=QUIT
 const REMOVE = `read -r line; for try in 1 2 3 4 5; do sleep 0.3; rm -rf "$1" && break; done`
 
 /** Matches a line of the server's log about a wait. The prefix of a line is the process ID. */
-const WAIT_LINE = /^(\d+) LOG: {2}(?:process \d+ (still waiting|acquired)|holdfast sleeps for (\S+))/
+const WAIT_LINE =
+  /^(\d+) LOG: {2}(?:process \d+ (still waiting|acquired)|holdfast sleeps for (\S+))/
 
 const MESSAGE = { readyForQuery: 0x5a, backendKeyData: 0x4b }
 

@@ -139,4 +139,3 @@ function translateListen(isListen: boolean, name: string): Command {
     name === '*' ? { kind: 'unlistenAll' } : { kind: 'unlisten', channel }
   return { text: NO_OPERATION, offset: 0, tag: 'UNLISTEN', subscription }
 }
-

@@ -78,7 +78,11 @@ function observePool(
   })
 }
 
-function observeQueries(target: Pool | Client, actor: ExecutionContext, onQuery?: (query: unknown) => void): void {
+function observeQueries(
+  target: Pool | Client,
+  actor: ExecutionContext,
+  onQuery?: (query: unknown) => void,
+): void {
   const query = new Proxy(Reflect.get(target, 'query'), {
     apply: (real, self, args: readonly unknown[]): unknown => {
       onQuery?.(args[0])

@@ -7,10 +7,8 @@
 import { formatSpan } from '../../kernel/format-span.ts'
 import { diagnose } from './root-cause.ts'
 import { NO_DETAIL } from '../../checks/invariants/invariants.ts'
-import { findLoggedError, findRace } from './trace-queries.ts'
 import { kindOf } from '../../kernel/faults/coverage.ts'
-import { describeSagaFault, diagnoseSaga } from '../../features/sagas/describe.ts'
-import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
+import { describeSagaFault } from '../../features/sagas/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
@@ -21,20 +19,20 @@ const DESCRIBED_FAULTS_MAX = 3
 /** Returns the three lines of the failure summary. */
 export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string, string] {
   const [violation] = shrunk.result.violations
-  return [describeViolation(violation), describeReproduction(shrunk), describeCause(shrunk)]
+  return [describeViolation(violation), describeReproduction(shrunk), diagnose(shrunk).text]
 }
 
 /** Returns the steps to draw for the failing run and, if there is one, the closest passing run. */
-export function selectDiagramSteps({
-  result,
-  passing,
-  faults,
-}: ShrinkResult): Pick<ReportInput, 'steps' | 'passing'> {
-  const [last] = faults.slice(-1)
-  const without = last === undefined ? 'the last client' : 'the last fault'
-  const steps = result.steps ?? []
-  if (passing === undefined) return { steps }
-  return { steps, passing: { steps: passing.steps ?? [], without } }
+export function selectDiagramSteps(
+  shrunk: ShrinkResult,
+): Pick<ReportInput, 'steps' | 'passing' | 'raceTimesUs'> {
+  const { result, passing } = shrunk
+  const { race } = diagnose(shrunk)
+  return {
+    steps: result.steps ?? [],
+    passing: passing && { steps: passing.result.steps ?? [], without: passing.without },
+    raceTimesUs: race && [race.read, race.missed, race.write].map(({ atUs }) => atUs),
+  }
 }
 
 function describeViolation(violation: Violation | undefined): string {
@@ -42,14 +40,6 @@ function describeViolation(violation: Violation | undefined): string {
   const { check, detail, atMs } = violation
   const suffix = detail === NO_DETAIL ? '' : `: ${detail}`
   return `“${check}” failed after ${formatDuration(atMs)} of simulated time${suffix}.`
-}
-
-/** Matches the source location at the end of an error that was thrown by the user's code. */
-const SOURCE_LOCATION = / \([^()\s]+:\d+\)$/
-
-/** An invariant reports its failure with `Error` or an assertion. Any other error is a bug at its line. */
-function isCodingError(detail: string): boolean {
-  return SOURCE_LOCATION.test(detail) && !/^(?:Assertion)?Error\b/.test(detail)
 }
 
 /**
@@ -69,11 +59,8 @@ function describeReproduction(shrunk: ShrinkResult): string {
   const withClients = clients === undefined ? '' : ` and ${pluralize(clients.length, 'client')}`
   if (isPlainError(shrunk)) return 'Reproduces with no injected faults.'
   if (faults.length === 0) {
-    // Overlapping requests are normal. They are a race only if the run passes with one client
-    // fewer.
-    return shrunk.passing === undefined || findRace(shrunk.result.steps ?? []) === undefined
-      ? `Reproduces with no injected faults${withClients}.`
-      : `Reproduces with no injected faults${withClients}. Concurrent requests are enough, so this is a race condition.`
+    const isRace = shrunk.passing?.without === 'overlapping clients'
+    return `Reproduces with no injected faults${withClients}.${isRace ? ' It passes if the clients take turns, so this is a race condition.' : ''}`
   }
   const described = faults.slice(0, DESCRIBED_FAULTS_MAX).map(describeFault).join('; ')
   const more =
@@ -81,20 +68,6 @@ function describeReproduction(shrunk: ShrinkResult): string {
   if (!shrunk.isMinimal)
     return `Reproduces with ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
   return `The failure needs ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}.`
-}
-
-function describeCause(shrunk: ShrinkResult): string {
-  const [violation] = shrunk.result.violations
-  const shardAdvice = violation && adviseOnShardCheck(violation.check)
-  if (shardAdvice !== undefined) return shardAdvice
-  if (violation?.edge !== undefined)
-    return `Look at ${violation.edge}: it violated a built-in invariant that every edge must satisfy under any fault.`
-  const logged = findLoggedError(shrunk.result.steps ?? [], violation?.detail ?? '')
-  if (logged !== undefined)
-    return `Look at ${logged.operation}: it logged ${logged.error.split(' <- ', 1)[0]}.`
-  if (isPlainError(shrunk) || isCodingError(violation?.detail ?? ''))
-    return 'Look at the error described above.'
-  return diagnoseSaga(shrunk.faults, shrunk.result.steps ?? []) ?? diagnose(shrunk)
 }
 
 /** Splits the name of an edge or a link into its two endpoints. */

@@ -9,7 +9,6 @@
  *       of a fault, and the last ones in the run. The last two groups include only requests that
  *       were handled.
  */
-const RACE_TRACE_DETAIL = ''
 import { describeSagaChange } from '../../features/sagas/describe.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import { nameRequest, nameResponse } from './message-text.ts'
@@ -82,14 +81,14 @@ const LATE_US = 150_000
  */
 const SERVED_US = 30_000
 
-/** A statement within this time of a race is considered part of it. */
-const RACE_US = 4_000
-
 /** How far along the time axis a lost message is drawn. */
 const LOST_US = 3_000
 
-/** Builds the diagram model for a trace. */
-export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
+/** Builds the diagram model for a trace. The statements at `raceTimesUs` are shown however early they ran. */
+export function buildDiagramModel(
+  steps: readonly TraceStep[],
+  raceTimesUs: readonly number[] = [],
+): DiagramModel {
   const faultSteps = steps.filter(({ kind }) => kind === 'fault')
   const faults = faultSteps.map(({ detail }) => detail)
   const exchanges = collectExchanges(steps)
@@ -111,12 +110,9 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
   const near = new Set([...candidates.filter(hasFault), ...around].slice(0, MESSAGES_MAX / 2))
   const last = new Set(candidates.slice(-(MESSAGES_MAX - near.size)))
   const messages = candidates.filter((message) => near.has(message) || last.has(message))
-  const races = steps.filter(
-    ({ kind, detail }) => kind === 'engine' && detail === RACE_TRACE_DETAIL,
-  )
   const marks = steps
     .flatMap(toMarks)
-    .filter((mark) => isRelevant(mark, messages) || races.some((race) => isNearRace(mark, race)))
+    .filter((mark) => isRelevant(mark, messages) || raceTimesUs.includes(mark.atUs))
     .filter((mark, index, relevant) => !isRepeat(mark, relevant[index - 1]))
     .slice(-MARKS_MAX)
   return {
@@ -247,11 +243,6 @@ function serviceOf(line: string): string {
   return line.replace(/^db:/, '').replace(/-\d+$/, '')
 }
 
-/** Returns true for a mark in the same database as a race and at about the same time. */
-function isNearRace({ line, atUs }: Mark, race: TraceStep): boolean {
-  return line === race.source && Math.abs(atUs - race.atUs) < RACE_US
-}
-
 /** Returns true for a fault mark that is identical to the previous mark. */
 function isRepeat({ line, kind, text }: Mark, before: Mark | undefined): boolean {
   return kind === 'fault' && before?.line === line && before.text === text
@@ -283,11 +274,8 @@ function toMarks(step: TraceStep): readonly Mark[] {
   if (kind === 'fault') return faultMark(atUs, detail)
   if (kind === 'telemetry') return telemetryMark(line, atUs, detail)
   if (kind === 'sql') return isApplicationStatement(step) ? [sqlMark(step)] : []
-  if (kind === 'engine') {
-    const text =
-      detail === RACE_TRACE_DETAIL ? 'write after a stale read' : 'other transactions run first'
-    return [{ line, atUs, kind: 'fault', text }]
-  }
+  if (kind === 'engine')
+    return [{ line, atUs, kind: 'fault', text: 'other transactions run first' }]
   if (kind === 'violation') {
     const text = detail.replace(/^\w+: (.*?)(?:: the invariant returned false)?$/, 'failed: $1')
     return [{ line: '*', atUs, kind: 'violation', text }]

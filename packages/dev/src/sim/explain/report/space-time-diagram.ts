@@ -23,6 +23,8 @@ export interface ReportInput {
   readonly replayCommand: string
   /** The closest passing run, and a description of what was removed to make it pass. */
   readonly passing?: { readonly steps: readonly TraceStep[]; readonly without: string } | undefined
+  /** The times of the statements that raced, if any did. */
+  readonly raceTimesUs?: readonly number[] | undefined
 }
 
 /** Renders the failure report as an HTML document. */
@@ -32,9 +34,10 @@ export function renderReport({
   summary,
   replayCommand,
   passing,
+  raceTimesUs,
 }: ReportInput): string {
   const endUs = steps.at(-1)?.atUs ?? 0
-  const failing = toFigure('This run fails', 'failing', steps)
+  const failing = toFigure('This run fails', 'failing', steps, raceTimesUs)
   const figures = [failing]
   if (passing !== undefined) {
     const caption = `Without ${passing.without}, the same run passes`
@@ -53,8 +56,9 @@ function toFigure(
   caption: string,
   kind: 'failing' | 'passing',
   steps: readonly TraceStep[],
+  raceTimesUs?: readonly number[],
 ): Figure & { readonly omittedCount: number } {
-  const model = buildDiagramModel(steps)
+  const model = buildDiagramModel(steps, raceTimesUs)
   const frameworkSql = model.frameworkStatements.map(
     ({ atUs, source, detail }) =>
       `${formatTime(atUs).padStart(10)}  ${source}  ${detail.split(' -> ', 1)[0]}`,

@@ -47,7 +47,10 @@ test('a failure caused by several clients passes without the last of them', asyn
   const all = await shrinkWithCheck((ran) => ran.length < 8)
 
   assert.deepEqual(some.clients, [2, 5])
-  assert.deepEqual([some.passing?.violations, all.passing?.violations], [[], []])
+  assert.deepEqual(
+    [some.passing?.without, all.passing?.without],
+    ['the last client', 'the last client'],
+  )
 })
 
 test('K4: a condition that is only slow to become true is not a failure', async () => {

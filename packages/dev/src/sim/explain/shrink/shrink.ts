@@ -267,7 +267,10 @@ export class ShrinkSearch {
       ...subset,
       seed,
       violation: this.violation,
-      token: appendDatabase(formatReproToken(seed, subset, this.#options.plan === undefined ? 'drawn' : 'planned'), this.#options.database),
+      token: appendDatabase(
+        formatReproToken(seed, subset, this.#options.plan === undefined ? 'drawn' : 'planned'),
+        this.#options.database,
+      ),
       result,
       passing: await runner.findNearestPassingRun(subset),
       otherViolation: runner.otherViolation,

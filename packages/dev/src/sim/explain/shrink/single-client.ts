@@ -119,15 +119,17 @@ export async function findSingleClientFailure(
   for (const [nth, client] of selectClients(clients).entries()) {
     const isFullWorkload = client === undefined
     if (isFullWorkload) events = 0
-    const isSpent = (): boolean => events >
+    const isSpent = (): boolean =>
+      events >
       budgetRatio *
-      (isFullWorkload
-        ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients']
-        : clientEventsMax)
+        (isFullWorkload
+          ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients']
+          : clientEventsMax)
     if (isSpent()) continue
     const passing = await run(client, [])
     if (passing === undefined || passing.violations.length > 0) continue
-    if (nth === 0 && !isFullWorkload) clientEventsMax = Math.max(EVENTS_MAX, RUNS_MIN * passing.events)
+    if (nth === 0 && !isFullWorkload)
+      clientEventsMax = Math.max(EVENTS_MAX, RUNS_MIN * passing.events)
     const selectPoints = isFullWorkload ? selectProcessPoints : selectSimilarPoints
     for (const point of selectPoints(faults, passing.injectionPoints)) {
       if (isSpent()) break

@@ -145,10 +145,15 @@ export class TrialRunner {
    */
   async findNearestPassingRun(subset: RunSubset): Promise<PassingRun | undefined> {
     const { faults, clients = range(this.clients) } = subset
-    const pass = async (without: PassingRun['without'], reduced: RunSubset): Promise<PassingRun | undefined> => {
+    const pass = async (
+      without: PassingRun['without'],
+      reduced: RunSubset,
+    ): Promise<PassingRun | undefined> => {
       const isSerial = without === 'overlapping clients'
       const isComplete = this.#options.untilMs === undefined && !isSerial
-      const known = this.#negativeTrials.find((each) => isComplete && isSameSubset(each.subset, reduced))
+      const known = this.#negativeTrials.find(
+        (each) => isComplete && isSameSubset(each.subset, reduced),
+      )
       const result = known?.result ?? (await this.#run(reduced, { untilMs: Infinity, isSerial }))
       const failures = result && [...result.violations, ...result.unconfirmed]
       return result && failures?.length === 0 ? { result, without } : undefined

@@ -35,8 +35,8 @@ export function describeSagaChange(traced: string): string | undefined {
   return `${subject} (${saga} ${id})${detail === 'undefined' ? '' : `: ${detail}`}`
 }
 
-/** Says where to look if the failure needs a saga fault: at the steps that the saga ran and undid. */
-export function diagnoseSaga(
+/** Lists the steps that a saga ran and undid, if the failure needs a fault that was directed at it. */
+export function summarizeSaga(
   faults: readonly string[],
   steps: readonly TraceStep[],
 ): string | undefined {
@@ -54,5 +54,5 @@ export function diagnoseSaga(
       .filter((each) => each.id === id && each.change === change)
       .map(({ step }) => step)
       .join(', ') || 'no step'
-  return `Look at saga ${name} ${id}: it completed ${list('step-completed')}, and compensated ${list('step-compensated')}.`
+  return `Saga ${name} ${id} completed ${list('step-completed')}, and compensated ${list('step-compensated')}.`
 }

@@ -162,7 +162,11 @@ export class ShardedService {
     this.#violate('noLeftovers', this.#ownership.findLeftovers())
   }
 
-  #createShards(parts: ShardedServiceParts, rehearsal: Rehearsal, onBucketUsed: (bucket: number) => void): readonly SimulatedShard[] {
+  #createShards(
+    parts: ShardedServiceParts,
+    rehearsal: Rehearsal,
+    onBucketUsed: (bucket: number) => void,
+  ): readonly SimulatedShard[] {
     const { names, others } = parts.prepared
     return [parts.first, ...others].map((postgres, index) => {
       const name = names[index] ?? ''

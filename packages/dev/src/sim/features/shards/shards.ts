@@ -10,7 +10,7 @@ import type { EngineLimits } from '../../database/engine-limit.ts'
 import { PrivateServer } from '../../database/lockstep/private-server.ts'
 import { ShardedService, type ShardRunContext } from './sharded-service.ts'
 
-type RunContext = ShardRunContext & { readonly limits: EngineLimits }
+type RunContext = ShardRunContext & { readonly limits?: EngineLimits }
 
 /** Gives each sharded service a `ShardedService`. */
 export class Shards implements SimulatedFeature {
@@ -49,7 +49,7 @@ export class Shards implements SimulatedFeature {
     const parts = { service, sharding, first: postgres, prepared: shards, ...builder }
     this.#services.push(new ShardedService(this.#run, parts))
     if (postgres instanceof PrivateServer)
-      this.#run.limits.add({
+      this.#run.limits?.add({
         subject: service.name,
         reason: 'its statements were not checked for rows of other buckets',
         isUnreliable: false,

@@ -263,8 +263,7 @@ export class ModuleRegistry {
     if (format === 'transpiled')
       return toTranspiledNamespace(module.exports, hasModuleInterop(importer))
     // Bundlers give CommonJS exports the tag of a namespace, but Node.js ignores it.
-    if (isModuleNamespaceObject(module.exports))
-      return Object(module.exports) as object
+    if (isModuleNamespaceObject(module.exports)) return Object(module.exports) as object
     return (state.nodeNamespace ??= toNodeNamespace(module.exports))
   }
 

@@ -8,9 +8,11 @@
  * SWC compiles one file at a time. Three of its differences from `tsc` break real projects and are
  * corrected here: the position of imports, nullable types and imported enums in decorator metadata.
  */
+import { hash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import type { Options } from '@swc/core'
 import { initSync, parse } from 'es-module-lexer'
+import { readCached, writeCached } from '../../kernel/disk-cache.ts'
 import { isTypeScript } from './resolve.ts'
 import { findProjectConfig, type ProjectConfig } from './tsconfig.ts'
 
@@ -28,8 +30,32 @@ export interface Transpiled {
   readonly isModule: boolean
 }
 
+const CACHE_KEY = 'transpiled files'
+
+/** The latest result for each path, with the hash of what it was made from. */
+let saved: Map<string, Transpiled & { readonly input: string }> | undefined
+let hasChanged = false
+
 /** Transpiles a file. `isEsm` is true if Node.js would run it as an ES module. */
 export function transpile(path: string, source: string, isEsm: boolean): Transpiled {
+  const { options } = findProjectConfig(path)
+  const input = hash('sha1', JSON.stringify([source, isEsm, options]))
+  saved ??= readCached(CACHE_KEY) ?? new Map()
+  const known = saved.get(path)
+  if (known?.input === input) return known
+  const transpiled = { ...convert(path, source, isEsm), input }
+  saved.set(path, transpiled)
+  hasChanged = true
+  return transpiled
+}
+
+/** Writes what has been transpiled to the disk cache, as one entry. */
+export function saveTranspiled(): void {
+  if (hasChanged) writeCached(CACHE_KEY, () => saved)
+  hasChanged = false
+}
+
+function convert(path: string, source: string, isEsm: boolean): Transpiled {
   // The addon is loaded on first use, so that simulations without programs do not pay for it.
   const swc = createRequire(import.meta.url)('@swc/core') as typeof import('@swc/core')
   const { options } = findProjectConfig(path)

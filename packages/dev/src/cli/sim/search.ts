@@ -1,0 +1,185 @@
+/**
+ * Chooses the runs of `holdfast sim`, and merges their results.
+ *
+ * A run without faults comes first, because a failure in it is the quickest to find and to explain.
+ * Seeds that failed before come next. With a number of seeds, neither kind is counted or hashed.
+ *
+ * With `--duration`, the corpus follows, and then new seeds until the time is up. They start at a
+ * random number unless `--seed` is given, so that nightly runs do not repeat each other.
+ *
+ * Invariants:
+ *   H1. Memory is bounded: results are merged after each round, and only violations are retained in
+ *       full.
+ *   H2. The summary covers every finished seed, however the search ended.
+ */
+import {
+  type Duration,
+  durationMs,
+  HoldfastError,
+  isHoldfastError,
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  randomInteger,
+} from 'holdfast/internal'
+import {
+  appendDatabase,
+  formatReproToken,
+  mergeSummaries,
+  type SimulationResult,
+  summarize,
+} from '../../sim/index.ts'
+import { Corpus } from './corpus.ts'
+import type { SimTarget } from './failure-report.ts'
+import { estimateRemaining, type Progress } from './progress.ts'
+import { qualifyName, loadRegressionSeeds } from './regressions.ts'
+import { type SearchControl, Workers } from './workers.ts'
+
+/** A worker has to start its own databases, which is not worthwhile for fewer seeds than this. */
+const SEEDS_PER_WORKER_MIN = 10
+
+/** The number of seeds per worker in one round of fuzzing. */
+const SEEDS_PER_ROUND = 200
+
+/** The longest allowed duration: 24 hours. */
+const DURATION_MS_MAX = 86_400_000
+
+/**
+ * The upper bound of a random first seed, which leaves enough valid seeds above it for the longest
+ * run.
+ */
+const FIRST_SEED_MAX = 2 ** 31
+
+const NO_FAULTS = { faults: [], halvings: {}, clients: undefined, operations: undefined }
+
+/** The system to search, and how. */
+export interface Search extends SimTarget {
+  readonly workers: number
+  readonly keepGoing: boolean
+  readonly progress: Progress
+}
+
+/** The outcome of a search for failures. */
+export interface SearchOutcome {
+  readonly result: SimulationResult
+  /** The error that ended the search early, if a worker stalled or died. */
+  readonly failure: unknown
+  /** The saved regression seeds that ran but are not counted in `result.seeds`. */
+  readonly extraSeeds?: readonly number[]
+}
+
+/** Runs the given seeds. */
+export async function searchSeeds(
+  search: Search,
+  seeds: readonly number[],
+  signal: AbortSignal,
+): Promise<SearchOutcome> {
+  const { scenario, progress, keepGoing } = search
+  const startedMs = nodeClock.monotonicMs()
+  const regressions = await loadRegressionSeeds(search.folder, search.system.name)
+  const extras = [...listFaultlessRun(search, seeds[0] ?? 1), ...regressions]
+  const count = Math.min(search.workers, Math.floor(seeds.length / SEEDS_PER_WORKER_MIN))
+  using workers = new Workers(search, count < 2 ? 0 : count)
+  const onResult = progress.countSeeds(estimateRemaining(extras.length + seeds.length))
+  const { results, failure } = await workers.run([...extras, ...seeds], {
+    signal,
+    keepGoing,
+    onResult,
+  })
+  const own = [...results].filter(([index]) => index >= extras.length)
+  const tried = new Set<unknown>(own.map(([index]) => seeds[index - extras.length]))
+  const others = [...results].filter(
+    ([index]) => index < extras.length && !tried.has(extras[index]),
+  )
+  const failed = others.map(([, each]) => each).filter(({ violations }) => violations.length > 0)
+  const wallMs = nodeClock.monotonicMs() - startedMs
+  if (own.length === 0) return { result: summarize(failed, scenario, wallMs), failure }
+  const result = summarize(
+    own.map(([, each]) => each),
+    scenario,
+    wallMs,
+  )
+  const violations = [...failed.flatMap((each) => each.violations), ...result.violations]
+  const extraSeeds = others.map(([index]) => extras[index]).filter((run) => typeof run === 'number')
+  return { result: { ...result, violations }, failure, extraSeeds }
+}
+
+/** Runs seeds for a duration such as `10m`, starting at `first` or else at a random seed. */
+export async function fuzz(
+  search: Search,
+  { duration, first }: { readonly duration: string; readonly first: number | undefined },
+  stop: AbortController,
+): Promise<SearchOutcome> {
+  const startedMs = nodeClock.monotonicMs()
+  const limitMs = parseDurationLimit(duration)
+  const elapsedMs = (): number => nodeClock.monotonicMs() - startedMs
+  const onResult = search.progress.countSeeds(
+    () => `${Math.max(0, (limitMs - elapsedMs()) / 1_000).toFixed(0)} s left`,
+  )
+  const cancel = nodeTimers.after(limitMs, () => stop.abort())
+  try {
+    const control = { signal: stop.signal, keepGoing: search.keepGoing, onResult }
+    const seed = first ?? 1 + randomInteger(nodeRandom, FIRST_SEED_MAX)
+    const { result, failure } = await runRounds(search, seed, control)
+    return { result: { ...result, wallMs: elapsedMs() }, failure }
+  } finally {
+    cancel()
+  }
+}
+
+async function runRounds(
+  search: Search,
+  first: number,
+  control: SearchControl,
+): Promise<SearchOutcome> {
+  const { folder, system, scenario } = search
+  const corpus = await Corpus.open(qualifyName(folder, system.name))
+  const saved = new Set([...(await loadRegressionSeeds(folder, system.name)), ...corpus.seeds])
+  const length = search.workers * SEEDS_PER_ROUND
+  using workers = new Workers(search, search.workers)
+  let result = summarize([], scenario, 0)
+  for (let next = first; !control.signal.aborted; next += length) {
+    const earlier = next === first ? [...listFaultlessRun(search, first), ...saved] : []
+    const runs = [...earlier, ...Array.from({ length }, (_, index) => next + index)]
+    const { results, failure } = await workers.run(runs, control)
+    const bySeed = [...results].flatMap(([index, each]) => {
+      const run = runs[index]
+      return typeof run === 'number' ? [[run, each] as const] : []
+    })
+    await corpus.add(new Map(bySeed))
+    const round = summarize([...results.values()], scenario, 0)
+    result = result.seeds === 0 ? round : mergeSummaries(result, round)
+    if (failure !== undefined || (result.violations.length > 0 && !control.keepGoing))
+      return { result, failure }
+  }
+  return { result, failure: undefined }
+}
+
+/** Returns the token of the seed's run without faults, unless the scenario has none anyway. */
+function listFaultlessRun({ scenario }: Search, seed: number): readonly string[] {
+  if (scenario.faults?.length === 0) return []
+  return [appendDatabase(formatReproToken(seed, NO_FAULTS, 'drawn'), scenario.database)]
+}
+
+/**
+ * Parses `--duration`.
+ *
+ * @throws HF_USAGE (effect none) unless the text is a duration of at most 24 hours.
+ */
+function parseDurationLimit(text: string): number {
+  const limitMs = readDuration(text)
+  if (limitMs !== undefined && limitMs > 0 && limitMs <= DURATION_MS_MAX) return limitMs
+  throw new HoldfastError('HF_USAGE', {
+    detail: `--duration must be a duration of at most 24h, such as 90s or 10m, not '${text}'`,
+  })
+}
+
+function readDuration(text: string): number | undefined {
+  try {
+    // `durationMs` validates the text at run time.
+    return durationMs(text as Duration)
+  } catch (error) {
+    if (isHoldfastError(error)) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * Reads from a trace what the application did: its statements, its calls and its telemetry.
+ */
+import { EVENTS_PATH } from 'holdfast/internal'
+import type { StatementFacts, StepInfo, TraceStep } from '../../kernel/trace.ts'
+
+type Origin = Pick<StepInfo, 'operation' | 'traceId' | 'location'>
+
+/** A statement of the application. */
+export interface Statement extends Origin, Pick<StatementFacts, 'startedAtUs' | 'process'> {
+  /** The service or program whose database ran it, without the shard. */
+  readonly database: string
+  readonly transaction: string
+  readonly text: string
+  readonly values: readonly string[]
+  readonly atUs: number
+  readonly rowCount: number
+  /** The row count and the hash of the rows, or `failed: ` and the error. */
+  readonly result: string
+  readonly writes: readonly string[]
+  readonly reads: readonly string[]
+  /** It is infinite unless the statement's effects were committed. */
+  committedAtUs: number
+}
+
+/** A request other than a delivery of events. */
+export interface Call extends Origin {
+  /** Between services rather than instances, such as `orders>payments`. */
+  readonly edge: string
+  readonly callee: string
+  /** For example, `POST /charges`. */
+  readonly request: string
+  /** The length and the hash of the body. */
+  readonly body: string
+  readonly key: string | undefined
+  readonly atUs: number
+  /** One for each time that the callee handled it. A duplicate is the second. */
+  readonly deliveries: Delivery[]
+}
+
+/** One handling of a request. `endUs` is infinite if the callee never responded. */
+export interface Delivery {
+  readonly startUs: number
+  endUs: number
+  /** The length and the hash of a successful response, unless it was a stored one. */
+  success?: string
+  /** True for any successful response. */
+  isAcknowledged?: boolean
+  /** The handler, if the callee is a Holdfast service. */
+  operation?: string | undefined
+}
+
+/** A telemetry event, with the first word of each field. */
+export type Reported = { readonly atUs: number } & Readonly<Partial<Record<Field, string>>>
+
+type Field =
+  | 'type'
+  | 'operation'
+  | 'traceId'
+  | 'edge'
+  | 'event'
+  | 'id'
+  | 'duplicate'
+  | 'outcome'
+  | 'degraded'
+  | 'code'
+  | 'status'
+  | 'refusal'
+  | 'replayed'
+  | 'saga'
+  | 'change'
+  | 'step'
+
+/** What happened in one run. */
+export interface History {
+  readonly statements: readonly Statement[]
+  /** The statements that changed rows and were committed, in the order of their commits. */
+  readonly changes: readonly Statement[]
+  readonly calls: readonly Call[]
+  readonly telemetry: readonly Reported[]
+}
+
+const TABLE = String.raw`(?:only\s+)?(?:"?\w+"?\.)?"?(\w+)`
+const WRITTEN = new RegExp(
+  String.raw`\b(?:insert\s+into|(?<!\b(?:for|key|do)\s+)update|delete\s+from|merge\s+into)\s+${TABLE}`,
+  'gi',
+)
+const READ = new RegExp(String.raw`\b(?:from|join|using)\s+${TABLE}`, 'gi')
+
+/** Returns the history of a run, up to its violation if it has one. */
+export function readHistory(all: readonly TraceStep[]): History {
+  // On PGlite, a commit can be traced just after the check that saw it.
+  const endUs = all.find(({ kind }) => kind === 'violation')?.atUs ?? Infinity
+  const steps = all.filter(({ atUs }) => atUs <= endUs)
+  const statements = readStatements(steps)
+  const changes = statements
+    .filter(
+      ({ writes, rowCount, committedAtUs }) =>
+        writes.length > 0 && rowCount > 0 && committedAtUs < Infinity,
+    )
+    .toSorted((one, other) => one.committedAtUs - other.committedAtUs)
+  const telemetry = steps.filter(({ kind }) => kind === 'telemetry').map(toReported)
+  return { statements, changes, calls: readCalls(steps), telemetry }
+}
+
+function readStatements(steps: readonly TraceStep[]): readonly Statement[] {
+  const statements: Statement[] = []
+  /** The statements of each open transaction that a commit would keep, with its savepoints. */
+  const open = new Map<string, (Statement | 'savepoint' | 'failure')[]>()
+  for (const step of steps) {
+    const facts = step.info?.statement
+    if (facts === undefined) continue
+    const transaction = `${step.source} ${facts.transaction}`
+    const kept = open.get(transaction) ?? []
+    open.set(transaction, kept)
+    const statement = toStatement(step, facts, transaction)
+    if (statement !== undefined) statements.push(statement)
+    if (step.detail.includes(' -> failed: ')) kept.push('failure')
+    else if (/^(?:rollback|abort)\b/i.test(step.detail))
+      kept.length = facts.endsTransaction ? 0 : kept.lastIndexOf('savepoint') + 1
+    else if (/(?:^|; )savepoint\b/i.test(step.detail)) kept.push('savepoint')
+    else if (statement !== undefined) kept.push(statement)
+    if (!facts.endsTransaction || kept.includes('failure')) continue
+    for (const each of kept) if (typeof each !== 'string') each.committedAtUs = step.atUs
+  }
+  return statements
+}
+
+function toStatement(
+  { source, atUs, detail, info }: TraceStep,
+  { text, values = [], startedAtUs, process }: StatementFacts,
+  transaction: string,
+): Statement | undefined {
+  if (text === undefined) return undefined
+  const result = detail.slice(detail.search(/ -> (?:failed: |\d+ \w*$)/) + ' -> '.length)
+  const listTables = (pattern: RegExp): readonly string[] =>
+    Array.from(text.matchAll(pattern), ([, table = '']) => table.toLowerCase())
+  return {
+    operation: info?.operation,
+    traceId: info?.traceId,
+    location: info?.location,
+    database: toService(source),
+    transaction,
+    process,
+    text,
+    values,
+    atUs,
+    startedAtUs,
+    result,
+    rowCount: Number.parseInt(result, 10) || 0,
+    writes: listTables(WRITTEN),
+    reads: listTables(READ),
+    committedAtUs: Infinity,
+  }
+}
+
+function readCalls(steps: readonly TraceStep[]): readonly Call[] {
+  const calls = new Map<string, Call>()
+  let completed: Reported | undefined
+  for (const step of steps) {
+    const { source, kind, detail, atUs, info } = step
+    if (kind === 'send' && !detail.includes(` ${EVENTS_PATH} `)) calls.set(source, toCall(step))
+    else if (kind === 'event' && detail.startsWith('serve '))
+      calls.get(detail.slice('serve '.length))?.deliveries.push({ startUs: atUs, endUs: Infinity })
+    else if (detail.startsWith('type=request.completed')) completed = toReported(step)
+    const delivery =
+      kind === 'response' && calls.get(source)?.deliveries.find(({ endUs }) => endUs === Infinity)
+    if (!delivery) continue
+    delivery.endUs = atUs
+    // A service reports a completed request immediately before it responds.
+    if (completed?.atUs === atUs) delivery.operation = completed.operation
+    const [, body] = /^2\d\d (\d+ B \w+)/.exec(detail) ?? []
+    delivery.isAcknowledged = body !== undefined
+    if (body !== undefined && info?.isReplayed !== true) delivery.success = body
+  }
+  return [...calls.values()]
+}
+
+function toCall({ source, detail, atUs, info }: TraceStep): Call {
+  const [caller = '', callee = ''] = source.replace(/#\d+$/, '').split('>').map(toService)
+  const [method, path, ...body] = detail.split(' ')
+  return {
+    operation: info?.operation,
+    traceId: info?.traceId,
+    location: info?.location,
+    edge: `${caller}>${callee}`,
+    callee,
+    request: `${method} ${path}`,
+    body: body.slice(0, 3).join(' '),
+    key: info?.idempotencyKey,
+    atUs,
+    deliveries: [],
+  }
+}
+
+function toReported({ atUs, detail }: TraceStep): Reported {
+  const fields = Array.from(detail.matchAll(/(?:^| )(\w+)=(\S*)/g), ([, name, value]) => [
+    name,
+    value,
+  ])
+  return { ...Object.fromEntries(fields.filter(([, value]) => value !== 'undefined')), atUs }
+}
+
+/** Returns `orders` for `orders-2`, `db:orders` and `db:orders/b`. */
+export function toService(name: string): string {
+  return name.replace(/^db:/, '').replace(/(?:-\d+|\/.*)$/, '')
+}

@@ -1,0 +1,282 @@
+/**
+ * Finds work that was left half done: an effect that is missing, or one that should have been undone.
+ */
+import {
+  at,
+  createCounter,
+  type Evidence,
+  type Finding,
+  instanceOf,
+  lookAt,
+  ownerOf,
+  quote,
+  siteOf,
+  times,
+} from './evidence.ts'
+import type { Call, History, Reported, Statement } from './history.ts'
+
+/** A committed change, or a call that a stub accepted. */
+type Effect = Statement | Call
+
+/** Finds a handler that gave a definite response although one of its calls had none. */
+export function findIgnoredOutcome({ failing, passing }: Evidence): Finding | undefined {
+  const found = passing && !findUnresolvedCall(passing) ? findUnresolvedCall(failing) : undefined
+  if (found === undefined) return undefined
+  const { edge = '', outcome, traceId } = found.call
+  const { operation, refusal } = found.response
+  const call = failing.calls.findLast(
+    (each) => each.traceId === traceId && edge.startsWith(each.edge),
+  )
+  const response = refusal === undefined ? 'success' : `the business error ${refusal}`
+  const problem = outcome === 'unknown' ? 'had an unknown outcome' : 'had failed'
+  return lookAt(
+    `${operation}: it returned ${response} although its call on ${edge}${at(call ?? {})} ${problem}`,
+    operation,
+    edge,
+    call?.location,
+  )
+}
+
+function findUnresolvedCall({
+  telemetry,
+}: History): { readonly call: Reported; readonly response: Reported } | undefined {
+  const unresolved = new Map<string, Reported>()
+  for (const event of telemetry) {
+    const {
+      type,
+      traceId,
+      edge = '',
+      operation = '',
+      outcome,
+      degraded,
+      status = '',
+      refusal,
+      replayed,
+    } = event
+    const key = `${traceId} ${(type === 'call.completed' ? edge : operation).split(/[>.]/, 1)[0]}`
+    const call = unresolved.get(key)
+    if (type === 'call.completed') {
+      if ((outcome === 'unknown' || outcome === 'failed') && degraded === undefined)
+        unresolved.set(key, event)
+      else if (call?.edge === edge && outcome === 'ok' && call.outcome === 'failed')
+        unresolved.delete(key)
+    } else if (type === 'request.completed') {
+      const isDefinite = replayed === 'false' && (status.startsWith('2') || refusal !== undefined)
+      if (call !== undefined && isDefinite) return { call, response: event }
+      unresolved.delete(key)
+    }
+  }
+  return undefined
+}
+
+/** Finds a call that failed although no fault was injected. */
+export function findFailedCall({ failing, passing, hasFaults }: Evidence): Finding | undefined {
+  const isFailure = ({ type, outcome }: Reported): boolean =>
+    type === 'call.completed' && (outcome === 'failed' || outcome === 'unknown')
+  const [first, ...others] =
+    hasFaults || passing?.telemetry.some(isFailure) ? [] : failing.telemetry.filter(isFailure)
+  if (first === undefined) return undefined
+  const count =
+    1 + others.filter(({ edge, code }) => edge === first.edge && code === first.code).length
+  return lookAt(
+    `the edge ${first.edge}: a call failed ${times(count)} with ${first.code}, although no fault was injected`,
+    first.edge,
+  )
+}
+
+/** Finds a write that matched no rows without its handler noticing. */
+export function findIneffectiveWrite({
+  failing,
+  passing,
+  isChecked,
+}: Evidence): Finding | undefined {
+  if (passing === undefined) return undefined
+  const isIneffective = (each: Statement): boolean =>
+    isChecked(each) && each.rowCount === 0 && each.committedAtUs < Infinity
+  const harmless = new Set(passing.statements.filter(isIneffective).map(siteOf))
+  const [count, expected] = [
+    createCounter(failing.changes, instanceOf),
+    createCounter(passing.changes, instanceOf),
+  ]
+  const write = failing.statements.find(
+    (each) =>
+      isIneffective(each) &&
+      count(each) === 0 &&
+      (expected(each) > 0 ||
+        (!harmless.has(siteOf(each)) &&
+          passing.changes.some((other) => siteOf(other) === siteOf(each)))),
+  )
+  return (
+    write &&
+    lookAt(
+      `${ownerOf(write)}: ${quote(write)} changed no rows, although it does in the passing run`,
+      write,
+    )
+  )
+}
+
+/** Finds the first write that a fault prevented, if it belongs to an event or an acknowledged request. */
+export function findLostWrite({
+  failing,
+  passing,
+  without,
+  isComplete,
+  isChecked,
+}: Evidence): Finding | undefined {
+  if (passing === undefined || without !== 'the last fault' || !isComplete) return undefined
+  const [count, expected] = [
+    createCounter(failing.changes, siteOf),
+    createCounter(passing.changes, siteOf),
+  ]
+  const missing = passing.changes.filter((each) => count(each) < expected(each))
+  const write = missing.find((each) => isChecked(each) && each.operation === missing[0]?.operation)
+  const operation = write?.operation
+  if (write === undefined || operation === undefined) return undefined
+  const [, subscriber, source, event] = /^([^<]+)<([^.]+)\.(.+)$/.exec(operation) ?? []
+  if (event !== undefined) {
+    const edge = `${source}>${subscriber}`
+    return lookAt(
+      `the edge ${edge}: one ${source}.${event} event had no effect. In the passing run, ${operation} committed ${quote(write)} for it`,
+      edge,
+      write,
+    )
+  }
+  const countSuccesses = ({ calls }: History): number => {
+    const own = calls.filter(({ deliveries }) =>
+      deliveries.some((each) => each.operation === operation && each.isAcknowledged),
+    )
+    return new Set(own.map(({ body, key, atUs }) => (key === undefined ? atUs : body))).size
+  }
+  if (countSuccesses(failing) < countSuccesses(passing) || countSuccesses(passing) === 0)
+    return undefined
+  return lookAt(
+    `${operation}: it returned success without committing ${quote(write)}, which it does in the passing run`,
+    write,
+  )
+}
+
+/** Finds a call that took effect although the handler that made it never committed. */
+export function findOrphanedCall(evidence: Evidence): Finding | undefined {
+  const { failing, passing } = evidence
+  const call =
+    passing && !findCallWithoutCommit(passing, evidence)
+      ? findCallWithoutCommit(failing, evidence)
+      : undefined
+  if (call === undefined) return undefined
+  return lookAt(
+    `${call.operation}: its call ${call.request} on ${call.edge}${at(call)} took effect, but its own transaction was never committed`,
+    call.operation,
+    call,
+  )
+}
+
+function findCallWithoutCommit(
+  { calls, changes, telemetry }: History,
+  evidence: Evidence,
+): Call | undefined {
+  const { isChecked, isCheckedCall, isComplete } = evidence
+  const responses = telemetry.filter(({ type }) => type === 'request.completed')
+  const listResponses = ({ operation, traceId }: Call): readonly Reported[] =>
+    responses.filter((each) => each.operation === operation && each.traceId === traceId)
+  return calls.find((call) => {
+    if (!responses.some(({ operation }) => operation === call.operation)) return false
+    const tookEffect = isCheckedCall(call)
+      ? isAccepted(call)
+      : changes.some(
+          (each) =>
+            isChecked(each) &&
+            each.database === call.callee &&
+            each.traceId === call.traceId &&
+            call.deliveries.some(({ operation }) => operation === each.operation),
+        )
+    const attempts = calls.filter(
+      (each) =>
+        each.operation === call.operation &&
+        each.request === call.request &&
+        each.body === call.body,
+    )
+    const hasCommitted = attempts.some(
+      (attempt) =>
+        listResponses(attempt).some(({ status }) => status?.startsWith('2')) ||
+        changes.some(
+          ({ operation, traceId }) =>
+            operation === attempt.operation && traceId === attempt.traceId,
+        ),
+    )
+    const isUndone = calls.some(
+      (each) =>
+        each.traceId === call.traceId &&
+        each.callee === call.callee &&
+        each.request !== call.request &&
+        each.atUs > call.atUs,
+    )
+    return (
+      tookEffect &&
+      !hasCommitted &&
+      !isUndone &&
+      (isComplete || listResponses(call).some(({ refusal }) => refusal))
+    )
+  })
+}
+
+/** Finds a compensated saga that changed a database or a stub, and undid nothing there. */
+export function findMissingCompensation(evidence: Evidence): Finding | undefined {
+  const { failing, isChecked, isCheckedCall, isCheckKnown } = evidence
+  if (!isCheckKnown) return undefined
+  for (const { saga, id, traceId } of failing.telemetry.filter(
+    ({ change }) => change === 'compensated',
+  )) {
+    const own = failing.telemetry.filter((each) => each.saga === saga && each.id === id)
+    const turnUs = own.find(({ change }) => change === 'compensating')?.atUs ?? 0
+    const calls = failing.calls.filter(
+      (each) => each.traceId === traceId && isCheckedCall(each) && isAccepted(each),
+    )
+    const effects: readonly Effect[] = [
+      ...failing.changes.filter((each) => each.traceId === traceId && isChecked(each)),
+      // A compensation may repeat the call in order to learn its result.
+      ...calls.filter(
+        (call) =>
+          calls.find((each) => each.request === call.request && each.body === call.body) === call,
+      ),
+    ]
+    const undone = new Set(effects.filter(({ atUs }) => atUs >= turnUs).flatMap(targetsOf))
+    const findStep = ({ atUs }: Effect): string | undefined =>
+      own.findLast((each) => each.change === 'step-started' && each.atUs <= atUs)?.step
+    const left = effects.find(
+      (each) =>
+        each.atUs < turnUs &&
+        findStep(each) !== undefined &&
+        !targetsOf(each).some((target) => undone.has(target)),
+    )
+    if (left === undefined) continue
+    const step = findStep(left)
+    const effect =
+      'edge' in left
+        ? `sent ${left.request} to ${left.callee}${at(left)}`
+        : `committed ${quote(left)}`
+    const hasCompensation = own.some(
+      (each) => each.change === 'step-compensated' && each.step === step,
+    )
+    const outcome = hasCompensation
+      ? 'its compensation changed nothing there that the check reads'
+      : 'no compensation ran for it'
+    return lookAt(
+      `step '${step}' of saga ${saga} ${id}: it ${effect}, and ${outcome}`,
+      `${saga}/${step}`,
+      left.location,
+    )
+  }
+  return undefined
+}
+
+/** A compensation may write to another table than its step, but not to another database. */
+function targetsOf(effect: Effect): readonly string[] {
+  if ('edge' in effect) return [effect.callee]
+  // A saga's own database also records its end, which undoes nothing.
+  const isLocal = /^[^.<]+:/.test(effect.operation ?? '')
+  return isLocal ? effect.writes.map((table) => `${effect.database} ${table}`) : [effect.database]
+}
+
+function isAccepted({ deliveries }: Call): boolean {
+  return deliveries.some(({ success }) => success !== undefined)
+}

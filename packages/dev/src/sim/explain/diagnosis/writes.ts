@@ -1,0 +1,156 @@
+/**
+ * Finds the one statement that produced the data which the check rejected.
+ */
+import {
+  at,
+  createCounter,
+  type Evidence,
+  type Finding,
+  instanceOf,
+  lookAt,
+  ownerOf,
+  quote,
+  siteOf,
+} from './evidence.ts'
+import type { History, Statement } from './history.ts'
+
+/** Matches a value such as a status. Numbers, times and generated IDs differ between any two runs. */
+const WORD = /^[a-z][a-z _-]*$/i
+
+/** Finds a write that stored another word than in the passing run, such as another status. */
+export function findDifferentValue(evidence: Evidence): Finding | undefined {
+  const { failing, passing, without, isComplete, isChecked } = evidence
+  if (passing === undefined || without !== 'the last fault' || !isComplete) return undefined
+  const [count, expected] = [
+    createCounter(failing.changes, instanceOf),
+    createCounter(passing.changes, instanceOf),
+  ]
+  const missing = Map.groupBy(
+    passing.changes.filter((each) => count(each) === 0),
+    siteOf,
+  )
+  for (const write of failing.changes.filter((each) => isChecked(each) && expected(each) === 0))
+    for (const { values } of missing.get(siteOf(write)) ?? []) {
+      const [index = 0, ...others] = [...values.keys()].filter(
+        (each) => values[each] !== write.values[each],
+      )
+      const [stored = '', usual = ''] = [write.values[index], values[index]]
+      if (others.length > 0 || values.length < 2 || !WORD.test(stored) || !WORD.test(usual))
+        continue
+      return lookAt(
+        `${ownerOf(write)}: ${quote(write)} stored '${stored}' where the passing run stores '${usual}'`,
+        write,
+      )
+    }
+  return undefined
+}
+
+/** Finds the change after which an `always` invariant stopped holding, if there was only one. */
+export function findBreakingChange(evidence: Evidence): Finding | undefined {
+  const { failing, passedAtUs, isCheckKnown, isChecked, isCheckedCall } = evidence
+  if (passedAtUs === undefined || !isCheckKnown) return undefined
+  const writes = failing.changes.filter(
+    (each) => isChecked(each) && each.committedAtUs > passedAtUs,
+  )
+  const calls = failing.calls.filter(
+    (each) =>
+      isCheckedCall(each) &&
+      each.deliveries.some(({ endUs, success }) => success !== undefined && endUs > passedAtUs),
+  )
+  const [write, call] = [writes.at(-1), calls.at(-1)]
+  if (call !== undefined)
+    return write === undefined && calls.every(({ request }) => request === call.request)
+      ? lookAt(
+          `the edge ${call.edge}: the invariant held until ${call.callee} accepted ${call.request}${at(call)}`,
+          call,
+        )
+      : undefined
+  if (write === undefined || writes.some((each) => ownerOf(each) !== ownerOf(write)))
+    return undefined
+  const statements = listSites(writes)
+  return lookAt(
+    `${ownerOf(write)}: the invariant held until it committed ${statements.map(quote).join(' and ')}`,
+    ...statements,
+  )
+}
+
+/** Finds the query that made the difference, if both runs committed the same changes. */
+export function findDifferentRead(evidence: Evidence): Finding | undefined {
+  const { failing, passing, isComplete, isCheckKnown, isChecked } = evidence
+  if (passing === undefined || !isComplete || !isCheckKnown) return undefined
+  const describeChanges = ({ changes }: History): string =>
+    changes.filter(isChecked).map(instanceOf).toSorted().join()
+  const [read, ...others] = listSites(listQueries(evidence))
+  if (
+    read === undefined ||
+    others.length > 0 ||
+    describeChanges(failing) !== describeChanges(passing)
+  )
+    return undefined
+  const results = new Set(
+    passing.statements.filter((each) => siteOf(each) === siteOf(read)).map(({ result }) => result),
+  )
+  const differs = failing.statements.some(
+    (each) => siteOf(each) === siteOf(read) && !results.has(each.result),
+  )
+  return differs
+    ? lookAt(
+        `${ownerOf(read)}: both runs made the same changes, but ${quote(read)} returned different rows`,
+        read,
+      )
+    : undefined
+}
+
+/** Finds the only statement that changed the checked tables, or the only one that the passing run lacks. */
+export function findOnlyWrite(evidence: Evidence): Finding | undefined {
+  const { failing, passing, without, isCheckKnown, isChecked, isCheckedCall } = evidence
+  if (!isCheckKnown || failing.calls.some(isCheckedCall)) return undefined
+  const writes = failing.changes.filter(isChecked)
+  const usual = new Set(passing?.changes.map(siteOf))
+  const [unusual, ...more] =
+    without === 'the last fault' ? listSites(writes.filter((each) => !usual.has(siteOf(each)))) : []
+  if (unusual !== undefined && more.every((each) => ownerOf(each) === ownerOf(unusual)))
+    return lookAt(
+      `${ownerOf(unusual)}: ${quote(unusual)} changed the data that the check reads, and does not run in the passing run`,
+      unusual,
+    )
+  const [write] = writes
+  // The check may compare the tables with what a query returned, and then the query may be wrong.
+  if (
+    write === undefined ||
+    writes.some(({ text }) => text !== write.text) ||
+    listQueries(evidence).length > 0
+  )
+    return undefined
+  return lookAt(
+    `${quote(write)}: no other statement changed the tables that the check reads`,
+    write.location,
+  )
+}
+
+/** Lists the reads of checked tables by handlers that changed nothing. */
+function listQueries({ failing, isChecked }: Evidence): readonly Statement[] {
+  const writers = new Set(failing.statements.filter(({ writes }) => writes.length > 0).map(ownerOf))
+  return failing.statements.filter(
+    (each) =>
+      !writers.has(ownerOf(each)) &&
+      each.reads.length > 0 &&
+      isChecked({ ...each, writes: each.reads }),
+  )
+}
+
+function listSites(statements: readonly Statement[]): readonly Statement[] {
+  return [...new Map(statements.map((each) => [siteOf(each), each])).values()]
+}
+
+/** Finds a statement that PostgreSQL rejected in this run only. */
+export function findFailedStatement({ failing, passing }: Evidence): Finding | undefined {
+  const isFailed = ({ result }: Statement): boolean => result.startsWith('failed: ')
+  const usual = new Set(passing?.statements.filter(isFailed).map(siteOf))
+  const statement = failing.statements.findLast(
+    (each) => isFailed(each) && !usual.has(siteOf(each)) && !each.result.includes('is aborted'),
+  )
+  return (
+    statement && lookAt(`${ownerOf(statement)}: ${quote(statement)} ${statement.result}`, statement)
+  )
+}

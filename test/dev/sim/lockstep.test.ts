@@ -1,0 +1,184 @@
+/**
+ * Tests the simulator's PostgreSQL engine: virtual time, repeatability, faults and cleanup.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, mkdirSync, readdirSync } from 'node:fs'
+import { symlink } from 'node:fs/promises'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { simulate } from 'holdfast-dev/sim'
+import { scenario as ofBank } from '../../../examples/bank/bank.sim.ts'
+import { banking } from '../../../examples/bank/system.ts'
+import { findPrograms } from '../../../packages/dev/src/sim/database/lockstep/programs.ts'
+import { waitFor } from '../../support/leaders/wait-for.ts'
+import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
+import { project } from '../../support/sim-project.ts'
+import { noRows, noServices, statementScenario } from '../../support/sim-statements.ts'
+import { simulateSchedule } from '../isolation/simulate-schedule.ts'
+
+selectSimulatorPrograms()
+
+const MAIN = fileURLToPath(new URL('../../../packages/holdfast/src/cli/main.ts', import.meta.url))
+
+async function runSteps(...statements: readonly string[]): Promise<readonly (string | null)[]> {
+  const steps = statements.map((sql) => ({ session: 'a', sql }))
+  return (await simulateSchedule('postgres', { setup: [], steps })).results
+}
+
+test('time, randomness and UUIDs are the same in every run of a seed, also in defaults and routines', async () => {
+  const statements = [
+    `create extension pgcrypto; create table t (at timestamptz default current_timestamp, id uuid default gen_random_uuid());
+     create function f() returns text language plpgsql as $$ begin return localtimestamp; end $$`,
+    `insert into t default values returning at, id, f(), now(), clock_timestamp(), random(), gen_random_bytes(4), 'current_date', txid_current()`,
+  ]
+
+  const [first, second] = [await runSteps(...statements), await runSteps(...statements)]
+
+  assert.deepEqual(first, second)
+  assert.match(first[1] ?? '', /^2026-01-05 .*,current_date,/)
+})
+
+test('pg_sleep takes virtual time', async (t) => {
+  const scenario = await statementScenario(t, 'create table nap (length interval)', 1, () => [
+    'begin',
+    'select pg_sleep(8)',
+    'insert into nap select clock_timestamp() - now()',
+    'commit',
+  ])
+  const checks = {
+    'it slept': noRows(
+      `select from nap having count(*) filter (where length between '8s' and '9s') <> 1`,
+    ),
+  }
+
+  const { violations } = await simulate(noServices, {
+    ...scenario,
+    database: 'postgres',
+    seeds: 1,
+    finally: checks,
+  })
+
+  assert.deepEqual(violations, [])
+})
+
+test('a failure after a statement that reads the real clock is reported as such, and not as a violation', async (t) => {
+  const scenario = await statementScenario(t, 'create table visit (at timestamptz)', 1, () => [
+    `insert into visit values ('now'::timestamptz)`,
+  ])
+  const options = {
+    ...scenario,
+    database: 'postgres',
+    seeds: 1,
+    finally: { 'it is empty': noRows('select from visit') },
+  } as const
+
+  const { violations, unconfirmed, engineLimits } = await simulate(noServices, options)
+
+  assert.deepEqual([violations, unconfirmed.length], [[], 1])
+  assert.match(engineLimits[0]?.reason ?? '', /the seed does not control 'now'/)
+})
+
+test('a notification arrives after its commit, and not after a rollback', async (t) => {
+  const files = await project(t, {
+    'app.js': `import pg from 'pg'
+const [listener, sender] = [new pg.Client(), new pg.Client()]
+await listener.connect(); await sender.connect(); await listener.query('listen news')
+const heard = []
+listener.on('notification', ({ payload }) => heard.push(payload))
+export const fetch = async () => {
+  await sender.query("begin; notify news, 'lost'; rollback; begin; select pg_notify('news', 'kept')")
+  await new Promise((resolve) => setTimeout(resolve, 100))
+  heard.push('commit')
+  await sender.query('commit')
+  await new Promise((resolve) => setTimeout(resolve, 100))
+  return Response.json(heard)
+}`,
+  })
+  await symlink(new URL('../../../node_modules', import.meta.url), files.url('node_modules'))
+  let heard: unknown
+
+  await simulate(noServices, {
+    database: 'postgres',
+    programs: { app: { entry: files.url('app.js') } },
+    seeds: 1,
+    faults: [],
+    workload: async (w) => (heard = (await w.request('app', { path: '/' })).json()),
+  })
+
+  assert.deepEqual(heard, ['commit', 'kept'])
+})
+
+test('a service passes with crashes and lost connections, and a seed does not depend on earlier ones', async () => {
+  const options = {
+    ...ofBank,
+    database: 'postgres',
+    faults: ['crash', 'db-connection-lost', 'process-pause'],
+  } as const
+
+  const before = await simulate(banking, { ...options, seeds: [2] })
+  const { violations, faultsFired } = await simulate(banking, { ...options, seeds: [1, 3, 4] })
+  const after = await simulate(banking, { ...options, seeds: [2] })
+
+  assert.deepEqual(violations, [])
+  assert.ok(
+    'crash' in faultsFired && 'db-connection-lost' in faultsFired,
+    JSON.stringify(faultsFired),
+  )
+  assert.equal(after.traceHash, before.traceHash)
+})
+
+test('if the programs are missing, the error says how to install them', () => {
+  assert.throws(() => findPrograms('/nowhere', []), {
+    code: 'HF_CONFIG_INVALID',
+    fix: /apt-get install postgresql.*--database pglite/,
+  })
+})
+
+test('after kill -9, no process and no file is left, although a backend was stopped', async (t) => {
+  const entry = new URL('programs/statements.ts', import.meta.url).href
+  const files = await project(t, {
+    'app.sim.js': `const kill = process.kill.bind(process, process.pid, 'SIGKILL')
+export const scenario = {
+  programs: { app: { entry: new URL('${entry}') } },
+  faults: [],
+  workload: async (w) => {
+    const lock = () => w.request('app', { method: 'POST', path: '/', body: ['select pg_advisory_lock(1)', 5000] })
+    void lock(), void lock()
+    await w.sleep('1s')
+    kill()
+  },
+}`,
+  })
+  const folder = fileURLToPath(files.url('tmp'))
+  mkdirSync(folder)
+  chmodSync(fileURLToPath(files.url('.')), 0o755)
+  const args = [
+    '--conditions=holdfast-src',
+    MAIN,
+    'sim',
+    'app.sim.js',
+    '--seeds',
+    '1',
+    '--database',
+    'postgres',
+  ]
+  const env = { ...process.env, TMPDIR: folder, NODE_DISABLE_COMPILE_CACHE: '1' }
+  // A backend's working directory is its server's folder.
+  const listProcesses = (): string =>
+    execFileSync('sh', ['-c', `ls -l /proc/*/cwd 2>&1 | grep -F ${folder}; true`], {
+      encoding: 'utf8',
+    })
+
+  const [, signal] = await once(
+    spawn(process.execPath, args, { cwd: files.url('.'), env, stdio: 'ignore' }),
+    'exit',
+  )
+
+  assert.equal(signal, 'SIGKILL')
+  await waitFor(
+    'the server is gone',
+    async () => readdirSync(folder).length === 0 && listProcesses() === '',
+  )
+})
