@@ -1,10 +1,10 @@
 /**
  * Injects one bug, runs seeds until one fails, shrinks the failure, and prints the result as JSON.
  *
- *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update
+ *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres]
  *
  * Each bug needs its own process, because a patched module cannot be unloaded. The CPU time covers
- * the whole process, including the startup of Node and the databases.
+ * the whole process, including the startup of Node and the databases, but not a PostgreSQL server.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,6 +13,7 @@ import { fileURLToPath } from 'node:url'
 import type { Violation } from 'holdfast-dev/sim'
 import { bugs } from './bugs.ts'
 import { injectBug } from './inject.ts'
+import { judgeExplanation, type Verdict } from './places.ts'
 
 /** The CPU time allowed for finding a bug, in seconds. */
 export const CPU_SECONDS_MAX = 60
@@ -36,6 +37,7 @@ export interface SearchResult {
   /** The invariant that was violated. */
   readonly check: string | undefined
   readonly summary: readonly string[]
+  readonly explanation: Verdict
 }
 
 /** These violations indicate a broken setup, so they do not count as finding the bug. */
@@ -44,24 +46,36 @@ const SETUP_VIOLATIONS: ReadonlySet<string> = new Set(['start', 'unsimulated-io'
 /** Runs seeds against the patched system. */
 type RunSeeds = (seeds: readonly number[]) => Promise<readonly Violation[]>
 
-async function findBug(name: string): Promise<SearchResult> {
+async function findBug(name: string, database: 'pglite' | 'postgres'): Promise<SearchResult> {
   const bug = bugs.find((each) => each.name === name)
   if (bug === undefined) throw new Error(`unknown bug '${name}'`)
   const assertInjected = injectBug(bug)
   // Import these only now, because modules that are already loaded are not patched.
   const { openPgliteMemory: postgres } = await import('../../packages/dev/src/pglite/index.ts')
-  const { renderReport, selectDiagramSteps, shrinkSimplest, simulateEach, summarizeFailure } =
-    await import('../../packages/dev/src/sim/index.ts')
+  const {
+    diagnose,
+    renderReport,
+    selectDiagramSteps,
+    shrinkSimplest,
+    simulateEach,
+    summarizeFailure,
+  } = await import('../../packages/dev/src/sim/index.ts')
   const { loadTarget } = await import('../../packages/dev/src/cli/sim/load-target.ts')
   const folder = fileURLToPath(new URL(`../../${bug.folder}`, import.meta.url))
   const { system, scenario } = await loadTarget(folder)
-  const options = { ...scenario, postgres }
+  const options = { ...scenario, database, postgres }
   const run: RunSeeds = async (seeds) =>
     (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
   const first = await findFirstViolation(run)
   if (first === undefined) assertInjected()
   const [cpu, seeds] = [cpuSeconds(), first?.seed ?? 0]
-  const notFound = { faults: undefined, shrinkCpuSeconds: undefined, check: undefined, summary: [] }
+  const notFound = {
+    faults: undefined,
+    shrinkCpuSeconds: undefined,
+    check: undefined,
+    summary: [],
+    explanation: 'silent' as const,
+  }
   if (first === undefined) return { name, found: false, cpuSeconds: cpu, seeds, ...notFound }
   const shrunk = await shrinkSimplest(system, options, first)
   const shrinkCpuSeconds = cpuSeconds() - cpu
@@ -86,6 +100,7 @@ async function findBug(name: string): Promise<SearchResult> {
     shrinkCpuSeconds,
     check: first.check,
     summary,
+    explanation: judgeExplanation(name, shrunk === undefined ? [] : diagnose(shrunk).places),
   }
 }
 
@@ -104,4 +119,7 @@ function cpuSeconds(): number {
   return (user + system) / 1e6
 }
 
-if (import.meta.main) console.log(JSON.stringify(await findBug(argv[2] ?? '')))
+if (import.meta.main) {
+  const result = await findBug(argv[2] ?? '', argv[3] === 'postgres' ? 'postgres' : 'pglite')
+  console.log(JSON.stringify(result))
+}

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { bugs } from './bugs.ts'
+import { judgeExplanation } from './places.ts'
 import { mutants } from './mutants.ts'
 import { applyPatch, readSource } from './inject.ts'
 
@@ -33,6 +34,10 @@ test('docs/design/mutants.md lists each outbox and inbox mutant with the test th
 test('bug names are unique, and there are at least 40 bugs', () => {
   assert.equal(new Set(bugs.map(({ name }) => name)).size, bugs.length)
   assert.ok(bugs.length >= 40, String(bugs.length))
+})
+
+test('every bug has a place, and an explanation that names another operation is wrong', () => {
+  for (const { name } of bugs) assert.equal(judgeExplanation(name, ['weather.forecast']), 'wrong')
 })
 
 test('a patch is rejected if its original text is missing or occurs twice', () => {

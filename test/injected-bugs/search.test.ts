@@ -22,6 +22,6 @@ for (const name of QUICK_BUGS) {
     const found = await searchForBug(name)
 
     assert.ok(isFoundAndShrunk(found), JSON.stringify(found))
-    assert.equal(found.summary.length, 3)
+    assert.equal(found.explanation, 'right', found.summary[2])
   })
 }

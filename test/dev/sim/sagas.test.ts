@@ -66,13 +66,10 @@ async function findViolation(bug: Bug) {
 }
 
 const BUGS: readonly (readonly [Bug, RegExp])[] = [
-  [
-    'releases-wrong-amount',
-    /booked completely.*Look at saga shop:checkout o\d: .*compensated .*reserve/s,
-  ],
+  ['releases-wrong-amount', /booked completely.*Look at partner\.release: /s],
   [
     'no-local-compensation',
-    /booked completely.*Look at saga shop:checkout o\d: it completed .*points/s,
+    /booked completely.*Look at step 'points' of saga checkout o\d: it committed .*no compensation ran/s,
   ],
   [
     'compensation-throws',

@@ -19,6 +19,9 @@ import type { Query } from './transaction-state.ts'
 /** A query builder can put many frames between the handler and the executor. */
 const FRAMES_MAX = 40
 
+/** The microtasks in which a query builder chains its promises. Drizzle needs two. */
+const CHAIN_TICKS = 4
+
 /** For the error of each failed statement, the stack at the time the statement was sent. */
 const statementStacks = new WeakMap<object, readonly Error[]>()
 
@@ -71,14 +74,14 @@ export function captureStack(): Error {
  * Returns a promise for `result`, and passes the stack of the code that awaits it to `onStack`.
  *
  * Drizzle and template tags send a statement from their `then` method, so the user's line is not on
- * the stack at that time. One microtask later, V8 finds it by following the chain of promises, if
+ * the stack at that time. A few microtasks later, V8 finds it by following the chain of promises, if
  * each of them has only one reaction.
  */
 export async function withAwaitingStack<T>(
   result: Promise<T>,
   onStack: (stack: Error) => void,
 ): Promise<T> {
-  await Promise.resolve()
+  for (let tick = 0; tick < CHAIN_TICKS; tick += 1) await Promise.resolve()
   onStack(captureStack())
   return result
 }

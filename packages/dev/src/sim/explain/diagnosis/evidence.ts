@@ -16,7 +16,8 @@ export interface Evidence {
   readonly passing: History | undefined
   /** What the passing run lacks. */
   readonly without: PassingRun['without'] | undefined
-  readonly hasFaults: boolean
+  /** The faults that the failure needs. */
+  readonly faults: readonly string[]
   /** False if the run ended at the violation, so that work which is missing may only be late. */
   readonly isComplete: boolean
   /** True if it is known which tables or stubs the check read. Otherwise everything counts as read. */
@@ -71,7 +72,7 @@ export function collectEvidence(
     failing,
     passing: other,
     without: passing?.without,
-    hasFaults: steps.some((step) => step.kind === 'fault'),
+    faults: steps.filter((step) => step.kind === 'fault').map(({ detail }) => detail),
     isComplete: kind === 'finally' || kind === 'eventually' || kind === 'liveness',
     isCheckKnown,
     passedAtUs: kind === 'always' ? (passedAtUs ?? 0) : undefined,

@@ -70,11 +70,13 @@ function findUnresolvedCall({
 }
 
 /** Finds a call that failed although no fault was injected. */
-export function findFailedCall({ failing, passing, hasFaults }: Evidence): Finding | undefined {
+export function findFailedCall({ failing, passing, faults }: Evidence): Finding | undefined {
   const isFailure = ({ type, outcome }: Reported): boolean =>
     type === 'call.completed' && (outcome === 'failed' || outcome === 'unknown')
   const [first, ...others] =
-    hasFaults || passing?.telemetry.some(isFailure) ? [] : failing.telemetry.filter(isFailure)
+    faults.length > 0 || passing?.telemetry.some(isFailure)
+      ? []
+      : failing.telemetry.filter(isFailure)
   if (first === undefined) return undefined
   const count =
     1 + others.filter(({ edge, code }) => edge === first.edge && code === first.code).length
@@ -153,6 +155,43 @@ export function findLostWrite({
     `${operation}: it returned success without committing ${quote(write)}, which it does in the passing run`,
     write,
   )
+}
+
+/** Finds a program that committed one part of its work, and never did the next part. */
+export function findAbandonedWork({
+  failing,
+  passing,
+  without,
+  isComplete,
+  isChecked,
+  isCheckedCall,
+}: Evidence): Finding | undefined {
+  if (passing === undefined || without !== 'the last fault' || !isComplete) return undefined
+  const listEffects = ({ changes, calls }: History): readonly Effect[] =>
+    [
+      ...changes,
+      ...calls.filter((each) => isAccepted(each) && !each.request.startsWith('GET ')),
+    ].toSorted((a, b) => a.atUs - b.atUs)
+  const nameOf = (effect: Effect): string =>
+    'edge' in effect ? `${effect.edge} ${effect.request}` : siteOf(effect)
+  const usual = listEffects(passing)
+  const [count, expected] = [
+    createCounter(listEffects(failing), nameOf),
+    createCounter(usual, nameOf),
+  ]
+  const missing = usual.filter((each) => count(each) < expected(each))
+  const [next] = missing
+  const matters = missing.some((each) => ('edge' in each ? isCheckedCall(each) : isChecked(each)))
+  if (next === undefined || next.operation !== undefined || !matters) return undefined
+  const program = 'edge' in next ? next.edge.split('>', 1)[0] : ownerOf(next)
+  const done = passing.changes.findLast(
+    (each) => ownerOf(each) === program && each.atUs < next.atUs,
+  )
+  const rest =
+    'edge' in next
+      ? `${next.request} to ${next.callee}${at(next)} never succeeded`
+      : `never committed ${quote(next)}`
+  return done && lookAt(`${program}: it committed ${quote(done)}, but ${rest}`, done, next)
 }
 
 /** Finds a call that took effect although the handler that made it never committed. */

@@ -10,7 +10,9 @@ import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
 import { collectEvidence, type Finding, lookAt, type Rule } from './evidence.ts'
+import { toService } from './history.ts'
 import {
+  findAbandonedWork,
   findFailedCall,
   findIgnoredOutcome,
   findIneffectiveWrite,
@@ -26,6 +28,7 @@ import {
   findDifferentValue,
   findFailedStatement,
   findOnlyWrite,
+  findStoredClock,
 } from './writes.ts'
 
 /** A finding, with the statements that raced if that was the cause. */
@@ -42,10 +45,12 @@ const RULES: readonly Rule[] = [
   findRace,
   findMissingCompensation,
   findOrphanedCall,
+  findStoredClock,
   findIneffectiveWrite,
   findReorderedEvents,
   findLostWrite,
   findDifferentValue,
+  findAbandonedWork,
   findBreakingChange,
   findFailedCall,
   findDifferentRead,
@@ -99,9 +104,8 @@ function findStatedPlace(
   const logged = findLoggedError(steps, detail)
   if (logged !== undefined)
     return lookAt(`${logged.operation}: it logged ${logged.error}`, logged.operation)
-  const [, stuck] = kind === 'liveness' ? (/(?:^|; )(\S+>\S+): \d+ events/.exec(detail) ?? []) : []
-  if (stuck !== undefined)
-    return lookAt(`the edge ${stuck}: its events were not delivered, as described above`, stuck)
+  const unfinished = kind === 'liveness' ? findUnfinishedEdge(detail) : undefined
+  if (unfinished !== undefined) return unfinished
   // An invariant reports its failure with `Error` or an assertion. Any other error is a bug at its line.
   const isInvariant =
     /^(?:always|finally|eventually)$/.test(kind) && /^(?:Assertion)?Error\b/.test(detail)
@@ -111,6 +115,18 @@ function findStatedPlace(
     line,
     kind === 'handler' ? subject : undefined,
   )
+}
+
+function findUnfinishedEdge(detail: string): Finding | undefined {
+  const [, events] = /(?:^|; )(\S+>\S+): \d+ events/.exec(detail) ?? []
+  if (events !== undefined)
+    return lookAt(`the edge ${events}: its events were not delivered, as described above`, events)
+  // A request that waits for another one is older, so the last is the one that is stuck.
+  const [, callee, request, caller] =
+    [...detail.matchAll(/(\S+) has not responded to (\S+ \S+) from ([^\s;]+)/g)].at(-1) ?? []
+  if (callee === undefined || caller === undefined) return undefined
+  const edge = `${toService(caller)}>${toService(callee)}`
+  return lookAt(`the edge ${edge}: ${request} got no response, and its sender never gave up`, edge)
 }
 
 /** Finds the logged error for the trace ID that a violation's detail mentions. */

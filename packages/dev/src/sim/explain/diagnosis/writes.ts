@@ -1,6 +1,7 @@
 /**
  * Finds the one statement that produced the data which the check rejected.
  */
+import { EPOCH_MS } from '../../kernel/process.ts'
 import {
   at,
   createCounter,
@@ -12,10 +13,12 @@ import {
   quote,
   siteOf,
 } from './evidence.ts'
-import type { History, Statement } from './history.ts'
+import type { Call, History, Statement } from './history.ts'
 
 /** Matches a value such as a status. Numbers, times and generated IDs differ between any two runs. */
 const WORD = /^[a-z][a-z _-]*$/i
+
+const YEAR_MS = 365 * 86_400_000
 
 /** Finds a write that stored another word than in the passing run, such as another status. */
 export function findDifferentValue(evidence: Evidence): Finding | undefined {
@@ -45,6 +48,29 @@ export function findDifferentValue(evidence: Evidence): Finding | undefined {
   return undefined
 }
 
+/** Finds the only write that stored the time of a clock which a fault had moved. */
+export function findStoredClock({ failing, faults, isChecked }: Evidence): Finding | undefined {
+  const moved = faults.flatMap((fault) => /^clock-(?:skew|jump):([^#]+)/.exec(fault)?.[1] ?? [])
+  const isTime = (value: string): boolean =>
+    Math.abs((/^\d{4}-\d\d-\d\d[T ]/.test(value) ? Date.parse(value) : Number(value)) - EPOCH_MS) <
+    YEAR_MS
+  // A time that was only passed on has been stored before.
+  const isSource = (write: Statement): boolean =>
+    write.values.some(
+      (value) =>
+        isTime(value) && failing.statements.find(({ values }) => values.includes(value)) === write,
+    )
+  const own = failing.changes.filter(
+    (each) => isChecked(each) && moved.includes(each.process.replace(/#\d+$/, '')),
+  )
+  const [write, ...others] = listSites(own.filter(isSource))
+  if (write === undefined || others.length > 0 || moved.length < faults.length) return undefined
+  return lookAt(
+    `${ownerOf(write)}: ${quote(write)} stored a time from the clock that the fault had moved`,
+    write,
+  )
+}
+
 /** Finds the change after which an `always` invariant stopped holding, if there was only one. */
 export function findBreakingChange(evidence: Evidence): Finding | undefined {
   const { failing, passedAtUs, isCheckKnown, isChecked, isCheckedCall } = evidence
@@ -58,6 +84,12 @@ export function findBreakingChange(evidence: Evidence): Finding | undefined {
       each.deliveries.some(({ endUs, success }) => success !== undefined && endUs > passedAtUs),
   )
   const [write, call] = [writes.at(-1), calls.at(-1)]
+  const missed = findMissedUpdate(evidence, call ?? write)
+  if (missed !== undefined)
+    return lookAt(
+      `${ownerOf(missed)}: ${quote(missed)} changed no rows, and the work went on until it broke the invariant`,
+      missed,
+    )
   if (call !== undefined)
     return write === undefined && calls.every(({ request }) => request === call.request)
       ? lookAt(
@@ -71,6 +103,24 @@ export function findBreakingChange(evidence: Evidence): Finding | undefined {
   return lookAt(
     `${ownerOf(write)}: the invariant held until it committed ${statements.map(quote).join(' and ')}`,
     ...statements,
+  )
+}
+
+/** Finds an update that matched nothing, in an earlier handler of the same request. */
+function findMissedUpdate(
+  { failing, isChecked }: Evidence,
+  last: Statement | Call | undefined,
+): Statement | undefined {
+  const count = createCounter(failing.changes, instanceOf)
+  return failing.statements.findLast(
+    (each) =>
+      each.traceId !== undefined &&
+      each.traceId === last?.traceId &&
+      each.operation !== last.operation &&
+      isChecked(each) &&
+      /^\s*update\b/i.test(each.text) &&
+      each.committedAtUs < Infinity &&
+      count(each) === 0,
   )
 }
 
@@ -115,13 +165,10 @@ export function findOnlyWrite(evidence: Evidence): Finding | undefined {
       unusual,
     )
   const [write] = writes
+  if (write === undefined || writes.some(({ text }) => text !== write.text)) return undefined
   // The check may compare the tables with what a query returned, and then the query may be wrong.
-  if (
-    write === undefined ||
-    writes.some(({ text }) => text !== write.text) ||
-    listQueries(evidence).length > 0
-  )
-    return undefined
+  const isOverwritten = without === 'overlapping clients' && /\bupdate\b/i.test(write.text)
+  if (!isOverwritten && listQueries(evidence).length > 0) return undefined
   return lookAt(
     `${quote(write)}: no other statement changed the tables that the check reads`,
     write.location,
