@@ -11,10 +11,11 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import type { Client } from 'pg'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { selectSimulatorPrograms, startPostgres } from '../../support/postgres-server.ts'
 import { readHermitage, readSpec } from './read-specs.ts'
-import { type Environment, type Outcome, runSchedule, type Schedule } from './schedule.ts'
+import { type Outcome, runSchedule, type Schedule } from './schedule.ts'
 import { judgePglite, simulateSchedule } from './simulate-schedule.ts'
 
 /**
@@ -73,24 +74,24 @@ async function compare(schedule: Schedule): Promise<readonly string[]> {
 }
 
 async function runOnPlainServer(schedule: Schedule): Promise<Outcome> {
-  const isBlocked: Environment['isBlocked'] = async (control, pid, pids) => {
-    const { rowCount } = await control.query(
-      'select where pg_isolation_test_session_is_blocked($1, $2)',
-      [pid, pids],
-    )
-    return rowCount === 1
-  }
   await queryOnce(server.url, 'drop schema public cascade; create schema public')
   return runSchedule(schedule, { config: { connectionString: server.url }, pauseMs: 60, isBlocked })
 }
 
 function printDifference({ steps }: Schedule, expected: Outcome, actual: Outcome): void {
-  const format = ({ results, waited }: Outcome, index: number): string =>
-    `${waited[index] ? 'waited, ' : ''}${results[index]}`
   for (const [index, { session, sql }] of steps.entries()) {
-    const [one, other] = [format(expected, index), format(actual, index)]
+    const [one, other] = [formatStep(expected, index), formatStep(actual, index)]
     console.log(
       `  ${session}: ${sql.replaceAll(/\s+/g, ' ').trim()} -> ${one === other ? one : `${other}, INSTEAD OF ${one}`}`,
     )
   }
+}
+
+async function isBlocked(control: Client, pid: number, pids: readonly number[]): Promise<boolean> {
+  const text = 'select where pg_isolation_test_session_is_blocked($1, $2)'
+  return (await control.query(text, [pid, pids])).rowCount === 1
+}
+
+function formatStep({ results, waited }: Outcome, index: number): string {
+  return `${waited[index] ? 'waited, ' : ''}${results[index]}`
 }

@@ -73,13 +73,15 @@ export function readHermitage(text: string): readonly Schedule[] {
     text.matchAll(/```sql\n(.*?)```/gs),
     ([, sql = '']) => sql,
   )
-  const toSteps = (block: string): readonly Step[] =>
-    Array.from(block.matchAll(/^(.*?) *-- *(T\d|either)/gim), ([, sql = '', session = '']) => ({
-      session: session.toLowerCase(),
-      sql,
-    }))
   return blocks
     .map(toSteps)
     .filter(({ length }) => length > 0)
     .map((steps) => ({ setup: [setup], steps, teardown: 'drop table test' }))
+}
+
+function toSteps(block: string): readonly Step[] {
+  return Array.from(
+    block.matchAll(/^(.*?) *-- *(T\d|either)/gim),
+    ([, sql = '', session = '']) => ({ session: session.toLowerCase(), sql }),
+  )
 }

@@ -4,7 +4,7 @@
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { onFatalStall, parseReproToken, simulate } from '../../sim/index.ts'
 import { useCache } from './cache.ts'
-import { printEngineLimits } from './report.ts'
+import { printEngineLimits } from './engine-limits.ts'
 import { hashSources } from './source-hash.ts'
 import { foldSagaPolling } from './fold-polling.ts'
 import { loadTarget } from './load-target.ts'

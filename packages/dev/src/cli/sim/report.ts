@@ -10,10 +10,8 @@ import {
 } from '../../sim/index.ts'
 import { unshrunkToken } from './confirm.ts'
 import { formatReplayCommand, type FailureReport, type SimTarget } from './failure-report.ts'
+import { listSeeds, printEngineLimits } from './engine-limits.ts'
 import { formatSagaCoverage } from './saga-coverage.ts'
-
-/** The maximum number of seeds listed for one failed check. */
-const LISTED_MAX = 6
 
 /** The maximum number of targets listed as not covered. */
 const UNCOVERED_MAX = 6
@@ -50,29 +48,6 @@ export function printSummary(
   printEngineLimits(result)
   const byCheck = Map.groupBy(violations, ({ check }) => check)
   for (const [check, all] of byCheck) print(formatFailedCheck(check, all))
-}
-
-/** Prints what the database engine could not check, and which engine can. */
-export function printEngineLimits({ engineLimits, unconfirmed }: SimulationResult): void {
-  const label = paint('yellow', 'not modeled')
-  for (const { subject, reason } of engineLimits.slice(0, LISTED_MAX))
-    print(`${label}  ${subject}: ${reason}`)
-  if (engineLimits.length > LISTED_MAX)
-    print(`${label}  and ${engineLimits.length - LISTED_MAX} more (use --json to list all)`)
-  for (const [check, all] of Map.groupBy(unconfirmed, (each) => each.check)) {
-    const seeds = listSeeds(all.map(({ seed }) => seed))
-    print(
-      `${paint('yellow', 'unconfirmed')}  “${check}” failed after such a statement (seeds ${seeds})`,
-    )
-  }
-  for (const engine of new Set(engineLimits.flatMap(({ coveredBy }) => coveredBy ?? [])))
-    print(ENGINE_ADVICE[engine])
-}
-
-const ENGINE_ADVICE = {
-  postgres:
-    'PGlite can miss races in these statements. To check them, run with `--database postgres`.',
-  pglite: 'To check that, also run with `--database pglite`.',
 }
 
 /**
@@ -117,10 +92,6 @@ function formatFailedCheck(check: string, all: readonly Violation[]): string {
   const seeds = [...new Set(all.map(({ seed }) => seed))]
   const where = paint('dim', `failed in ${plural(seeds.length, 'seed')} (${listSeeds(seeds)})`)
   return `${paint('red', '✗')} ${check}  ${where}  ${all[0]?.detail}`
-}
-
-function listSeeds(seeds: readonly number[]): string {
-  return `${seeds.slice(0, LISTED_MAX).join(', ')}${seeds.length > LISTED_MAX ? ', …' : ''}`
 }
 
 function printFailureReport(

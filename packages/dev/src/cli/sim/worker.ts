@@ -54,7 +54,7 @@ export async function runInThisProcess(request: WorkerRequest): Promise<SeedResu
     request.database,
   )
   const options = { ...scenario, postgres: openPgliteMemory }
-  if (request.run === undefined) return void (await prepareSimulation(system, options))
+  if (request.run === undefined) return prepareSimulation(system, options).then(() => undefined)
   const [result] = await simulateEach(system, {
     ...options,
     ...parseReplayArgument(String(request.run)),

@@ -43,7 +43,8 @@ export function useDiskCache(wanted: DiskCache | undefined): void {
   cache = wanted
 }
 
-/** Returns what was written with this key. The type is the caller's claim. */
+/** Returns what was written with this key. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The key determines the type.
 export function readCached<Value>(key: Key): Value | undefined {
   return attempt(key, (path) => {
     const value: Value = deserialize(readFileSync(path))
