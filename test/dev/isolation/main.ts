@@ -74,7 +74,10 @@ async function compare(schedule: Schedule): Promise<readonly string[]> {
 }
 
 async function runOnPlainServer(schedule: Schedule): Promise<Outcome> {
-  await queryOnce(server.url, 'drop schema public cascade; create schema public')
+  await queryOnce(
+    server.url,
+    'drop schema public cascade; create schema public; grant usage on schema public to public',
+  )
   return runSchedule(schedule, { config: { connectionString: server.url }, pauseMs: 60, isBlocked })
 }
 

@@ -49,6 +49,7 @@ export async function runSchedule(schedule: Schedule, environment: Environment):
     sessions.set(session, sessions.get(session) ?? (await connect(environment)))
   const [results, waited] = [steps.map((): string | null => null), steps.map(() => false)]
   const order: number[] = []
+  const current = { index: 0, position: 0 }
   const running = new Map<pg.Client, Promise<unknown>>()
   const pids = Array.from(sessions.values(), pidOf)
   const pause = async (): Promise<unknown> =>
@@ -69,9 +70,11 @@ export async function runSchedule(schedule: Schedule, environment: Environment):
     for (let pauses = 0; client && running.has(client) && pauses < PAUSES_MAX; pauses += 1)
       await pause()
     if (client === undefined || running.has(client)) break
+    Object.assign(current, { index, position: order.length })
     const finish = (result: string): void => {
       results[index] = result
-      order.push(index)
+      // A step that ends a wait precedes the waiter, whichever response arrives first.
+      order.splice(index === current.index ? current.position : order.length, 0, index)
       running.delete(client)
     }
     running.set(

@@ -10,7 +10,8 @@
  * - `uncaught`: a process had an uncaught error.
  * - `unsimulated-io`: code performed real I/O.
  * - `workload-error`: the workload threw an error.
- * - `start`: a service failed to start although no fault was injected.
+ * - `start`: a service failed to start although no fault was injected, or a program exited because
+ *   its statement collided with another one.
  * - `builtin-invariant`: an invariant that applies to every edge was violated, such as one effect
  *   per idempotency key.
  * - `handler`: a handler failed and no injected fault explains it, or it used the network inside

@@ -42,6 +42,7 @@ import type { Postgres } from './postgres.ts'
 import { type ClockError, EPOCH_MS, type Incarnation } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
+import { ReadLocks } from './read-locks.ts'
 import { Replication } from './replication.ts'
 import {
   chooseErrorQuery,
@@ -76,6 +77,8 @@ const CONNECT_US = 100
 /** How often a closing pool checks whether its connections have been released. */
 const CLOSE_POLL_MS = 10
 
+const IN_FAILED_TRANSACTION = '25P02'
+
 const AS_OWNER = new Map([
   ['authorization', { text: `set session authorization ${OWNER}`, params: undefined }],
 ])
@@ -86,6 +89,14 @@ const LOCK_WAIT = {
   isUnreliable: false,
   coveredBy: 'postgres',
 } as const
+
+/** A statement that PostgreSQL rejected. */
+export interface FailedStatement {
+  readonly statement: string
+  readonly code: string
+  readonly message: string
+  readonly atUs: number
+}
 
 /** Follows what a server executes, as its streaming replicas do. */
 export interface ServerObserver {
@@ -123,6 +134,8 @@ export class DatabaseServer {
   readonly #run: QueryRunner
   readonly #engine: Engine
   readonly #open = new Set<Session>()
+  readonly #lastFailures = new WeakMap<Incarnation, FailedStatement>()
+  readonly #readLocks = new ReadLocks()
   readonly #blocked: BlockedStatements
   readonly #notifications: Notifications
   readonly #connectionsMax: number
@@ -361,6 +374,11 @@ export class DatabaseServer {
     return this.#changes
   }
 
+  /** Returns the last error that a process got from PostgreSQL, other than for an aborted transaction. */
+  findLastFailure(client: Incarnation): FailedStatement | undefined {
+    return this.#lastFailures.get(client)
+  }
+
   /** Ends the sessions of a crashed process. */
   onCrash(client: Incarnation): void {
     this.#connectionQueue.onCrash(client)
@@ -406,6 +424,7 @@ export class DatabaseServer {
     const pending = session.terminate()
     if (isExecuted) this.#executeInFlight(session, pending)
     this.#notifications.end(session)
+    this.#readLocks.end(session)
     this.#engine.end(session.transaction)
     this.#unblock()
     this.#connectNext()
@@ -597,6 +616,22 @@ export class DatabaseServer {
     this.#blocked.add(blocked, { forLock })
   }
 
+  #checkEmulation(session: Session, text: string): void {
+    const limit = { isUnreliable: true, coveredBy: 'postgres' } as const
+    if (this.#readLocks.onStatement(session, text))
+      this.#limits?.add({
+        ...limit,
+        subject: quote(text),
+        reason: 'it did not wait for a transaction that had read its table',
+      })
+    if (text.includes('pg_notification_queue_usage'))
+      this.#limits?.add({
+        ...limit,
+        subject: quote(text),
+        reason: 'notifications bypass the queue',
+      })
+  }
+
   /** Holdfast runs a service's transaction again, and its background work until it succeeds. */
   #reportInvented({ isUserManaged, context }: Session, query: Query, reason: string): void {
     const limit = {
@@ -667,9 +702,9 @@ export class DatabaseServer {
     }
     const { startedAtUs = this.#scheduler.nowUs } = session
     session.startedAtUs = undefined
-    if ('error' in outcome && outcome.invented !== undefined)
-      this.#reportInvented(session, statement, outcome.invented)
+    if ('error' in outcome) this.#onError(session, statement, outcome)
     if (findWireRequest(statement)?.describes !== undefined) return outcome
+    if (!this.#engine.isExact) this.#checkEmulation(session, text)
     const rowCount = 'result' in outcome ? outcome.result.rowCount : undefined
     this.replication.onStatement(session, text, rowCount)
     if ('result' in outcome) session.settings.record(statement)
@@ -691,6 +726,22 @@ export class DatabaseServer {
     if (this.#engine.hasEnded(session.transaction))
       this.#onTransactionEnd(text, session, 'result' in outcome)
     return outcome
+  }
+
+  #onError(
+    session: Session,
+    query: Query,
+    { error, invented }: Extract<AttemptOutcome, { error: unknown }>,
+  ): void {
+    if (invented !== undefined) return this.#reportInvented(session, query, invented)
+    const code = String(Reflect.get(Object(error), 'code'))
+    const failure = {
+      statement: quote(query.text),
+      code,
+      message: messageOf(error),
+      atUs: this.nowUs,
+    }
+    if (code !== IN_FAILED_TRANSACTION) this.#lastFailures.set(session.client, failure)
   }
 
   /** Called when a statement leaves no transaction open on the backend. */

@@ -38,6 +38,8 @@ export interface TraceStep {
 /** The facts about a request, a response or a statement that do not affect the run. */
 export interface StepInfo {
   readonly idempotencyKey?: string | undefined
+  /** The hash of a request's JSON, whatever the order of its keys. */
+  readonly contentHash?: string | undefined
   /** The names of the events that a request delivers. */
   readonly events?: readonly string[]
   /** The error code of a response. */

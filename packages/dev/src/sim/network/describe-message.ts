@@ -2,6 +2,7 @@
 import {
   currentContext,
   EVENTS_PATH,
+  fnv1aString,
   header,
   type OutgoingRequest,
   type WireResponse,
@@ -20,6 +21,7 @@ export function describeRequest({
     const context = currentContext()
     return {
       idempotencyKey: headers[header.key] ?? withheldHeaders?.[header.key],
+      contentHash: hashContent(body),
       operation: context?.operation,
       traceId: context?.trace.traceId,
       location: findOwnLine([captureStack()]),
@@ -38,6 +40,18 @@ export function describeResponse({ status, headers, body }: WireResponse): StepI
     code: readString(problem, 'code') ?? readString(problem, 'refusal'),
     isReplayed: headers[header.replayed] === 'true',
   }
+}
+
+/** A retry may have the same JSON with its keys in another order, for example after it was stored. */
+function hashContent(body: Uint8Array | undefined): string | undefined {
+  const json: string | undefined = JSON.stringify(parse(body), (_, value: unknown) =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? Object.fromEntries(
+          Object.entries(value).toSorted(([one], [other]) => (one < other ? -1 : 1)),
+        )
+      : value,
+  )
+  return json && fnv1aString(json).toString(16)
 }
 
 function parse(body: Uint8Array | undefined): unknown {

@@ -73,6 +73,7 @@ import { type TraceStep, Trace } from '../kernel/trace.ts'
 import { RunningStubs } from '../cluster/external-stub.ts'
 import { OperationLimiter } from '../cluster/operation-limiter.ts'
 import { HandlerFailures } from '../checks/verdict/handler-failures.ts'
+import { findStartupRace } from '../checks/verdict/startup-races.ts'
 import { WorkloadRecorder } from '../checks/verdict/workload-recorder.ts'
 
 /**
@@ -282,6 +283,7 @@ export class Run {
       scheduler: this.#scheduler,
       connectNetwork: (incarnation) => this.#connectNetwork(incarnation),
       onCrash: (incarnation) => {
+        this.#checkExit(incarnation)
         this.#network.onCrash(incarnation)
         this.#broker?.onCrash(incarnation)
         for (const server of this.#cluster.servers.values()) server.onCrash(incarnation)
@@ -351,6 +353,15 @@ export class Run {
     return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
   }
 
+  #checkExit(incarnation: Incarnation): void {
+    const { isProgram, lastExitReason } = incarnation.process
+    const hasFailed = /^(?:exited:|process\.exit\((?!0?\)))/.test(lastExitReason)
+    if (!isProgram || !hasFailed || this.#failures.hasFaultFired || this.#violations.length > 0)
+      return
+    const race = findStartupRace(incarnation, this.#cluster.servers.values(), this.#options.allow)
+    if (race !== undefined) this.#reportViolation('start', race.check, race.detail)
+  }
+
   #onPromote(database: string): void {
     this.#monitors.onFailover(database.split('/')[0] ?? database)
     for (const feature of this.#features) feature.onFailover?.(database)
@@ -396,7 +407,7 @@ export class Run {
       this.#cluster.services.some((each) => !each.alive && each.incarnationCount >= STARTS_MAX)
     await this.#runUntil(BOOT_MS_MAX, () => isReady() || isFailing())
     const down = this.#cluster.describeUnavailable()
-    if (down.length > 0 && !this.#isPastTimeLimit) {
+    if (down.length > 0 && !this.#isOver) {
       this.#reportViolation(
         'start',
         'every service starts when no faults are injected',

@@ -116,7 +116,7 @@ export class HandlerFailures {
    * shedding and is never a violation.
    */
   checkResponse(operation: string, status: number, describe: () => string): void {
-    if (status < 500 || status === 503 || this.#hasFaultFired) return
+    if (status < 500 || status === 503 || this.hasFaultFired) return
     // The status may be the program's answer to an error that PGlite invented.
     if (this.#limits?.hasInventedError === true) return
     const detail = `status ${status} with no fault injected${describe()}`
@@ -124,7 +124,7 @@ export class HandlerFailures {
   }
 
   /** Clock skew lasts for the whole run and makes no request fail, so it does not count. */
-  get #hasFaultFired(): boolean {
+  get hasFaultFired(): boolean {
     return this.#faults.fired.some((name) => kindOf(name) !== 'clock-skew')
   }
 
@@ -141,7 +141,7 @@ export class HandlerFailures {
     // A handler may react to a failed call by throwing its own error without a `cause`, as in `if
     // (outcome.kind === 'unknown') throw new Error('…')`. The failed call explains that error.
     const isReaction = hadFailedCall && isDeliberate(thrown.at(-1))
-    if (this.#hasFaultFired && (isReaction || isFetchFailure(chain))) return
+    if (this.hasFaultFired && (isReaction || isFetchFailure(chain))) return
     const detail = this.#withLine(describeErrors(thrown), chain, operation)
     this.#report(operation, `${operation} does not fail`, detail, thrown[0])
   }

@@ -110,11 +110,14 @@ export function createCounter<Item>(
 
 /** True if two statements may concern the same rows, as far as their parameters show. */
 export function mayShareRows(one: Statement, other: Statement): boolean {
-  const isUnknown = one.values.length === 0 || other.values.length === 0
-  return (
-    one.database === other.database &&
-    (isUnknown || one.values.some((each) => other.values.includes(each)))
-  )
+  if (one.database !== other.database) return false
+  if (one.values.length === 0 || other.values.length === 0) return true
+  const values = new Set(one.values.flatMap(splitArray))
+  return other.values.flatMap(splitArray).some((each) => values.has(each))
+}
+
+function splitArray(value: string): readonly string[] {
+  return /^\{[^:]*\}$/.test(value) ? value.split(/[{}",]+/).filter((each) => each !== '') : [value]
 }
 
 /** Quotes the start of a statement, with its source line if that is known. */

@@ -178,7 +178,7 @@ function readCalls(steps: readonly TraceStep[]): readonly Call[] {
 
 function toCall({ source, detail, atUs, info }: TraceStep): Call {
   const [caller = '', callee = ''] = source.replace(/#\d+$/, '').split('>').map(toService)
-  const [method, path, ...body] = detail.split(' ')
+  const [method, path, bytes, , hash] = detail.split(' ')
   return {
     operation: info?.operation,
     traceId: info?.traceId,
@@ -186,7 +186,7 @@ function toCall({ source, detail, atUs, info }: TraceStep): Call {
     edge: `${caller}>${callee}`,
     callee,
     request: `${method} ${path}`,
-    body: body.slice(0, 3).join(' '),
+    body: `${bytes} B ${info?.contentHash ?? hash}`,
     key: info?.idempotencyKey,
     atUs,
     deliveries: [],

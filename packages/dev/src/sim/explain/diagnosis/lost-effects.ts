@@ -1,6 +1,7 @@
 /**
  * Finds work that was left half done: an effect that is missing, or one that should have been undone.
  */
+import { CLIENT } from '../../kernel/process.ts'
 import {
   at,
   createCounter,
@@ -19,8 +20,21 @@ import type { Call, History, Reported, Statement } from './history.ts'
 type Effect = Statement | Call
 
 /** Finds a handler that gave a definite response although one of its calls had none. */
-export function findIgnoredOutcome({ failing, passing }: Evidence): Finding | undefined {
-  const found = passing && !findUnresolvedCall(passing) ? findUnresolvedCall(failing) : undefined
+export function findIgnoredOutcome({
+  failing,
+  passing,
+  passedAtUs,
+  isChecked,
+}: Evidence): Finding | undefined {
+  // Without a passing run, it counts only in the request that has just broken an invariant.
+  const breaking = failing.changes.filter(
+    (each) => isChecked(each) && each.committedAtUs > (passedAtUs ?? Infinity),
+  )
+  const telemetry = failing.telemetry.filter(
+    (event) => passing !== undefined || breaking.some(({ traceId }) => traceId === event.traceId),
+  )
+  const found =
+    passing && findUnresolvedCall(passing) ? undefined : findUnresolvedCall({ telemetry })
   if (found === undefined) return undefined
   const { edge = '', outcome, traceId } = found.call
   const { operation, refusal } = found.response
@@ -39,7 +53,9 @@ export function findIgnoredOutcome({ failing, passing }: Evidence): Finding | un
 
 function findUnresolvedCall({
   telemetry,
-}: History): { readonly call: Reported; readonly response: Reported } | undefined {
+}: Pick<History, 'telemetry'>):
+  | { readonly call: Reported; readonly response: Reported }
+  | undefined {
   const unresolved = new Map<string, Reported>()
   for (const event of telemetry) {
     const {
@@ -71,8 +87,11 @@ function findUnresolvedCall({
 
 /** Finds a call that failed although no fault was injected. */
 export function findFailedCall({ failing, passing, faults }: Evidence): Finding | undefined {
-  const isFailure = ({ type, outcome }: Reported): boolean =>
-    type === 'call.completed' && (outcome === 'failed' || outcome === 'unknown')
+  // A stub may fail by design, so only the calls of clients count.
+  const isFailure = ({ type, edge, outcome }: Reported): boolean =>
+    type === 'call.completed' &&
+    edge?.startsWith(`${CLIENT}>`) === true &&
+    (outcome === 'failed' || outcome === 'unknown')
   const [first, ...others] =
     faults.length > 0 || passing?.telemetry.some(isFailure)
       ? []

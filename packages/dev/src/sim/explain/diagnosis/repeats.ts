@@ -122,8 +122,9 @@ function changesStub(copies: Copies, { isCheckedCall }: Evidence): boolean {
   const accepted = copies.flatMap(({ deliveries }) =>
     deliveries.flatMap(({ success }) => success ?? []),
   )
-  if (!isCheckedCall(copies[0]) || accepted.length < 2) return false
+  if (!isCheckedCall(copies[0])) return false
   if (countKeys(copies) > 1) return true
+  if (accepted.length < 2) return false
   return (
     copies[0].key === undefined &&
     (new Set(accepted).size > 1 || EMPTY_BODY.test(accepted[0] ?? ''))
@@ -163,7 +164,7 @@ export function findRepeatedWrite({
 }
 
 /** Finds two different requests that were sent under one key, and were both acknowledged. */
-export function findSharedKey({ failing, passing }: Evidence): Finding | undefined {
+export function findSharedKey({ failing, passing, isCheckedCall }: Evidence): Finding | undefined {
   const find = ({ calls }: History): Call | undefined => {
     const acknowledged = calls.filter(
       ({ key, deliveries }) =>
@@ -185,11 +186,10 @@ export function findSharedKey({ failing, passing }: Evidence): Finding | undefin
     )[0]
   }
   const call = passing && find(passing) ? undefined : find(failing)
-  return (
-    call &&
-    lookAt(
-      `the edge ${call.edge}: two different ${call.request} requests${at(call)} had the idempotency key ${call.key}, and the second got the response of the first`,
-      call,
-    )
+  if (call === undefined || !(isCheckedCall(call) || call.edge.startsWith(`${CLIENT}>`)))
+    return undefined
+  return lookAt(
+    `the edge ${call.edge}: two different ${call.request} requests${at(call)} had the idempotency key ${call.key}, and the second got the response of the first`,
+    call,
   )
 }
