@@ -67,25 +67,30 @@ describe('the low watermarks of a relay', async () => {
     const broker = recordingBroker()
     let wasFullScan = true
     const observed = observeFetches((isFullScan) => void (wasFullScan = isFullScan))
-    const { serviceContext } = relays.start(broker, world, observed)
+    const { serviceContext, relay } = relays.start(broker, world, observed)
+    // An idle relay would release its leases and sleep.
+    const untilWhileBusy = async (isDone: () => boolean | Promise<boolean>): Promise<void> =>
+      until(world, async () => {
+        relay.wake([])
+        return isDone()
+      })
     await emitSteps(serviceContext, 'placed', numberedSteps('k', 200))
-    await until(world, () => !wasFullScan)
+    await untilWhileBusy(() => !wasFullScan)
 
     const loseLeases = async (token: string): Promise<void> => {
       const [held] = (await database.query<{ n: number }>(COUNT_LEASES)).rows
       await database.query(
         `update hf.lease set holder = 'another', expires_at = '-infinity', token = ${token}`,
       )
-      await until(
-        world,
+      await untilWhileBusy(
         async () => (await database.query(COUNT_LEASES)).rows[0]?.['n'] === held?.n,
       )
     }
     await loseLeases('token')
-    await until(world, () => world.clock.monotonicMs() % 5_000 < 500)
+    await untilWhileBusy(() => world.clock.monotonicMs() % 5_000 < 500)
     const isFullScan = wasFullScan
     await loseLeases('token + (1::bigint << 32)')
-    await until(world, () => wasFullScan)
+    await untilWhileBusy(() => wasFullScan)
 
     assert.equal(isFullScan, false)
     assert.equal(sentSteps(broker, EDGE).length, 200)

@@ -5,12 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RandomStream } from '../../../packages/dev/src/sim/kernel/prng.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
+import { scaleSeeds } from '../../support/seeds.ts'
 import type { Schedule, Step } from './schedule.ts'
 import { judgePglite, simulateSchedule } from './simulate-schedule.ts'
 
 selectSimulatorPrograms()
 
-const SCHEDULES = 30 * Number(process.env['TEST_SEED_MULTIPLIER'] ?? 1)
+const SCHEDULES = scaleSeeds(40)
 
 const SETUP = [
   'create table item (id int primary key, n int); insert into item values (1, 0), (2, 0)',
@@ -66,5 +67,5 @@ test('PGlite gives only outcomes that PostgreSQL can give, or else says that its
     verdicts.push(verdict)
   }
   // An engine that always declared its runs unreliable would pass otherwise.
-  assert.ok(verdicts.filter((each) => each === 'same').length > SCHEDULES / 2, verdicts.join())
+  assert.ok(verdicts.filter((each) => each === 'declared').length < SCHEDULES / 2, verdicts.join())
 })

@@ -54,9 +54,9 @@ process.exit(totals.has('postgres differs') || totals.has('pglite impossible') ?
 
 async function compare(schedule: Schedule): Promise<readonly string[]> {
   if (UNSUPPORTED.test(JSON.stringify(schedule))) return ['unsupported']
-  const plain = await runOnPlainServer(schedule)
-  // A session that waits forever makes a permutation invalid.
-  if (plain.results.includes(null)) return ['invalid']
+  const plain = await runOnPlainServer(schedule).catch(() => undefined)
+  // A permutation is invalid if a session waits forever, or if its setup needs PostgreSQL's test build.
+  if (plain === undefined || plain.results.includes(null)) return ['invalid']
   const [postgres, pglite] = [
     await simulateSchedule('postgres', schedule),
     await simulateSchedule('pglite', schedule),
@@ -69,6 +69,9 @@ async function compare(schedule: Schedule): Promise<readonly string[]> {
     each === schedule ? plain : runOnPlainServer(each),
   )
   if (!isSame) printDifference(schedule, plain, postgres)
+  // The rows that PGlite has rolled back take up positions too, as those of any aborted transaction would.
+  if (/\bctid\b/.test(JSON.stringify(schedule.steps)))
+    return [`postgres ${isSame ? 'same' : 'differs'}`]
   if (verdict === 'impossible') printDifference(schedule, plain, pglite)
   return [`postgres ${isSame ? 'same' : 'differs'}`, `pglite ${verdict}`]
 }

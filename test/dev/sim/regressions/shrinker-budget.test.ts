@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises'
 import { test, type TestContext } from 'node:test'
 import { type Project, project } from '../../../support/sim-project.ts'
 
-/** A scenario that fails once `failures` requests have been refused. Each run has at least `events` events. */
-async function failingAfter(t: TestContext, failures: number, events: number): Promise<Project> {
+/** A scenario that fails once `failures` requests have been refused. */
+async function failingAfter(t: TestContext, failures: number): Promise<Project> {
   return project(t, {
     'app.js': 'export const fetch = () => new Response()',
     'app.sim.js': `let failed
@@ -16,8 +16,7 @@ export const scenario = {
   faults: ['connection-refused'],
   workload: async (w) => {
     failed = 0
-    for (let n = 0; n < 200; n += 1) await w.request('app', { path: '/' }).catch(() => (failed += 1))
-    for (let n = 0; n < ${events}; n += 1) await w.sleep('1ms')
+    for (let n = 0; n < 600; n += 1) await w.request('app', { path: '/' }).catch(() => (failed += 1))
   },
   finally: { 'few requests fail': () => failed < ${failures} },
 }`,
@@ -27,7 +26,7 @@ export const scenario = {
 const SIM = ['sim', 'app.sim.js', '--seeds', '6', '--workers', '1']
 
 test('a search that ran out of budget says so in the text, the JSON and the HTML', async (t) => {
-  const files = await failingAfter(t, 6, 20_000)
+  const files = await failingAfter(t, 20)
 
   const [text, json] = await Promise.all([files.holdfast(...SIM), files.holdfast(...SIM, '--json')])
   const { failureReport } = JSON.parse(json.output)
@@ -42,7 +41,7 @@ test('a search that ran out of budget says so in the text, the JSON and the HTML
 })
 
 test('a search that finished says how many faults are needed', async (t) => {
-  const { output } = await (await failingAfter(t, 2, 0)).holdfast(...SIM)
+  const { output } = await (await failingAfter(t, 2)).holdfast(...SIM)
 
   assert.match(output, /FAIL.* 2 of \d+ faults needed/)
 })

@@ -42,7 +42,7 @@ import type { Postgres } from './postgres.ts'
 import { type ClockError, EPOCH_MS, type Incarnation } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
-import { ReadLocks } from './read-locks.ts'
+import { EmulationGaps } from './emulation-gaps.ts'
 import { Replication } from './replication.ts'
 import {
   chooseErrorQuery,
@@ -135,7 +135,7 @@ export class DatabaseServer {
   readonly #engine: Engine
   readonly #open = new Set<Session>()
   readonly #lastFailures = new WeakMap<Incarnation, FailedStatement>()
-  readonly #readLocks = new ReadLocks()
+  readonly #gaps = new EmulationGaps()
   readonly #blocked: BlockedStatements
   readonly #notifications: Notifications
   readonly #connectionsMax: number
@@ -424,7 +424,7 @@ export class DatabaseServer {
     const pending = session.terminate()
     if (isExecuted) this.#executeInFlight(session, pending)
     this.#notifications.end(session)
-    this.#readLocks.end(session)
+    this.#gaps.end(session)
     this.#engine.end(session.transaction)
     this.#unblock()
     this.#connectNext()
@@ -616,22 +616,6 @@ export class DatabaseServer {
     this.#blocked.add(blocked, { forLock })
   }
 
-  #checkEmulation(session: Session, text: string): void {
-    const limit = { isUnreliable: true, coveredBy: 'postgres' } as const
-    if (this.#readLocks.onStatement(session, text))
-      this.#limits?.add({
-        ...limit,
-        subject: quote(text),
-        reason: 'it did not wait for a transaction that had read its table',
-      })
-    if (text.includes('pg_notification_queue_usage'))
-      this.#limits?.add({
-        ...limit,
-        subject: quote(text),
-        reason: 'notifications bypass the queue',
-      })
-  }
-
   /** Holdfast runs a service's transaction again, and its background work until it succeeds. */
   #reportInvented({ isUserManaged, context }: Session, query: Query, reason: string): void {
     const limit = {
@@ -704,7 +688,14 @@ export class DatabaseServer {
     session.startedAtUs = undefined
     if ('error' in outcome) this.#onError(session, statement, outcome)
     if (findWireRequest(statement)?.describes !== undefined) return outcome
-    if (!this.#engine.isExact) this.#checkEmulation(session, text)
+    const gap = this.#engine.isExact ? undefined : this.#gaps.onStatement(session, text)
+    if (gap !== undefined)
+      this.#limits?.add({
+        subject: quote(text),
+        reason: gap,
+        isUnreliable: true,
+        coveredBy: 'postgres',
+      })
     const rowCount = 'result' in outcome ? outcome.result.rowCount : undefined
     this.replication.onStatement(session, text, rowCount)
     if ('result' in outcome) session.settings.record(statement)

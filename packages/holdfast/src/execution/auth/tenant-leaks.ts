@@ -24,9 +24,14 @@ export interface TenantAccess {
 export const TENANT_LEAK_FIX =
   "Revoke the role's privilege, enable row-level security with a policy on holdfast.tenant, or create the view with (security_invoker = true). If the access is intended, put 'holdfast:shared' in the object's comment (docs/build/multi-tenancy.md)."
 
+/** The query's estimated cost is high enough for JIT, which would take seconds to compile it. */
+const WITHOUT_JIT = { text: `select set_config('jit', 'off', true)`, params: [], isSetting: true }
+
 /** Reads the catalog and changes nothing. The role must exist. @throws HF_DB_* (effect none) */
 export async function inspectTenantAccess(database: Database, role: string): Promise<TenantAccess> {
-  const { rows } = await database.query<{ text: string; isLeak: boolean }>(INSPECT, [role])
+  const [, result] = await database.queryAll([WITHOUT_JIT, { text: INSPECT, params: [role] }])
+  // The query determines the row type.
+  const rows = (result?.rows ?? []) as readonly { text: string; isLeak: boolean }[]
   return {
     leaks: rows.filter(({ isLeak }) => isLeak).map(({ text }) => text),
     shared: rows.filter(({ isLeak }) => !isLeak).map(({ text }) => text),
