@@ -20,10 +20,11 @@ import { judgePglite, simulateSchedule } from './simulate-schedule.ts'
 
 /**
  * Matches what depends on real time or on the server's processes. `deadlock_timeout` chooses the victim
- * of a deadlock, which in the simulator is always the transaction that closes the cycle.
+ * of a deadlock, which in the simulator is always the transaction that closes the cycle. A prepared
+ * transaction would outlive its permutation on the plain server.
  */
 const UNSUPPORTED =
-  /deadlock_timeout|\bpg_(?:sleep|backend_pid|stat\w*|locks|cancel_backend|terminate_backend)\b|parallel/i
+  /deadlock_timeout|\bpg_(?:sleep|backend_pid|stat\w*|locks|cancel_backend|terminate_backend)\b|parallel|prepare transaction/i
 
 const folder = process.argv[2] ?? assert.fail('Usage: npm run test:isolation -- FOLDER')
 selectSimulatorPrograms()

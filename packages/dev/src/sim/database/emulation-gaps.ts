@@ -14,7 +14,8 @@ const READ_TABLE = /\b(?:from|join)\s+(?:only\s+)?(?:"?\w+"?\.)?"?(\w+)/gi
 const CREATES_PRIVATE_OBJECT =
   /^(?:create\s+(?:\w+\s+)?temp(?:orary)?\b(?!.*\bon\s+commit\s+drop)|prepare\s+(?!transaction\b))/is
 
-const UNMODELED = /\bpg_notification_queue_usage\b|\bdetach\s+partition\b.*\bconcurrently\b/is
+const UNMODELED =
+  /^\s*prepare\s+transaction\b|\bpg_notification_queue_usage\b|\bdetach\s+partition\b.*\bconcurrently\b/is
 
 /** Follows the statements of one server. */
 export class EmulationGaps {
