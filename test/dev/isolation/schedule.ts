@@ -67,9 +67,9 @@ export async function runSchedule(schedule: Schedule, environment: Environment):
   }
   for (const [index, { session, sql }] of steps.entries()) {
     const client = sessions.get(session)
-    for (let pauses = 0; client && running.has(client) && pauses < PAUSES_MAX; pauses += 1)
-      await pause()
-    if (client === undefined || running.has(client)) break
+    if (client === undefined) break
+    for (let pauses = 0; running.has(client) && pauses < PAUSES_MAX; pauses += 1) await pause()
+    if (running.has(client)) break
     Object.assign(current, { index, position: order.length })
     const finish = (result: string): void => {
       results[index] = result

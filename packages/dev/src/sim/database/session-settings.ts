@@ -41,10 +41,11 @@ export function withoutTimeouts(text: string): string {
   return SETS_DEFAULT.test(text) ? text : text.replaceAll(SHIELDED, '$1simulated.$2')
 }
 
+const isShielded = (value: unknown): value is string =>
+  typeof value === 'string' && SHIELDED_NAME.test(value)
+
 /** Like `withoutTimeouts`, for a name that is passed to `set_config` as a parameter. */
 export function withoutTimeoutParams(query: Query): Query {
-  const isShielded = (value: unknown): value is string =>
-    typeof value === 'string' && SHIELDED_NAME.test(value)
   if (query.params?.some(isShielded) !== true || !/\bset_config\b/i.test(query.text)) return query
   return {
     ...query,

@@ -159,15 +159,7 @@ export class Run {
     this.#broker =
       brokerMode &&
       new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
-    const violate = (check: string, detail: string): void =>
-      this.#reportViolation('handler', check, detail)
-    this.#failures = new HandlerFailures({
-      system,
-      options,
-      faults,
-      violate,
-      limits: this.#engineLimits,
-    })
+    this.#failures = this.#createHandlerFailures()
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     this.#sagas = this.#createSagaTester(options.sagaTests)
     this.#features = this.#createFeatures()
@@ -196,6 +188,16 @@ export class Run {
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
     this.#removedSubscriptions = findRemovedSubscriptions(system, previousVersion)
     this.#recovery = this.#createRecovery()
+  }
+
+  #createHandlerFailures(): HandlerFailures {
+    return new HandlerFailures({
+      system: this.#system,
+      options: this.#options,
+      faults: this.#faults,
+      violate: (check, detail) => this.#reportViolation('handler', check, detail),
+      limits: this.#engineLimits,
+    })
   }
 
   #createInvariantScheduler(): InvariantScheduler {

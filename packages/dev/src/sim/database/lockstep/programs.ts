@@ -73,9 +73,10 @@ function readVersion(folder: string): string | undefined {
   return /\d[\w.]*/.exec(execFileSync(postgres, ['--version'], { encoding: 'utf8' }))?.[0]
 }
 
+const readIdOfNobody = (flag: string): number =>
+  Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }))
+
 function findOwner(): Owner | undefined {
   if (process.getuid?.() !== 0) return undefined
-  const read = (flag: string): number =>
-    Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }))
-  return { uid: read('-u'), gid: read('-g') }
+  return { uid: readIdOfNobody('-u'), gid: readIdOfNobody('-g') }
 }

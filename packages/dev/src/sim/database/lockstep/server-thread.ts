@@ -155,15 +155,15 @@ class Link {
     const received = this.#received.length === 0 ? bytes : Buffer.concat([this.#received, bytes])
     this.#received = received
     while (this.#scanned + 5 <= received.length) {
-      const start = this.#scanned
-      const end = start + 1 + received.readInt32BE(start + 1)
+      const offset = this.#scanned
+      const end = offset + 1 + received.readInt32BE(offset + 1)
       if (end > received.length) return
       this.#scanned = end
-      if (received[start] === MESSAGE.backendKeyData) {
-        this.#pid = received.readInt32BE(start + 5)
+      if (received[offset] === MESSAGE.backendKeyData) {
+        this.#pid = received.readInt32BE(offset + 5)
         linksByPid.set(this.#pid, this)
       }
-      if (received[start] !== MESSAGE.readyForQuery) continue
+      if (received[offset] !== MESSAGE.readyForQuery) continue
       this.#state = 'running'
       return this.#set(this.#take('ready'))
     }

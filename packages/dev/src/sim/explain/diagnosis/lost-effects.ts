@@ -85,13 +85,14 @@ function findUnresolvedCall({
   return undefined
 }
 
+// A stub may fail by design, so only the calls of clients count.
+const isFailure = ({ type, edge, outcome }: Reported): boolean =>
+  type === 'call.completed' &&
+  edge?.startsWith(`${CLIENT}>`) === true &&
+  (outcome === 'failed' || outcome === 'unknown')
+
 /** Finds a call that failed although no fault was injected. */
 export function findFailedCall({ failing, passing, faults }: Evidence): Finding | undefined {
-  // A stub may fail by design, so only the calls of clients count.
-  const isFailure = ({ type, edge, outcome }: Reported): boolean =>
-    type === 'call.completed' &&
-    edge?.startsWith(`${CLIENT}>`) === true &&
-    (outcome === 'failed' || outcome === 'unknown')
   const [first, ...others] =
     faults.length > 0 || passing?.telemetry.some(isFailure)
       ? []
@@ -176,6 +177,15 @@ export function findLostWrite({
   )
 }
 
+const listEffects = ({ changes, calls }: History): readonly Effect[] =>
+  [
+    ...changes,
+    ...calls.filter((each) => isAccepted(each) && !each.request.startsWith('GET ')),
+  ].toSorted((a, b) => a.atUs - b.atUs)
+
+const nameOf = (effect: Effect): string =>
+  'edge' in effect ? `${effect.edge} ${effect.request}` : siteOf(effect)
+
 /** Finds a program that committed one part of its work, and never did the next part. */
 export function findAbandonedWork({
   failing,
@@ -186,13 +196,6 @@ export function findAbandonedWork({
   isCheckedCall,
 }: Evidence): Finding | undefined {
   if (passing === undefined || without !== 'the last fault' || !isComplete) return undefined
-  const listEffects = ({ changes, calls }: History): readonly Effect[] =>
-    [
-      ...changes,
-      ...calls.filter((each) => isAccepted(each) && !each.request.startsWith('GET ')),
-    ].toSorted((a, b) => a.atUs - b.atUs)
-  const nameOf = (effect: Effect): string =>
-    'edge' in effect ? `${effect.edge} ${effect.request}` : siteOf(effect)
   const usual = listEffects(passing)
   const [count, expected] = [
     createCounter(listEffects(failing), nameOf),

@@ -163,29 +163,27 @@ export function findRepeatedWrite({
   )
 }
 
+const findCallWithUsedKey = ({ calls }: History): Call | undefined => {
+  const acknowledged = calls.filter(
+    ({ key, deliveries }) =>
+      key !== undefined && deliveries.some(({ isAcknowledged }) => isAcknowledged),
+  )
+  const groups = Map.groupBy(acknowledged, ({ edge, request, key }) => `${edge} ${request} ${key}`)
+  return [...groups.values()].flatMap((group) =>
+    // Keys belong to an end user, so it counts only if the second request got a stored response.
+    group.filter(
+      ({ body, deliveries }) =>
+        body !== group[0]?.body &&
+        deliveries.every(
+          ({ success }) => success === undefined || success === group[0]?.deliveries[0]?.success,
+        ),
+    ),
+  )[0]
+}
+
 /** Finds two different requests that were sent under one key, and were both acknowledged. */
 export function findSharedKey({ failing, passing, isCheckedCall }: Evidence): Finding | undefined {
-  const find = ({ calls }: History): Call | undefined => {
-    const acknowledged = calls.filter(
-      ({ key, deliveries }) =>
-        key !== undefined && deliveries.some(({ isAcknowledged }) => isAcknowledged),
-    )
-    const groups = Map.groupBy(
-      acknowledged,
-      ({ edge, request, key }) => `${edge} ${request} ${key}`,
-    )
-    return [...groups.values()].flatMap((group) =>
-      // Keys belong to an end user, so it counts only if the second request got a stored response.
-      group.filter(
-        ({ body, deliveries }) =>
-          body !== group[0]?.body &&
-          deliveries.every(
-            ({ success }) => success === undefined || success === group[0]?.deliveries[0]?.success,
-          ),
-      ),
-    )[0]
-  }
-  const call = passing && find(passing) ? undefined : find(failing)
+  const call = passing && findCallWithUsedKey(passing) ? undefined : findCallWithUsedKey(failing)
   if (call === undefined || !(isCheckedCall(call) || call.edge.startsWith(`${CLIENT}>`)))
     return undefined
   return lookAt(

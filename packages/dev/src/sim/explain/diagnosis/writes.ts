@@ -48,12 +48,13 @@ export function findDifferentValue(evidence: Evidence): Finding | undefined {
   return undefined
 }
 
+const isTime = (value: string): boolean =>
+  Math.abs((/^\d{4}-\d\d-\d\d[T ]/.test(value) ? Date.parse(value) : Number(value)) - EPOCH_MS) <
+  YEAR_MS
+
 /** Finds the only write that stored the time of a clock which a fault had moved. */
 export function findStoredClock({ failing, faults, isChecked }: Evidence): Finding | undefined {
   const moved = faults.flatMap((fault) => /^clock-(?:skew|jump):([^#]+)/.exec(fault)?.[1] ?? [])
-  const isTime = (value: string): boolean =>
-    Math.abs((/^\d{4}-\d\d-\d\d[T ]/.test(value) ? Date.parse(value) : Number(value)) - EPOCH_MS) <
-    YEAR_MS
   // A time that was only passed on has been stored before.
   const isSource = (write: Statement): boolean =>
     write.values.some(
@@ -190,9 +191,10 @@ function listSites(statements: readonly Statement[]): readonly Statement[] {
   return [...new Map(statements.map((each) => [siteOf(each), each])).values()]
 }
 
+const isFailed = ({ result }: Statement): boolean => result.startsWith('failed: ')
+
 /** Finds a statement that PostgreSQL rejected in this run only. */
 export function findFailedStatement({ failing, passing }: Evidence): Finding | undefined {
-  const isFailed = ({ result }: Statement): boolean => result.startsWith('failed: ')
   const usual = new Set(passing?.statements.filter(isFailed).map(siteOf))
   const statement = failing.statements.findLast(
     (each) => isFailed(each) && !usual.has(siteOf(each)) && !each.result.includes('is aborted'),
