@@ -145,7 +145,10 @@ export class Tenant {
       }
       last = await this.#driver.request(service, { ...request, headers }).catch(() => undefined)
       if (last === undefined || last.status < 300) return last !== undefined
-      const isTemporary = last.status > 500 || last.headers['retry-after'] !== undefined
+      const isTemporary =
+        last.status > 500 ||
+        last.headers['retry-after'] !== undefined ||
+        /"HF_DB_(LOCK_TIMEOUT|CONFLICT)"/.test(last.text)
       assert.ok(isTemporary, `${this.name}: ${label} returned ${last.status} ${last.text}`)
       return false
     })
