@@ -19,7 +19,9 @@ import { codeOf } from './source.ts'
 /** The folders that may use files, sockets and the process directly. */
 const IO_FOLDERS = [
   ...['base/world', 'host', 'adapters', 'cli'].map((folder) => `${RUNTIME}/${folder}`),
-  ...['sim/node', 'pglite', 'tokens', 'console', 'cli'].map((folder) => `${DEV}/${folder}`),
+  ...['sim/node', 'sim/database/lockstep', 'pglite', 'tokens', 'console', 'cli'].map(
+    (folder) => `${DEV}/${folder}`,
+  ),
 ]
 
 /** The parts of `host` that may not. */

@@ -28,6 +28,8 @@ const till = contract('till', {
 const toTill = edge(till, { only: 'all', deadline: '1s' })
 const database = sql({ migrations: new URL('./audit/migrations/', import.meta.url) })
 
+let charges = 0
+
 const store = system('store', {
   services: [
     service(shop, database, {
@@ -46,15 +48,19 @@ const store = system('store', {
     service(till, database, {
       handlers: {
         quote: async ({ tx }) => ({ cents: (await tx.query('select from seen')).rowCount }),
-        charge: async ({ tx }) =>
-          void (await tx.query('insert into seen (id, cents) values (gen_random_uuid(), 1)')),
+        charge: async ({ tx }) => {
+          charges += 1
+          await tx.query('insert into seen (id, cents) values (gen_random_uuid(), 1)')
+        },
       },
     }),
   ],
 })
 
-const workload: SimulateOptions['workload'] = (w) =>
-  w.retryUntilResolved(() => w.client(shop).buy.outcome({ id: 'a' }))
+const workload: SimulateOptions['workload'] = (w) => {
+  charges = 0
+  return w.retryUntilResolved(() => w.client(shop).buy.outcome({ id: 'a' }))
+}
 
 async function findCause(target: System, options: SimulateOptions): Promise<string> {
   const [violation] = (await simulate(target, options)).violations
@@ -77,6 +83,20 @@ test('a call under two keys is named with its line, and the query that was repea
     cause,
     /shop>till: .*POST \/till\/charge request twice, under different idempotency keys.*sent by shop\.buy \(sim\/diagnosis\.test\.ts:\d+\)/,
   )
+})
+
+test('a repeated write is not blamed if the check read other data', async () => {
+  const cause = await findCause(store, {
+    seeds: 1,
+    plan: ['duplicate:client>shop#0'],
+    workload,
+    finally: {
+      'each order has one charge': async (check) =>
+        (await check.sql('shop')`select from seen`).length === charges,
+    },
+  })
+
+  assert.match(cause, /^The trace does not show a single cause/)
 })
 
 test('without evidence, no place is named', async () => {

@@ -12,11 +12,9 @@ import {
   type QueryRunner,
   createQueryRunner,
 } from '../../../packages/dev/src/sim/database/execute.ts'
-import type {
-  TransactionState,
-  Query,
-} from '../../../packages/dev/src/sim/database/transaction-state.ts'
+import type { TransactionState } from '../../../packages/dev/src/sim/database/transaction-state.ts'
 import { installGlobals } from '../../../packages/dev/src/sim/node/patch/install.ts'
+import type { Query } from '../../../packages/dev/src/sim/database/postgres.ts'
 
 /** Opens the database before the tests of a suite and resets it after each test. */
 export class InterleaverFixture {

@@ -82,7 +82,8 @@ for (const engine of engines) {
     const world = manualWorld()
     const running = { service: declared, system: system('jobs', { services: [declared] }) }
     const context = {
-      ...createTestContext(running, { world, database }),
+      // Workers that share a database object also share the timers of its idle probe.
+      ...createTestContext(running, { world, database: openDatabase(connections, time) }),
       onTelemetry: (event: TelemetryEvent) => void telemetry.push(event),
     }
     const worker = createScheduler(context, createServiceCallFactory(context))

@@ -3,10 +3,9 @@
  */
 import type { ConnectionPool, Service, WireHandler, World } from 'holdfast/internal'
 import type { QueryRunner } from '../database/execute.ts'
-import type { Postgres } from '../database/postgres.ts'
+import type { Postgres, Query } from '../database/postgres.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../kernel/process.ts'
-import { type Query } from '../database/transaction-state.ts'
 import type { PreparedDatabase } from './prepared-database.ts'
 
 /** The hooks of a server that a feature creates. */

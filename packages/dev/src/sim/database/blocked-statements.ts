@@ -11,7 +11,7 @@ import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionLostError, type Statement, type RoundTrip } from './statement.ts'
 import type { Session } from './session.ts'
 import type { InjectedError } from './sql-error.ts'
-import type { Query } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 /** The maximum time for which a statement may be blocked, on PGlite, unless its session sets a timeout. */
 const BLOCKED_MS_MAX = 5_000

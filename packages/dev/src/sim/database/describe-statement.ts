@@ -7,7 +7,7 @@ import { classifyStatement } from './classify-statement.ts'
 import { findProgramLine } from './program-statements.ts'
 import type { Session } from './session.ts'
 import { findStatementOrigin } from './statement-origin.ts'
-import type { Query } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 const TEXT_CHARS_MAX = 4_000
 const VALUES_MAX = 64

@@ -3,7 +3,8 @@
  * or `Lockstep` on a real PostgreSQL.
  */
 import type { InjectedError } from './sql-error.ts'
-import type { Query, QueryResult, TransactionState } from './transaction-state.ts'
+import type { QueryResult, TransactionState } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 /**
  * The outcome of attempting a statement. `blocked` means that it was not executed. `lost` means

@@ -5,14 +5,13 @@
 import { runSyncAs } from '../kernel/current-process.ts'
 import { RandomStream } from '../kernel/prng.ts'
 import type { DatabaseContext } from './server-clock.ts'
-import type { Postgres } from './postgres.ts'
+import type { Postgres, Query } from './postgres.ts'
 import { classifyStatement } from './classify-statement.ts'
 import {
   type QueryResult,
   runQuery,
   ABORT_QUERY,
   type StatementContext,
-  type Query,
 } from './transaction-state.ts'
 
 /**

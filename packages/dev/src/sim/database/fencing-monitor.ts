@@ -8,8 +8,9 @@
 import { LEADER_LEASE_PREFIX } from 'holdfast/internal'
 import { checkFencing, type FencingEntry } from '../../check/index.ts'
 import { classifyStatement, hasTag } from './classify-statement.ts'
-import type { Query, QueryResult } from './transaction-state.ts'
+import type { QueryResult } from './transaction-state.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
+import type { Query } from './postgres.ts'
 
 /** Watches the leaders of one database. */
 export class FencingMonitor {

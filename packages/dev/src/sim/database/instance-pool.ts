@@ -22,7 +22,7 @@ import {
   openDatabase,
 } from 'holdfast/internal'
 import { runAs } from '../kernel/current-process.ts'
-import { readCached, writeCached } from '../kernel/disk-cache.ts'
+import { readCached, writeCached } from '../node/disk-cache.ts'
 import { RandomStream } from '../kernel/prng.ts'
 import { openPrivateServer } from './lockstep/private-server.ts'
 import { REPLACE_NOTIFY_SQL } from './notifications.ts'

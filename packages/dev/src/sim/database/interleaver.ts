@@ -57,9 +57,9 @@ import {
   type CompletedStatement,
   hashResult,
   type TransactionState,
-  type Query,
 } from './transaction-state.ts'
 import { findWireRequest } from './wire-session.ts'
+import type { Query } from './postgres.ts'
 
 /**
  * How long a transaction must be inactive to count as idle, in microseconds. This exceeds a round

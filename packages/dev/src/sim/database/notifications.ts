@@ -14,9 +14,8 @@
  *   F3. A session that has ended receives nothing. Nothing is kept for later.
  */
 import type { Scheduler } from '../kernel/scheduler.ts'
-import type { Notification, Subscription, WireResult } from './postgres.ts'
+import type { Notification, Query, Subscription, WireResult } from './postgres.ts'
 import type { Session } from './session.ts'
-import type { Query } from './transaction-state.ts'
 import { classifyStatement } from './classify-statement.ts'
 import { findWireRequest } from './wire-session.ts'
 

@@ -141,3 +141,10 @@ export interface OpenOptions {
 
 /** Opens an empty database. */
 export type OpenPostgres = (options: OpenOptions) => Promise<Postgres>
+
+/** SQL text and its parameters. `params` is `undefined` for a script. */
+export interface Query {
+  readonly text: string
+  readonly params: readonly unknown[] | undefined
+  readonly shape?: ResultShape | undefined
+}

@@ -8,10 +8,10 @@
  * Capturing a stack costs about as much as a simple statement, and formatting it costs more. Stacks
  * are therefore kept only in runs that keep their trace, and each is examined at most once.
  */
-import { readFileSync } from 'node:fs'
-import { type ExecutionContext, runOutsideSimulation } from '../kernel/current-process.ts'
-import { listProgramFiles } from '../node/loader/compile.ts'
-import { captureStack, findOwnLine, withAwaitingStack } from './statement-origin.ts'
+import type { ExecutionContext } from '../kernel/current-process.ts'
+import { type OwnSource, readOwnSources } from '../node/loader/compile.ts'
+import { captureStack, findOwnLine } from '../kernel/stack.ts'
+import { withAwaitingStack } from './statement-origin.ts'
 
 const TEXTS_MAX = 200
 const CALLS_PER_TEXT_MAX = 20
@@ -72,21 +72,13 @@ function findTemplateLine(text: string): string | undefined {
   if (linesByTemplate.has(text)) return linesByTemplate.get(text)
   const parts = text.split(/\$\d+/).map((part) => part.replaceAll(/\W/g, String.raw`\$&`))
   const template = new RegExp(`\`\\s*${parts.join(String.raw`\$\{[^\n]*?\}`)}[\\s;]*\``, 'g')
-  const own = listProgramFiles().filter((path) => !path.includes('/node_modules/'))
-  const line = selectOnly(own.flatMap((path) => findMatchingLines(path, template)))
+  const line = selectOnly(readOwnSources().flatMap((each) => findMatchingLines(each, template)))
   if (linesByTemplate.size >= TEXTS_MAX) linesByTemplate.clear()
   linesByTemplate.set(text, line)
   return line
 }
 
-function findMatchingLines(path: string, pattern: RegExp): readonly string[] {
-  let source: string
-  try {
-    source = runOutsideSimulation(() => readFileSync(path, 'utf8'))
-  } catch {
-    // The file has been removed since it was loaded.
-    return []
-  }
+function findMatchingLines({ path, source }: OwnSource, pattern: RegExp): readonly string[] {
   const file = path.split('/').slice(-2).join('/')
   return Array.from(
     source.matchAll(pattern),

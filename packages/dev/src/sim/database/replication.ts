@@ -20,7 +20,7 @@ import { randomFor } from '../kernel/prng.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { classifyStatement, hasTag } from './classify-statement.ts'
 import type { Session } from './session.ts'
-import type { Query } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 /** The fraction of waits that an operator or a driver cancels. The client then sees a failure. */
 const CANCEL_PROBABILITY = 0.3

@@ -38,7 +38,7 @@ import type { FencingMonitor } from './fencing-monitor.ts'
 import { maybePauseSender } from '../kernel/faults/pause-during-send.ts'
 import type { Faults } from '../kernel/faults/fault.ts'
 import { chooseStatementDelayUs } from './slow-statement.ts'
-import type { Postgres } from './postgres.ts'
+import type { Postgres, Query } from './postgres.ts'
 import { type ClockError, EPOCH_MS, type Incarnation } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
@@ -65,7 +65,7 @@ import {
   createQueryRunner,
   WOULD_BLOCK,
 } from './execute.ts'
-import { type QueryResult, hashRows, type Query, toWireResult } from './transaction-state.ts'
+import { type QueryResult, hashRows, toWireResult } from './transaction-state.ts'
 import { findWireRequest } from './wire-session.ts'
 
 /** The maximum number of clients that may wait for a connection to one server. */

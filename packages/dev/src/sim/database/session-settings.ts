@@ -4,7 +4,7 @@
  */
 import { quoteLiteral, quoteName, toName } from './quote.ts'
 import { type InjectedError, LOCK_TIMEOUT, STATEMENT_TIMEOUT } from './sql-error.ts'
-import type { Query } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 const MAY_CHANGE = /timeout|isolation|\breset\b|\bset_config\b/i
 const SET = /(?:^|;)\s*set\s+(?:(local|session)\s+)?"?([\w.]+)"?\s*(?:=|to\b)\s*'?([^';]*)/gi

@@ -15,7 +15,8 @@
 import type { QueryRunner } from './execute.ts'
 import { classifyStatement } from './classify-statement.ts'
 import { SUPERUSER } from './roles.ts'
-import type { SessionState, TransactionState, Query } from './transaction-state.ts'
+import type { SessionState, TransactionState } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 /**
  * The maximum number of sessions that hold advisory locks at once. Each may use a

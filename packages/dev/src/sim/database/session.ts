@@ -9,10 +9,10 @@
 import type { Rows, RowMode, Connection, currentContext } from 'holdfast/internal'
 import { never } from '../kernel/current-process.ts'
 import type { Incarnation } from '../kernel/process.ts'
-import type { Notification } from './postgres.ts'
+import type { Notification, Query } from './postgres.ts'
 import { SessionSettings } from './session-settings.ts'
 import type { Statement } from './statement.ts'
-import { toWireResult, TransactionState, type Query } from './transaction-state.ts'
+import { toWireResult, TransactionState } from './transaction-state.ts'
 import {
   isWireError,
   type TransactionStatus,

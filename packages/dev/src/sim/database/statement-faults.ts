@@ -10,7 +10,7 @@ import type { Incarnation } from '../kernel/process.ts'
 import { SERIALIZATION_FAILURE, buildRaiseSql } from './sql-error.ts'
 import { classifyStatement, hasTag } from './classify-statement.ts'
 import type { Statement } from './statement.ts'
-import type { Query } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 /** How many times more likely a commit is to lose its connection than another statement. */
 const COMMIT_WEIGHT = 4

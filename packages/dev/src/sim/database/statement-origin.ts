@@ -9,15 +9,12 @@ import {
   type Service,
   type HandlerExecutor,
   copyParams,
-  findUserLocation,
   currentContext,
   currentTransaction,
 } from 'holdfast/internal'
+import { captureStack, findOwnLine } from '../kernel/stack.ts'
 import type { StepInfo } from '../kernel/trace.ts'
-import type { Query } from './transaction-state.ts'
-
-/** A query builder can put many frames between the handler and the executor. */
-const FRAMES_MAX = 40
+import type { Query } from './postgres.ts'
 
 /** The microtasks in which a query builder chains its promises. Drizzle needs two. */
 const CHAIN_TICKS = 4
@@ -46,12 +43,6 @@ export function findSenderLine({ stacks }: Sender): string | undefined {
   return findOwnLine(stacks)
 }
 
-/** Returns the first line of the user's code in these stacks, and never a line of a package. */
-export function findOwnLine(errors: readonly Error[]): string | undefined {
-  const frames = errors.flatMap(({ stack = '' }) => stack.split('\n'))
-  return findUserLocation(frames.filter((frame) => !frame.includes('/node_modules/')).join('\n'))
-}
-
 /** Returns the handler and the line that sent a statement, or nothing if no handler sent it. */
 export function findStatementOrigin(query: Query): StepInfo {
   const sender = findSender(query)
@@ -59,15 +50,6 @@ export function findStatementOrigin(query: Query): StepInfo {
   const { context } = sender
   const location = findSenderLine(sender)
   return { operation: context?.operation, traceId: context?.trace.traceId, location }
-}
-
-/** Captures the current stack. V8 formats it only if `stack` is read. */
-export function captureStack(): Error {
-  const limit = Error.stackTraceLimit
-  Error.stackTraceLimit = FRAMES_MAX
-  const captured = new Error('captured stack')
-  Error.stackTraceLimit = limit
-  return captured
 }
 
 /**

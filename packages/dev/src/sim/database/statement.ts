@@ -1,7 +1,8 @@
 /**
  * The types for a statement in flight to a simulated server, and the error for a lost connection.
  */
-import type { QueryResult, Query } from './transaction-state.ts'
+import type { QueryResult } from './transaction-state.ts'
+import type { Query } from './postgres.ts'
 
 /** A statement in flight. */
 export interface Statement extends Query {

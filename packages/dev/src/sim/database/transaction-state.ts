@@ -10,15 +10,8 @@
  *       and compared too.
  */
 import { type Rows, fnv1aString } from 'holdfast/internal'
-import type { Postgres, ResultShape, WireResult } from './postgres.ts'
+import type { Postgres, Query, WireResult } from './postgres.ts'
 import type { StatementInfo } from './classify-statement.ts'
-
-/** SQL text and its parameters. `params` is `undefined` for a script. */
-export interface Query {
-  readonly text: string
-  readonly params: readonly unknown[] | undefined
-  readonly shape?: ResultShape | undefined
-}
 
 /** The result of a statement, in the form that `pg` returns. */
 export type QueryResult = Rows<Record<string, unknown>>

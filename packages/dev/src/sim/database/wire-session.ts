@@ -2,9 +2,8 @@
  * A session as the wire protocol server (`./postgres-wire`) uses it. Its queries have a
  * `WireRequest` as their shape.
  */
-import type { Notification, WireError, WireRequest, WireResult } from './postgres.ts'
+import type { Notification, Query, WireError, WireRequest, WireResult } from './postgres.ts'
 import type { SessionSettings } from './session-settings.ts'
-import type { Query } from './transaction-state.ts'
 
 /** Whether a transaction is open, as the client sees it. */
 export type TransactionStatus = 'idle' | 'open' | 'failed'

@@ -8,7 +8,7 @@ import {
   type WireResponse,
 } from 'holdfast/internal'
 import type { StepInfo } from '../kernel/trace.ts'
-import { captureStack, findOwnLine } from '../database/statement-origin.ts'
+import { captureStack, findOwnLine } from '../kernel/stack.ts'
 
 /** Returns the key and the origin of a request that is being sent, or the events that it delivers. */
 export function describeRequest({

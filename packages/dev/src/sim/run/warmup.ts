@@ -25,7 +25,7 @@ import {
 } from 'holdfast/internal'
 import type { Postgres } from '../database/postgres.ts'
 import type { InstancePool } from '../database/instance-pool.ts'
-import { readCached, writeCached } from '../kernel/disk-cache.ts'
+import { readCached, writeCached } from '../node/disk-cache.ts'
 import { Run } from './run.ts'
 
 /** The seed of the warm-up run. Any value works, because no faults are injected. */

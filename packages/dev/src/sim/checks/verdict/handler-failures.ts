@@ -26,10 +26,10 @@ import { firstLine } from '../../kernel/process.ts'
 import { withoutIndexes } from '../saga-steps.ts'
 import { listHandlers } from '../operations.ts'
 import type { EngineLimits } from '../../database/engine-limit.ts'
+import { captureStack } from '../../kernel/stack.ts'
 import { type AllowOptions, isAllowed } from './allow.ts'
 import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
 import { findSourceLine } from './source-line.ts'
-import { captureStack } from '../../database/statement-origin.ts'
 
 /**
  * The number of requests with a failed outgoing call that are tracked. The oldest is evicted first.

@@ -11,8 +11,9 @@ import {
   type System,
   findUserLocation,
 } from 'holdfast/internal'
-import { findOwnLine, findStatementStacks } from '../../database/statement-origin.ts'
+import { findStatementStacks } from '../../database/statement-origin.ts'
 import { findFunctionLocation } from '../../node/patch/function-location.ts'
+import { findOwnLine } from '../../kernel/stack.ts'
 
 /**
  * Finds the user's source line for a chain of errors in an operation, such as

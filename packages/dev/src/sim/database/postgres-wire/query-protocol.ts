@@ -15,8 +15,7 @@
  * Source: PostgreSQL 18, section 54.2, "Message Flow".
  */
 import { classifyStatement } from '../classify-statement.ts'
-import type { EncodedMessage, WireError, WireResult } from '../postgres.ts'
-import type { Query } from '../transaction-state.ts'
+import type { EncodedMessage, Query, WireError, WireResult } from '../postgres.ts'
 import { createDescribeQuery, type WireSession } from '../wire-session.ts'
 import * as backend from './backend-messages.ts'
 import {

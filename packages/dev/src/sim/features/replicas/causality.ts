@@ -28,10 +28,10 @@ import {
   type WireHandler,
   type WireResponse,
 } from 'holdfast/internal'
-import type { Query } from '../../database/transaction-state.ts'
 import { setBounded } from '../../kernel/monitor.ts'
 import { findOperationByRoute } from '../../checks/operations.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
+import type { Query } from '../../database/postgres.ts'
 import type { Commit } from './commit-log.ts'
 
 /** A commit that a caller knows about, and how it learned of it. */

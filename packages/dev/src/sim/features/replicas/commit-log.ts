@@ -15,8 +15,9 @@ import type { WalState } from 'holdfast/internal'
 import type { QueryRunner } from '../../database/execute.ts'
 import { MvccSnapshots } from '../../database/mvcc-snapshots.ts'
 import type { DatabaseServer } from '../../database/server.ts'
-import type { Query, QueryResult } from '../../database/transaction-state.ts'
+import type { QueryResult } from '../../database/transaction-state.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
+import type { Query } from '../../database/postgres.ts'
 
 /** One entry of the log. */
 export interface Commit {

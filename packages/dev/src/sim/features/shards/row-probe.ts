@@ -17,7 +17,8 @@
 import type { BucketTable } from 'holdfast/internal'
 import { execute, type QueryRunner, WOULD_BLOCK } from '../../database/execute.ts'
 import { readSequenceValues, rewindSequences } from '../../database/sequences.ts'
-import type { Query, StatementContext } from '../../database/transaction-state.ts'
+import type { StatementContext } from '../../database/transaction-state.ts'
+import type { Query } from '../../database/postgres.ts'
 
 /** The SQLSTATE classes of conflicts with other transactions, which say nothing about the rows. */
 const CONFLICT = /^(?:40|55|57)/

@@ -1,11 +1,12 @@
 /**
  * Compiles each file once for the host process, to a function that every simulated process can call.
  */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { SourceMap, type SourceMapPayload } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { compileFunction } from 'node:vm'
+import { runOutsideSimulation } from '../../kernel/current-process.ts'
 import { progress } from '../../kernel/real-timers.ts'
 import { isTypeScript } from './resolve.ts'
 import { IMPORT, renameImportKeyword, transpile } from './transpile.ts'
@@ -50,9 +51,19 @@ export function isProgramFile(path: string): boolean {
   return files.has(path)
 }
 
-/** Returns the paths of all files that were compiled for a program. */
-export function listProgramFiles(): readonly string[] {
-  return [...files.keys()]
+/** A file of a program, as the user wrote it. */
+export interface OwnSource {
+  readonly path: string
+  readonly source: string
+}
+
+/** Reads the files that were compiled for a program, except those of packages. */
+export function readOwnSources(): readonly OwnSource[] {
+  return runOutsideSimulation(() =>
+    [...files.keys()]
+      .filter((path) => !path.includes('/node_modules/') && existsSync(path))
+      .map((path) => ({ path, source: readFileSync(path, 'utf8') })),
+  )
 }
 
 /** Converts a position in compiled code to the `line:column` in the file. All count from 1. */

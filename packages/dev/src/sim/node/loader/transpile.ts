@@ -12,7 +12,7 @@ import { hash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import type { Options } from '@swc/core'
 import { initSync, parse } from 'es-module-lexer'
-import { readCached, writeCached } from '../../kernel/disk-cache.ts'
+import { readCached, writeCached } from '../disk-cache.ts'
 import { isTypeScript } from './resolve.ts'
 import { findProjectConfig, type ProjectConfig } from './tsconfig.ts'
 

@@ -11,7 +11,7 @@ import { hash } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
-import { runOutsideSimulation } from './current-process.ts'
+import { runOutsideSimulation } from '../kernel/current-process.ts'
 
 // Captured before the simulation replaces them.
 const {
@@ -43,8 +43,9 @@ export function useDiskCache(wanted: DiskCache | undefined): void {
   cache = wanted
 }
 
+// oxlint-disable typescript/no-unnecessary-type-parameters -- The key determines the type.
+
 /** Returns what was written with this key. */
-// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The key determines the type.
 export function readCached<Value>(key: Key): Value | undefined {
   return attempt(key, (path) => {
     const value: Value = deserialize(readFileSync(path))
