@@ -127,17 +127,10 @@ function findMissedUpdate(
 
 /** Finds the query that made the difference, if both runs committed the same changes. */
 export function findDifferentRead(evidence: Evidence): Finding | undefined {
-  const { failing, passing, isComplete, isCheckKnown, isChecked } = evidence
+  const { failing, passing, isComplete, isCheckKnown } = evidence
   if (passing === undefined || !isComplete || !isCheckKnown) return undefined
-  const describeChanges = ({ changes }: History): string =>
-    changes.filter(isChecked).map(instanceOf).toSorted().join()
   const [read, ...others] = listSites(listQueries(evidence))
-  if (
-    read === undefined ||
-    others.length > 0 ||
-    describeChanges(failing) !== describeChanges(passing)
-  )
-    return undefined
+  if (read === undefined || others.length > 0 || !hasSameChanges(evidence)) return undefined
   const results = new Set(
     passing.statements.filter((each) => siteOf(each) === siteOf(read)).map(({ result }) => result),
   )
@@ -167,6 +160,7 @@ export function findOnlyWrite(evidence: Evidence): Finding | undefined {
     )
   const [write] = writes
   if (write === undefined || writes.some(({ text }) => text !== write.text)) return undefined
+  if (without === 'the last fault' && hasSameChanges(evidence)) return undefined
   // The check may compare the tables with what a query returned, and then the query may be wrong.
   const isOverwritten = without === 'overlapping clients' && /\bupdate\b/i.test(write.text)
   if (!isOverwritten && listQueries(evidence).length > 0) return undefined
@@ -174,6 +168,13 @@ export function findOnlyWrite(evidence: Evidence): Finding | undefined {
     `${quote(write)}: no other statement changed the tables that the check reads`,
     write.location,
   )
+}
+
+/** True if the passing run made the same changes to the checked tables, in any order. */
+function hasSameChanges({ failing, passing, isChecked }: Evidence): boolean {
+  const describe = ({ changes }: History): string =>
+    changes.filter(isChecked).map(instanceOf).toSorted().join()
+  return passing !== undefined && describe(failing) === describe(passing)
 }
 
 /** Lists the reads of checked tables by handlers that changed nothing. */
