@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { formatHalvings, shortHash } from '../../kernel/faults/fault.ts'
-import { appendCodeHash, parseReproToken, formatReproToken } from './repro-token.ts'
+import { appendCodeHash, appendDatabase, parseReproToken, formatReproToken } from './repro-token.ts'
 
 const subsetArbitrary = fc.record({
   faults: fc.uniqueArray(fc.string({ minLength: 1 }), { maxLength: 4 }),
@@ -12,15 +12,18 @@ const subsetArbitrary = fc.record({
   operations: fc.option(fc.nat(9_999), { nil: undefined }),
   times: fc.nat(9),
   seed: fc.nat(0xffffffff),
+  database: fc.constantFrom('pglite', 'postgres'),
 })
 
 test('K1: parsing a token returns what was formatted', () => {
   fc.assert(
-    fc.property(subsetArbitrary, ({ faults, clients, operations, times, seed }) => {
+    fc.property(subsetArbitrary, ({ faults, clients, operations, times, seed, database }) => {
       const halvings = Object.fromEntries(faults.map((name) => [name, times]))
       const subset = { faults, halvings, operations, clients: clients?.toSorted((a, b) => a - b) }
 
-      const repro = parseReproToken(formatReproToken(seed, subset, 'drawn'))
+      const repro = parseReproToken(
+        appendDatabase(formatReproToken(seed, subset, 'drawn'), database),
+      )
 
       assert.deepEqual(repro, {
         seed,
@@ -28,6 +31,7 @@ test('K1: parsing a token returns what was formatted', () => {
         plan: undefined,
         onlyClients: subset.clients,
         operationsMax: operations,
+        database,
         code: undefined,
       })
     }),
