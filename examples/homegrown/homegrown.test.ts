@@ -26,7 +26,7 @@ async function runSimulator(folder: string): Promise<Report> {
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-homegrown-'))
   const path = fileURLToPath(new URL(folder, import.meta.url))
   const nodeFlags = ['--conditions=holdfast-src', '--import', REUSE_WORKER]
-  const flags = [...nodeFlags, CLI, 'sim', path, '--json', '--workers', '1']
+  const flags = [...nodeFlags, CLI, 'sim', path, '--json', '--keep-going', '--workers', '1']
   try {
     const text = await new Promise<string>((resolve) => {
       const maxBuffer = 64 * 1024 * 1024

@@ -308,3 +308,19 @@ test('a statement on a missing table gets its own error, and a literal time is n
   }
   await Promise.all([database.close(), other.close()])
 })
+
+test('a statement that PostgreSQL cannot plan without its values works however often it runs', async () => {
+  const [database, other] = await openTwoDatabases()
+  await other.query(`create table s (k int, status text)`)
+  await other.query(`create unique index on s (k) where status = 'active'`)
+
+  for (let times = 0; times < 12; times += 1)
+    await database.transaction(bounds, async ({ application }) => {
+      const upsert = `insert into s values (1, $1) on conflict (k) where status = $1 do nothing`
+      await application.query(upsert, ['active'])
+      await application.query('select from s full join t on k = a or $1', [false])
+    })
+
+  assert.equal((await other.query('select from s')).rowCount, 1)
+  await Promise.all([database.close(), other.close()])
+})

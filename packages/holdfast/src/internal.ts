@@ -179,6 +179,7 @@ export {
   type ScriptStatement,
   splitScript,
   tokensOf,
+  needsCustomPlan,
   sqlTag,
   STANDBY_WAIT_MS_MAX,
   type StatementTag,

@@ -12,6 +12,7 @@ import { simulate } from 'holdfast-dev/sim'
 import { scenario as ofBank } from '../../../examples/bank/bank.sim.ts'
 import { banking } from '../../../examples/bank/system.ts'
 import { findPrograms } from '../../../packages/dev/src/sim/database/lockstep/programs.ts'
+import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
 import { waitFor } from '../../support/leaders/wait-for.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
 import { project } from '../../support/sim-project.ts'
@@ -127,6 +128,27 @@ test('a service passes with crashes and lost connections, and a seed does not de
     JSON.stringify(faultsFired),
   )
   assert.equal(after.traceHash, before.traceHash)
+})
+
+test('a service with read replicas survives failovers', async () => {
+  const { tickets, shop } = buildTicketShop({ sold: 'read-your-writes' })
+
+  const { violations, faultsFired } = await simulate(shop, {
+    database: 'postgres',
+    seeds: 4,
+    standby: { tickets: '300ms' },
+    faults: ['failover', 'replica-pause'],
+    workload: async (w) => {
+      for (let round = 0; round < 12; round += 1) {
+        await w.client(tickets).sell.outcome({ id: `${round}` })
+        await w.client(tickets).sold.outcome({})
+        await w.sleep('300ms')
+      }
+    },
+  })
+
+  assert.deepEqual(violations, [])
+  assert.ok('failover' in faultsFired && 'replica-pause' in faultsFired)
 })
 
 test('if the programs are missing, the error says how to install them', () => {

@@ -156,7 +156,7 @@ test('a printed trace hides the purge of expired sagas', async () => {
   const { trace = [] } = await runOnce({
     plan: [],
     skipIdleTime: false,
-    workload: async (w) => w.sleep('65s'),
+    workload: async (w) => w.sleep('11m'),
     finally: {},
   })
 

@@ -23,6 +23,7 @@ import {
   installExtensions,
   librariesFor,
   pgliteVersion,
+  needsCustomPlan,
 } from 'holdfast/internal'
 import {
   type BackendResponse,
@@ -206,6 +207,7 @@ export class PgliteMemory {
     params: readonly unknown[],
     rowMode: RowMode | WireRequest = 'object',
   ): Rows<Record<string, unknown>> {
+    if (needsCustomPlan(text)) this.script('set plan_cache_mode = force_custom_plan')
     // The shape of a query determines the type of its rows.
     if (typeof rowMode === 'object')
       return this.#queryEncoded(rowMode.describes ?? text, params, rowMode) as Rows<never>

@@ -20,6 +20,7 @@ export {
   migrationStatus,
 } from './migrations/migrate.ts'
 export { type Migration, type MigrationFile, parseMigrations } from './migrations/migration.ts'
+export { needsCustomPlan } from './custom-plan.ts'
 export { type ScriptStatement, splitScript, tokensOf } from './migrations/sql-script.ts'
 export { openDurableDatabase, verifyDurability } from './quorum/quorum-database.ts'
 export {

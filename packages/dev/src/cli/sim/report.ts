@@ -83,6 +83,8 @@ export function printVerdict(
     print(
       paint('yellow', 'inconclusive: a check failed, but the simulated database may be the cause'),
     )
+  else if (process.exitCode === 130)
+    print(paint('yellow', `interrupted: no violation in ${plural(seeds, 'seed')}`))
   else print(paint('green', 'no violation'))
 }
 
@@ -109,6 +111,7 @@ function printFailureReport(
 
 function printCoverageGaps({ coverage, faultsFired }: SimulationResult): void {
   const faults = Object.values(faultsFired).reduce((sum, count) => sum + count, 0)
+  if (faults === 0) return print(paint('dim', 'no fault was injected'))
   const gaps = plural(coverage.flatMap(formatUncovered).length, 'target')
   print(
     paint(

@@ -2,7 +2,9 @@
  * Runs the stubs of one run as simulated processes. A stub's state survives a crash of its process,
  * like data on disk.
  */
+import { inspect } from 'node:util'
 import {
+  fnv1aString,
   HoldfastError,
   type System,
   toEnvName,
@@ -97,16 +99,18 @@ export function stubVariables({ external }: System): Readonly<Record<string, str
   )
 }
 
+type OnChange = (name: string, hashState: () => number) => void
+
 /** The stubs of one run, and their state. */
 export class RunningStubs {
   readonly #system: System
   readonly #stubs: Stubs
-  readonly #onChange: () => void
+  readonly #onChange: OnChange
   readonly #memories = new Map<string, StubMemory>()
   #requests = 0
 
   /** `onChange` is called whenever the state of a stub may have changed. */
-  constructor(system: System, stubs: Stubs | undefined, onChange: () => void) {
+  constructor(system: System, stubs: Stubs | undefined, onChange: OnChange) {
     this.#system = system
     this.#stubs = stubs ?? {}
     this.#onChange = onChange
@@ -153,7 +157,7 @@ export class RunningStubs {
       onError: (error) => incarnation.onUncaughtError(error),
       onHandled: () => {
         this.#requests += 1
-        this.#onChange()
+        this.#onChange(serviceOf(stub), () => hashState(this.#memoryOf(stub)))
       },
     })
   }
@@ -163,6 +167,10 @@ export class RunningStubs {
     this.#memories.set(serviceOf(stub), memory)
     return memory
   }
+}
+
+function hashState({ state }: StubMemory): number {
+  return fnv1aString(inspect(state, { depth: null, maxArrayLength: null, maxStringLength: null }))
 }
 
 function throwMissingStub(name: string): never {

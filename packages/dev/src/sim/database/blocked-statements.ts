@@ -114,13 +114,15 @@ export class BlockedStatements {
   }
 
   #findLimit(
-    { session }: BlockedStatement,
+    { session, sinceUs }: BlockedStatement,
     forLock: boolean,
   ): { readonly ms: number; readonly error?: InjectedError } {
     const { settings, transaction } = session
+    // `lock_timeout` applies to each lock separately, which only a real wait shows.
+    const lockAfterMs = this.#isExact ? Math.max(0, transaction.activeAtUs - sinceUs) / 1_000 : 0
     const own =
       forLock || this.#isExact
-        ? settings.findWaitLimit({ forLock: !transaction.isSleeping })
+        ? settings.findWaitLimit(transaction.isSleeping ? undefined : lockAfterMs)
         : undefined
     return own ?? { ms: this.#isExact ? Infinity : BLOCKED_MS_MAX }
   }

@@ -3,10 +3,10 @@
  */
 import { encodeParameters } from '../../wire/index.ts'
 import type { StatementFacts, StepInfo } from '../kernel/trace.ts'
-import { classifyStatement } from './classify-statement.ts'
+import { classifyStatement, hasTag } from './classify-statement.ts'
 import { findProgramLine } from './program-statements.ts'
 import type { Session } from './session.ts'
-import { findStatementOrigin } from './statement-origin.ts'
+import { findSender, findStatementOrigin } from './statement-origin.ts'
 import type { Query } from './postgres.ts'
 
 const TEXT_CHARS_MAX = 4_000
@@ -20,7 +20,10 @@ export function describeStatement(
   position: Pick<StatementFacts, 'transaction' | 'startedAtUs'>,
 ): StepInfo {
   const { text, params = [] } = query
-  const { isUserStatement } = classifyStatement(text)
+  const usesFrameworkTables = /\bhf\./.test(text)
+  const isOfFramework =
+    usesFrameworkTables && findSender(query) === undefined && !hasTag(text, 'application-data')
+  const isUserStatement = classifyStatement(text).isUserStatement && !isOfFramework
   const origin = session.isUserManaged
     ? { location: findProgramLine(session.client, text) }
     : findStatementOrigin(query)
@@ -33,7 +36,7 @@ export function describeStatement(
   return {
     ...origin,
     isInApplicationTransaction: session.mayHaveChanged,
-    usesFrameworkTables: /\bhf\./.test(text),
+    usesFrameworkTables,
     statement,
   }
 }

@@ -34,6 +34,7 @@ import type { EngineLimits } from './engine-limit.ts'
 import { Interleaver } from './interleaver.ts'
 import { Lockstep } from './lockstep/lockstep.ts'
 import { PrivateServer } from './lockstep/private-server.ts'
+import { findColumnWithRealTime } from './lockstep/real-times.ts'
 import type { FencingMonitor } from './fencing-monitor.ts'
 import { maybePauseSender } from '../kernel/faults/pause-during-send.ts'
 import type { Faults } from '../kernel/faults/fault.ts'
@@ -54,7 +55,7 @@ import { Notifications } from './notifications.ts'
 import { CREATE_OWNER_SQL, FORCED_POLICIES_SQL, OWNER, RoleCatalog, SUPERUSER } from './roles.ts'
 import { buildSetSql, withoutTimeoutParams, withoutTimeouts } from './session-settings.ts'
 import { Session } from './session.ts'
-import { buildRaiseSql, CANCELED } from './sql-error.ts'
+import { buildRaiseSql, CANCELED, isRaised, LOCK_TIMEOUT } from './sql-error.ts'
 import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
 import { findSender } from './statement-origin.ts'
 import { describeStatement } from './describe-statement.ts'
@@ -66,6 +67,7 @@ import {
   WOULD_BLOCK,
 } from './execute.ts'
 import { type QueryResult, hashRows, toWireResult } from './transaction-state.ts'
+import { isEarlyDeadlock, mayCatchLockTimeout } from './timeout-gaps.ts'
 import { findWireRequest } from './wire-session.ts'
 
 /** The maximum number of clients that may wait for a connection to one server. */
@@ -217,12 +219,8 @@ export class DatabaseServer {
           if (session.transaction === transaction)
             this.#notifications.deliver(session, notification)
       },
-      onUncontrolled: ({ text }, source) =>
-        this.#limits?.add({
-          subject: quote(text),
-          reason: `the seed does not control ${source}`,
-          isUnreliable: true,
-        }),
+      onUncontrolled: (query, source) =>
+        this.#reportUnreliable(query, `the seed does not control ${source}`),
     })
   }
 
@@ -309,6 +307,14 @@ export class DatabaseServer {
   applyForcedPolicies(): void {
     this.#connectsAsOwner = this.peek(FORCED_POLICIES_SQL).length > 0
     if (this.#connectsAsOwner) this.runUnobserved({ text: CREATE_OWNER_SQL, params: undefined })
+  }
+
+  /** Reports a limit if the real clock has reached the data. It reads every table, so call it only after a failure. */
+  checkStoredTimes(): void {
+    const column = this.#engine.isExact ? findColumnWithRealTime(this.#run) : undefined
+    if (column === undefined) return
+    const reason = 'it holds the real time, which the seed does not control'
+    this.#limits?.add({ subject: `\`${column}\``, reason, isUnreliable: true, coveredBy: 'pglite' })
   }
 
   /** True if the table exists. Call it only while no transaction is open. */
@@ -601,6 +607,9 @@ export class DatabaseServer {
     if (timeout instanceof ConnectionLostError)
       return this.#dropConnection(session, statement, trip, timeout)
     if (timeout !== undefined) {
+      const peek = (text: string) => (this.isIdle || this.#engine.isExact ? this.peek(text) : [])
+      if (timeout === LOCK_TIMEOUT && mayCatchLockTimeout(statement.text, peek))
+        this.#reportUnreliable(statement, 'its routine cannot catch a simulated lock timeout')
       this.#engine.stopWaiting(session.transaction, timeout)
       const replacement = { text: buildRaiseSql(timeout), params: undefined }
       const sinceUs = this.#scheduler.nowUs
@@ -614,6 +623,20 @@ export class DatabaseServer {
       this.#limits?.add({ subject: quote(statement.text), ...LOCK_WAIT })
     if (forLock) this.#unblock()
     this.#blocked.add(blocked, { forLock })
+  }
+
+  #reportUnreliable({ text }: Query, reason: string, coveredBy?: 'postgres'): void {
+    const limit = { subject: quote(text), reason, isUnreliable: true }
+    this.#limits?.add({ ...limit, ...(coveredBy && { coveredBy }) })
+  }
+
+  /** Reports a statement that could not have had its outcome on PostgreSQL. */
+  #checkEmulation(session: Session, query: Query): void {
+    const timeoutUs = session.settings.readMs('statement_timeout') * 1_000 || Infinity
+    const gap =
+      this.#gaps.onStatement(session, query.text) ??
+      (this.#actor.sleptUs > timeoutUs ? 'statement_timeout did not end its sleep' : undefined)
+    if (gap !== undefined) this.#reportUnreliable(query, gap, 'postgres')
   }
 
   /** Holdfast runs a service's transaction again, and its background work until it succeeds. */
@@ -688,17 +711,15 @@ export class DatabaseServer {
     session.startedAtUs = undefined
     if ('error' in outcome) this.#onError(session, statement, outcome)
     if (findWireRequest(statement)?.describes !== undefined) return outcome
-    const gap = this.#engine.isExact ? undefined : this.#gaps.onStatement(session, text)
-    if (gap !== undefined)
-      this.#limits?.add({
-        subject: quote(text),
-        reason: gap,
-        isUnreliable: true,
-        coveredBy: 'postgres',
-      })
+    if (!this.#engine.isExact) this.#checkEmulation(session, statement)
     const rowCount = 'result' in outcome ? outcome.result.rowCount : undefined
     this.replication.onStatement(session, text, rowCount)
-    if ('result' in outcome) session.settings.record(statement)
+    const unreadable = 'result' in outcome ? session.settings.record(statement) : undefined
+    if (unreadable !== undefined)
+      this.#reportUnreliable(
+        statement,
+        `its ${unreadable} is not a plain duration, and was ignored`,
+      )
     if (session.status === 'idle')
       session.settings.endTransaction({
         isCommitted: 'result' in outcome && !classifyStatement(text).rollsBack,
@@ -732,6 +753,9 @@ export class DatabaseServer {
       message: messageOf(error),
       atUs: this.nowUs,
     }
+    // Holdfast runs a service's transaction again after either error.
+    if (session.isUserManaged && !isRaised(query) && isEarlyDeadlock(code, session.settings))
+      this.#reportUnreliable(query, 'its timeout would have preceded the detection of its deadlock')
     if (code !== IN_FAILED_TRANSACTION) this.#lastFailures.set(session.client, failure)
   }
 

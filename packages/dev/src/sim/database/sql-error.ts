@@ -88,3 +88,8 @@ export function buildRaiseSql({ code, message }: Pick<InjectedError, 'code' | 'm
   const format = message.replaceAll(/['%]/g, '$&$&').replaceAll('$$', '$ $')
   return `do $$ begin raise exception '${format}' using errcode = '${code}'; end $$`
 }
+
+/** Returns true for a statement from `buildRaiseSql`. */
+export function isRaised({ text }: { readonly text: string }): boolean {
+  return text.startsWith('do $$ begin raise exception ')
+}

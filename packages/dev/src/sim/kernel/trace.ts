@@ -56,6 +56,8 @@ export interface StepInfo {
   /** True if a statement names one of Holdfast's tables, which its shortened text may not show. */
   readonly usesFrameworkTables?: boolean
   readonly statement?: StatementFacts
+  /** The hash of a stub's state after it has handled a request. */
+  readonly stateHash?: number
   /** When a check that has failed last passed. */
   readonly passedAtUs?: number | undefined
   /** True if a check that has failed read the state of a stub. */

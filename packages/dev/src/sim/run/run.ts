@@ -163,7 +163,10 @@ export class Run {
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     this.#sagas = this.#createSagaTester(options.sagaTests)
     this.#features = this.#createFeatures()
-    this.#stubs = new RunningStubs(system, options.stubs, () => this.#invariants.markChanged())
+    this.#stubs = new RunningStubs(system, options.stubs, (name, hashState) => {
+      scheduler.note(name, 'stub', 'handled a request', () => ({ stateHash: hashState() }))
+      this.#invariants.markChanged()
+    })
     this.#cluster = buildCluster({
       ...options,
       runningStubs: this.#stubs,
@@ -645,7 +648,10 @@ export class Run {
   }
 
   #reportViolation(kind: ViolationKind, check: string, detail: string, edge?: string): void {
-    if (this.#violations.length === 0) this.#isUnreliable = this.#engineLimits.isUnreliable
+    if (this.#violations.length === 0) {
+      for (const server of this.#cluster.servers.values()) server.checkStoredTimes()
+      this.#isUnreliable = this.#engineLimits.isUnreliable
+    }
     this.#scheduler.note('*', 'violation', `${kind}: ${check}: ${detail}`)
     this.#violations.push({
       seed: this.#seed,

@@ -17,7 +17,7 @@
  *       It does reject a statement whose result has changed, so a guard selects all columns of its tables.
  */
 import { nodeClock, nodeRandom, randomHex } from '../../base/world/index.ts'
-import type { Statement } from '../../db/index.ts'
+import { needsCustomPlan, type Statement } from '../../db/index.ts'
 import type { ServerStatement } from './batch.ts'
 import { findTableReferences } from './table-references.ts'
 
@@ -113,7 +113,8 @@ export class PreparedStatements {
     if (this.#nowMs < this.#pause.untilMs || !hasRoom || !(isPlannedOnce || HAS_PLAN.test(text)))
       return unnamedStatement()
     const guard = findGuard(statement)
-    if (guard === null || (!isPlannedOnce && READS_CLOCK.test(text))) return unnamedStatement()
+    if (guard === null || (!isPlannedOnce && (READS_CLOCK.test(text) || needsCustomPlan(text))))
+      return unnamedStatement()
     this.#count += 1
     const added = {
       ...unnamedStatement(),

@@ -1,7 +1,7 @@
 /**
  * One connection to a private server. Each method returns once the backend can do no more.
  */
-import { HoldfastError } from 'holdfast/internal'
+import { HoldfastError, needsCustomPlan } from 'holdfast/internal'
 import {
   type BackendResponse,
   decodeRows,
@@ -38,6 +38,12 @@ const PREPARED_MAX = 1_000
 
 const HAS_PLAN = /^\s*(?:select|insert|update|delete|with)\b/i
 
+/** The server otherwise uses generic plans, which save time. */
+const USE_CUSTOM_PLANS: Query = {
+  text: 'set plan_cache_mode = force_custom_plan',
+  params: undefined,
+}
+
 /** These take precedence over the defaults of the database and the role. */
 const STARTUP = Object.entries({
   user: 'postgres',
@@ -45,6 +51,7 @@ const STARTUP = Object.entries({
   deadlock_timeout: '1ms',
   log_lock_waits: 'on',
   log_min_messages: 'log',
+  log_error_verbosity: 'default',
   lc_messages: 'C',
   statement_timeout: '0',
   lock_timeout: '0',
@@ -92,6 +99,7 @@ export class Backend {
   }
 
   start(query: Query): Step {
+    if (needsCustomPlan(query.text)) this.start(USE_CUSTOM_PLANS)
     this.#query = query
     const request = findWireRequest(query)
     const text = withVirtualKeywords(withoutTimeouts(request?.describes ?? query.text))

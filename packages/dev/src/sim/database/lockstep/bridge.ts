@@ -19,6 +19,9 @@ const TICKS_MAX = 120
 
 let channel: ThreadData | undefined
 
+/** A worker ends when its parent's channel closes, but cannot notice that during a long statement. */
+const parentPid = process.connected ? process.ppid : undefined
+
 /** @throws HF_CONFIG_INVALID if a program fails, and HF_SIM_STALLED if it does not respond. */
 export function callThread(request: Request): Exclude<Reply, { kind: 'failed' }> {
   const { port, signal } = (channel ??= runOutsideSimulation(startThread))
@@ -36,6 +39,8 @@ export function callThread(request: Request): Exclude<Reply, { kind: 'failed' }>
     })
   }
   const reply: Reply = receiveMessageOnPort(port)?.message
+  if (reply.kind === 'silent' && (parentPid ?? process.ppid) !== process.ppid)
+    runOutsideSimulation(() => process.kill(process.pid, 'SIGKILL'))
   if (reply.kind !== 'failed') return reply
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the simulator could not run its PostgreSQL server: ${reply.message}`,

@@ -25,6 +25,9 @@ import { findUncontrolled } from './virtual-functions.ts'
 
 const UNBLOCKED_SQL = `select pid from unnest($1::int[]) as pid where pg_blocking_pids(pid) = '{}'`
 
+/** A restored snapshot can have the prepared transaction that kept rows for a replica (`mvcc-snapshots.ts`). */
+const ROLL_BACK_PINS_SQL = `select format('rollback prepared %L', gid) as text from pg_prepared_xacts where gid ~ '^hf_.*pin$'`
+
 /** Matches statements that can lock a table against readers. */
 const LOCKS_TABLES = /^\s*(?:alter|drop|truncate|lock|refresh|reindex|cluster|vacuum|do|call)\b/i
 
@@ -147,6 +150,9 @@ export class Lockstep implements Engine {
     this.#links.clear()
     this.#unused = []
     this.#routines.invalidate()
+    const { run } = this.#options
+    for (const { text } of run({ text: ROLL_BACK_PINS_SQL, params: [] }).rows)
+      run({ text: String(text), params: undefined })
   }
 
   preempt(): boolean {

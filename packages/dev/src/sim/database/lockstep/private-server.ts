@@ -61,6 +61,7 @@ const SETTINGS = {
   jit: 'off',
   plan_cache_mode: 'force_generic_plan',
   timezone: 'UTC',
+  log_destination: 'stderr',
   log_line_prefix: '%p ',
   log_checkpoints: 'off',
   log_min_error_statement: 'panic',
@@ -139,7 +140,7 @@ export class PrivateServer implements Postgres {
 
   /** Returns the snapshot of an empty database. */
   async loadOrInitialize(): Promise<EmptySnapshot> {
-    const key = `initdb ${this.#programs.folder} ${this.#programs.version}`
+    const key = `initdb ${this.#programs.folder} ${this.#programs.version} ${VIRTUAL_FUNCTIONS_SQL}`
     const saved = readCached<EmptySnapshot>(key)
     if (saved !== undefined) return saved
     const empty = { ...(await this.#initialize()), identity: runOutsideSimulation(randomUUID) }

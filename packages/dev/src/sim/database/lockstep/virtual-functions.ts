@@ -4,7 +4,7 @@
  * The functions read a file that the simulator writes before a backend runs. A setting would not do,
  * because it cannot be changed while its statement waits for a lock, or in an aborted transaction.
  */
-import { splitScript, tokensOf } from 'holdfast/internal'
+import { rewriteSql } from '../rewrite-sql.ts'
 
 /** The file in the data directory. */
 export const CLOCK_FILE = 'holdfast_clock'
@@ -123,6 +123,10 @@ const EXTENSIONS_SQL = `
   create function holdfast_on_extension() returns event_trigger language plpgsql security definer as $do$
   declare each record;
   begin
+    if exists (select from pg_extension where extname in ('dblink', 'postgres_fdw')) then
+      raise feature_not_supported using message = 'a simulation cannot use dblink or postgres_fdw, '
+        'because they would connect to a real server. Leave the extension out of the simulated schema';
+    end if;
     for each in select oid::regprocedure as signature, prorettype::regtype as result, value as body
       from pg_proc join json_each_text($json$${JSON.stringify(IN_EXTENSIONS)}$json$) on key = proname
       where probin ~ 'pgcrypto|uuid-ossp' order by oid
@@ -146,36 +150,19 @@ export const VIRTUAL_FUNCTIONS_SQL: string = [
 
 const HAS_KEYWORD = new RegExp(`\\b(?:${Object.keys(KEYWORDS).join('|')})\\b`, 'i')
 
-/** Matches a statement whose strings are code. */
-const HAS_BODY = /^(?:do|create (?:or replace )?(?:function|procedure))\b/i
-
-/** Replaces keywords such as CURRENT_TIMESTAMP, also in the bodies of routines, but not in data. */
+/** Replaces keywords such as CURRENT_TIMESTAMP with calls. */
 export function withVirtualKeywords(script: string): string {
   if (!HAS_KEYWORD.test(script)) return script
-  return splitScript(script).reduceRight(
-    (whole, { start, end, text, code }) =>
-      whole.slice(0, start) + replaceKeywords(text, HAS_BODY.test(code)) + whole.slice(end),
-    script,
-  )
-}
-
-function replaceKeywords(text: string, hasBody: boolean): string {
-  const tokens = [...tokensOf(text)]
-  return tokens.reduceRight((whole, { token, offset }, index) => {
-    const [before, after] = [tokens[index - 1]?.token.toLowerCase(), tokens[index + 1]?.token]
-    const [, quote, body] = (hasBody && /^(\$\w*\$)(.*)\1$/s.exec(token)) || []
-    const word = token.toLowerCase()
-    let replacement = token
-    if (body !== undefined) replacement = `${quote}${replaceKeywords(body, false)}${quote}`
-    else if (Object.hasOwn(KEYWORDS, word) && before !== '.' && before !== 'as')
-      replacement = `"${word}"${after === '(' ? '' : '()'}`
-    return whole.slice(0, offset) + replacement + whole.slice(offset + token.length)
-  }, text)
+  return rewriteSql(script, (tokens, index) => {
+    const [before, word = '', after] = [-1, 0, 1].map((each) => tokens[index + each]?.toLowerCase())
+    if (!Object.hasOwn(KEYWORDS, word) || before === '.' || before === 'as') return undefined
+    return `"${word}"${after === '(' ? '' : '()'}`
+  })
 }
 
 /** Matches what reads the real clock or real randomness, and cannot be replaced. */
 const UNCONTROLLED =
-  /'(?:now|today|tomorrow|yesterday)'\s*::\s*(?:timestamp|date|time)|\b(?:timestamp(?:tz)?|date|time(?: zone)?)\s+'(?:now|today|tomorrow|yesterday)'|\bpgp_(?:sym|pub)_encrypt|\btablesample\b(?!.*\brepeatable\b)|\bpg_(?:terminate|cancel)_backend\b/is
+  /'(?:now|today|tomorrow|yesterday)'\s*::\s*(?:timestamp|date|time)|\b(?:timestamp(?:tz)?|date|time(?: zone)?)\s+'(?:now|today|tomorrow|yesterday)'|\bpgp_(?:sym|pub)_encrypt|\btablesample\b(?!.*\brepeatable\b)|\bpg_(?:terminate|cancel)_backend\b|^\s*copy\b.*\b(?:from|to)\s+program\b/is
 
 /** Returns the part of a statement whose result the seed does not determine, if there is one. */
 export function findUncontrolled(text: string): string | undefined {

@@ -157,3 +157,8 @@ export function lookAt(
 export function times(count: number): string {
   return ['never', 'once', 'twice'][count] ?? `${count} times`
 }
+
+/** True if the callee responded with success, and the request may have had an effect. */
+export function isAccepted({ deliveries }: Call): boolean {
+  return deliveries.some(({ success, changedNothing }) => success !== undefined && !changedNothing)
+}

@@ -38,6 +38,9 @@ export interface Call extends Origin {
   readonly deliveries: Delivery[]
 }
 
+/** A committed change, or a call that a stub accepted. */
+export type Effect = Statement | Call
+
 /** One handling of a request. `endUs` is infinite if the callee never responded. */
 export interface Delivery {
   readonly startUs: number
@@ -46,6 +49,8 @@ export interface Delivery {
   success?: string
   /** True for any successful response. */
   isAcknowledged?: boolean
+  /** True if the callee is a stub, and the request left its state as it was. */
+  changedNothing?: boolean
   /** The handler, if the callee is a Holdfast service. */
   operation?: string | undefined
 }
@@ -156,6 +161,7 @@ function toStatement(
 
 function readCalls(steps: readonly TraceStep[]): readonly Call[] {
   const calls = new Map<string, Call>()
+  const withoutEffect = findRequestsWithoutEffect(steps)
   let completed: Reported | undefined
   for (const step of steps) {
     const { source, kind, detail, atUs, info } = step
@@ -167,6 +173,7 @@ function readCalls(steps: readonly TraceStep[]): readonly Call[] {
       kind === 'response' && calls.get(source)?.deliveries.find(({ endUs }) => endUs === Infinity)
     if (!delivery) continue
     delivery.endUs = atUs
+    delivery.changedNothing = withoutEffect.has(`${calls.get(source)?.callee} ${atUs}`)
     // A service reports a completed request immediately before it responds.
     if (completed?.atUs === atUs) delivery.operation = completed.operation
     const [, body] = /^2\d\d (\d+ B \w+)/.exec(detail) ?? []
@@ -174,6 +181,18 @@ function readCalls(steps: readonly TraceStep[]): readonly Call[] {
     if (body !== undefined && info?.isReplayed !== true) delivery.success = body
   }
   return [...calls.values()]
+}
+
+/** Returns the stub and the time of each request after which the stub had the same state as before. */
+function findRequestsWithoutEffect(steps: readonly TraceStep[]): ReadonlySet<string> {
+  const handled = steps.filter(({ kind }) => kind === 'stub')
+  return new Set(
+    [...Map.groupBy(handled, ({ source }) => source).values()].flatMap((own) =>
+      own
+        .filter(({ info }, index) => info?.stateHash === own[index - 1]?.info?.stateHash)
+        .map(({ source, atUs }) => `${source} ${atUs}`),
+    ),
+  )
 }
 
 function toCall({ source, detail, atUs, info }: TraceStep): Call {

@@ -1,5 +1,5 @@
 /**
- * Finds work that was left half done: an effect that is missing, or one that should have been undone.
+ * Finds work that was left half done: an effect that is missing, or one without its transaction.
  */
 import { CLIENT } from '../../kernel/process.ts'
 import {
@@ -8,16 +8,14 @@ import {
   type Evidence,
   type Finding,
   instanceOf,
+  isAccepted,
   lookAt,
   ownerOf,
   quote,
   siteOf,
   times,
 } from './evidence.ts'
-import type { Call, History, Reported, Statement } from './history.ts'
-
-/** A committed change, or a call that a stub accepted. */
-type Effect = Statement | Call
+import type { Call, Effect, History, Reported, Statement } from './history.ts'
 
 /** Finds a handler that gave a definite response although one of its calls had none. */
 export function findIgnoredOutcome({
@@ -280,64 +278,39 @@ function findCallWithoutCommit(
   })
 }
 
-/** Finds a compensated saga that changed a database or a stub, and undid nothing there. */
-export function findMissingCompensation(evidence: Evidence): Finding | undefined {
-  const { failing, isChecked, isCheckedCall, isCheckKnown } = evidence
-  if (!isCheckKnown) return undefined
-  for (const { saga, id, traceId } of failing.telemetry.filter(
-    ({ change }) => change === 'compensated',
-  )) {
-    const own = failing.telemetry.filter((each) => each.saga === saga && each.id === id)
-    const turnUs = own.find(({ change }) => change === 'compensating')?.atUs ?? 0
-    const calls = failing.calls.filter(
-      (each) => each.traceId === traceId && isCheckedCall(each) && isAccepted(each),
+/** Finds a change for which its handler emitted no event, although it does for its other changes. */
+export function findMissingEvent(evidence: Evidence): Finding | undefined {
+  const { failing, passing, isComplete, isCheckKnown } = evidence
+  if (!isComplete || !isCheckKnown || (passing && findSilentChange(passing, evidence)))
+    return undefined
+  const { write, event, subscriber } = findSilentChange(failing, evidence) ?? {}
+  return (
+    write &&
+    lookAt(
+      `${ownerOf(write)}: it committed ${quote(write)} without emitting ${event}, so ${subscriber} did not run. Its other runs emit that event`,
+      write,
     )
-    const effects: readonly Effect[] = [
-      ...failing.changes.filter((each) => each.traceId === traceId && isChecked(each)),
-      // A compensation may repeat the call in order to learn its result.
-      ...calls.filter(
-        (call) =>
-          calls.find((each) => each.request === call.request && each.body === call.body) === call,
-      ),
-    ]
-    const undone = new Set(effects.filter(({ atUs }) => atUs >= turnUs).flatMap(targetsOf))
-    const findStep = ({ atUs }: Effect): string | undefined =>
-      own.findLast((each) => each.change === 'step-started' && each.atUs <= atUs)?.step
-    const left = effects.find(
-      (each) =>
-        each.atUs < turnUs &&
-        findStep(each) !== undefined &&
-        !targetsOf(each).some((target) => undone.has(target)),
-    )
-    if (left === undefined) continue
-    const step = findStep(left)
-    const effect =
-      'edge' in left
-        ? `sent ${left.request} to ${left.callee}${at(left)}`
-        : `committed ${quote(left)}`
-    const hasCompensation = own.some(
-      (each) => each.change === 'step-compensated' && each.step === step,
-    )
-    const outcome = hasCompensation
-      ? 'its compensation changed nothing there that the check reads'
-      : 'no compensation ran for it'
-    return lookAt(
-      `step '${step}' of saga ${saga} ${id}: it ${effect}, and ${outcome}`,
-      `${saga}/${step}`,
-      left.location,
-    )
+  )
+}
+
+function findSilentChange({ changes, telemetry }: History, { isChecked }: Evidence) {
+  const checked = changes.filter(isChecked)
+  const emitted = Map.groupBy(
+    telemetry.filter(({ type }) => type === 'event.emitted'),
+    ({ traceId }) => traceId,
+  )
+  const listEvents = ({ traceId }: Statement): readonly (string | undefined)[] =>
+    emitted.get(traceId)?.map(({ event }) => event) ?? []
+  for (const runs of Map.groupBy(checked, siteOf).values()) {
+    // Shrinking removes the last operations that do not matter, but not earlier ones.
+    const write = runs.at(-1)
+    if (write === undefined || listEvents(write).length > 0) continue
+    for (const event of new Set(runs.flatMap(listEvents))) {
+      const subscriber = checked.find(({ operation }) =>
+        operation?.endsWith(`<${event}`),
+      )?.operation
+      if (subscriber !== undefined) return { write, event, subscriber }
+    }
   }
   return undefined
-}
-
-/** A compensation may write to another table than its step, but not to another database. */
-function targetsOf(effect: Effect): readonly string[] {
-  if ('edge' in effect) return [effect.callee]
-  // A saga's own database also records its end, which undoes nothing.
-  const isLocal = /^[^.<]+:/.test(effect.operation ?? '')
-  return isLocal ? effect.writes.map((table) => `${effect.database} ${table}`) : [effect.database]
-}
-
-function isAccepted({ deliveries }: Call): boolean {
-  return deliveries.some(({ success }) => success !== undefined)
 }

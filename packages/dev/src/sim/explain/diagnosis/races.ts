@@ -105,18 +105,59 @@ function isSameRead(one: Statement, other: Statement): boolean {
 function isChangedBy(read: Statement, change: Statement): boolean {
   // PostgreSQL reads a locked row again. That does not apply to the rows of a subquery.
   const isLocked = LOCKS_ROWS.test(read.text) && read.reads.length === 1 && read.rowCount > 0
-  if (
-    isLocked ||
-    !read.reads.some((table) => change.writes.includes(table)) ||
-    !mayShareRows(read, change)
-  )
-    return false
-  const [, assignments] = /^\s*update\b.*?\bset\b(.*)/is.exec(change.text) ?? []
-  if (assignments === undefined || read.text.includes('*')) return true
+  const hasWaitedForIt =
+    read.startedAtUs < change.committedAtUs && change.committedAtUs <= read.atUs
+  if (isLocked || !read.reads.some((table) => change.writes.includes(table))) return false
+  if (!hasWaitedForIt && !mayShareRows(read, change)) return false
+  const columns = listAssigned(change, /(\w+)"?\s*=/g)
+  if (columns === undefined || read.text.includes('*')) return true
   const words = listWords(read.text)
-  const [before = ''] = assignments.split(/\bwhere\b/i, 1)
-  return Array.from(before.matchAll(/(\w+)"?\s*=/g)).some(([, column = '']) =>
-    words.has(column.toLowerCase()),
+  return columns.some((column) => words.has(column))
+}
+
+/** Returns the columns of the assignments that match, or `undefined` unless the statement is an UPDATE. */
+function listAssigned({ text }: Statement, assignment: RegExp): readonly string[] | undefined {
+  const [, list] = /^\s*update\b.*?\bset\b(.*?)(?:\bwhere\b|$)/is.exec(text) ?? []
+  return list === undefined
+    ? undefined
+    : Array.from(list.matchAll(assignment), ([, column = '']) => column.toLowerCase())
+}
+
+/** Finds two handlers that set the same column, and in the opposite order in the passing run. */
+export function findOverwrite(evidence: Evidence): Finding | undefined {
+  const usual = evidence.passing === undefined ? [] : listOverwrites(evidence.passing, evidence)
+  const isUsual = (earlier: Statement, later: Statement): boolean =>
+    usual.some(
+      ({ first, last }) => siteOf(first) === siteOf(earlier) && siteOf(last) === siteOf(later),
+    )
+  const found = listOverwrites(evidence.failing, evidence).findLast(
+    ({ first, last }) => isUsual(last, first) && !isUsual(first, last),
+  )
+  if (found === undefined) return undefined
+  const { first, last } = found
+  return lookAt(
+    `${ownerOf(last)}: its ${quote(last)} overwrote what ${ownerOf(first)} had stored with ${quote(first)}. In the passing run, they commit in the opposite order`,
+    last,
+    first,
+  )
+}
+
+function listOverwrites({ changes }: History, { isChecked }: Evidence) {
+  const updates = changes
+    .slice(-CHANGES_MAX)
+    .filter(isChecked)
+    .map((write) => ({ write, columns: listAssigned(write, /(\w+)"?\s*=\s*[$']/g) ?? [] }))
+  return updates.flatMap(({ write: last, columns }, index) =>
+    updates
+      .slice(0, index)
+      .filter((each) => each.columns.some((column) => columns.includes(column)))
+      .map(({ write: first }) => ({ first, last }))
+      .filter(
+        ({ first }) =>
+          ownerOf(first) !== ownerOf(last) &&
+          first.writes[0] === last.writes[0] &&
+          mayShareRows(first, last),
+      ),
   )
 }
 

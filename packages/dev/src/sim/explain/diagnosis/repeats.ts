@@ -120,7 +120,7 @@ function findWriteOfEach(
 /** A stub ignores a repeated key. Without a key, equal responses with content are those of a read. */
 function changesStub(copies: Copies, { isCheckedCall }: Evidence): boolean {
   const accepted = copies.flatMap(({ deliveries }) =>
-    deliveries.flatMap(({ success }) => success ?? []),
+    deliveries.flatMap(({ success, changedNothing }) => (changedNothing ? [] : (success ?? []))),
   )
   if (!isCheckedCall(copies[0])) return false
   if (countKeys(copies) > 1) return true

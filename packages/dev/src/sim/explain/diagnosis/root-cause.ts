@@ -9,6 +9,7 @@ import { summarizeSaga } from '../../features/sagas/describe.ts'
 import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
+import { findMissingCompensation, findPartialCompensation } from './compensations.ts'
 import { collectEvidence, type Finding, lookAt, type Rule } from './evidence.ts'
 import { toService } from './history.ts'
 import {
@@ -17,10 +18,10 @@ import {
   findIgnoredOutcome,
   findIneffectiveWrite,
   findLostWrite,
-  findMissingCompensation,
+  findMissingEvent,
   findOrphanedCall,
 } from './lost-effects.ts'
-import { findLateCommit, findRace, findReorderedEvents, type Race } from './races.ts'
+import { findLateCommit, findOverwrite, findRace, findReorderedEvents, type Race } from './races.ts'
 import { findRepeatedRequest, findRepeatedWrite, findSharedKey } from './repeats.ts'
 import {
   findBreakingChange,
@@ -48,9 +49,12 @@ const RULES: readonly Rule[] = [
   findStoredClock,
   findIneffectiveWrite,
   findReorderedEvents,
+  findOverwrite,
   findLostWrite,
   findDifferentValue,
   findAbandonedWork,
+  findPartialCompensation,
+  findMissingEvent,
   findBreakingChange,
   findFailedCall,
   findDifferentRead,

@@ -8,6 +8,7 @@ import {
   type Evidence,
   type Finding,
   instanceOf,
+  isAccepted,
   lookAt,
   ownerOf,
   quote,
@@ -94,7 +95,7 @@ export function findBreakingChange(evidence: Evidence): Finding | undefined {
   if (call !== undefined)
     return write === undefined && calls.every(({ request }) => request === call.request)
       ? lookAt(
-          `the edge ${call.edge}: the invariant held until ${call.callee} accepted ${call.request}${at(call)}`,
+          `the edge ${call.edge}: the invariant held until ${call.callee} accepted ${call.request}${at(call)}${describeEarlierCopy(failing, call)}`,
           call,
         )
       : undefined
@@ -105,6 +106,14 @@ export function findBreakingChange(evidence: Evidence): Finding | undefined {
     `${ownerOf(write)}: the invariant held until it committed ${statements.map(quote).join(' and ')}`,
     ...statements,
   )
+}
+
+function describeEarlierCopy({ calls }: History, call: Call): string {
+  const isCopy = (each: Call): boolean =>
+    each.edge === call.edge && each.request === call.request && each.body === call.body
+  return calls.some((each) => isCopy(each) && each.key !== call.key && isAccepted(each))
+    ? '. It had already accepted the same request under another idempotency key'
+    : ''
 }
 
 /** Finds an update that matched nothing, in an earlier handler of the same request. */

@@ -19,7 +19,7 @@ const ADVICE: Readonly<Record<ShardCheck, string>> = {
   ownRows:
     'Look at that statement: it gives a different result once the buckets are on different shards. Restrict it to the shard key, or use an event or a scatter-gather query (docs/test/shard-rehearsal.md).',
   movable:
-    'Look at the reason above. `holdfast shards move` would refuse the move in the same way.',
+    'Look at the reason above. `holdfast shards move` would refuse the move in the same way. A failover that has lost commits can leave an earlier move unfinished.',
   oneOwner: PROTOCOL_ADVICE,
   settled: PROTOCOL_ADVICE,
   noLeftovers: PROTOCOL_ADVICE,
