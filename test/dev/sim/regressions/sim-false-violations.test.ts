@@ -11,7 +11,7 @@ selectSimulatorPrograms()
 
 type Statements = readonly (string | number)[]
 
-interface Case extends Scenario {
+interface Case extends Pick<Scenario, 'database' | 'finally'> {
   readonly schema: string
   readonly clients: readonly Statements[]
 }

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Evidence } from './evidence.ts'
+import type { History, Statement } from './history.ts'
+import { findOverwrite, findRace } from './races.ts'
+
+function createUpdate(operation: string, atUs: number, rest: Partial<Statement> = {}): Statement {
+  return {
+    operation,
+    database: 'jobs',
+    process: 'jobs#1',
+    transaction: `${atUs}`,
+    text: 'update job set status = $1 where id = $2',
+    values: [operation, 'a'],
+    writes: ['job'],
+    reads: [],
+    rowCount: 1,
+    result: '1',
+    startedAtUs: atUs,
+    atUs,
+    committedAtUs: atUs + 1,
+    ...rest,
+  }
+}
+
+function compare(failing: readonly Statement[], passing: readonly Statement[]): Evidence {
+  return {
+    failing: toHistory(failing),
+    passing: toHistory(passing),
+    without: 'overlapping clients',
+    faults: [],
+    isComplete: true,
+    isCheckKnown: true,
+    passedAtUs: undefined,
+    isChecked: () => true,
+    isCheckedCall: () => false,
+  }
+}
+
+function toHistory(statements: readonly Statement[]): History {
+  return { statements, changes: statements, calls: [], telemetry: [] }
+}
+
+test('an overwrite is named only if the passing run has the opposite order', () => {
+  const late = [createUpdate('finish', 10), createUpdate('accept', 20)]
+  const usual = [createUpdate('accept', 10), createUpdate('finish', 20)]
+
+  assert.match(findOverwrite(compare(late, usual))?.text ?? '', /^Look at accept: .* what finish/)
+  assert.equal(findOverwrite(compare(late, late)), undefined)
+})
+
+test('a statement that waited for a commit has raced with it, although their parameters differ', () => {
+  const text = 'update job set taker = $1 where id = (select min(id) from job where taker is null)'
+  const claim = (atUs: number, startedAtUs: number): Statement =>
+    createUpdate('claim', atUs, { text, reads: ['job'], values: [`${atUs}`], startedAtUs })
+  const evidence = compare([claim(10, 10), claim(20, 10)], [claim(10, 10), claim(20, 20)])
+
+  assert.match(findRace(evidence)?.text ?? '', /before another run of it committed the same/)
+})
