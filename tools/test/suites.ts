@@ -173,6 +173,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/dev/compatibility/database.test.ts',
   'test/dev/compatibility/http.test.ts',
   'test/dev/papers/papers.test.ts',
+  'test/dev/sim/disk-cache.test.ts',
   'test/dev/sim/long-timers.test.ts',
   'test/dev/sim/network-faults.test.ts',
   'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',
