@@ -61,7 +61,7 @@ test('a bug that needs one fault is shrunk to one fault and one client, and the 
   assert.match(explained.summary[1], /^The failure needs 1 of \d+ injected fault/)
   assert.match(
     explained.summary[2],
-    /client>bank: bank handled the same POST \/tick request \d+ times, without an idempotency key, and ran `update meter .*` \(sim\/small-system\.ts:\d+\) more than once/,
+    /client>bank: bank handled the same POST \/tick request (?:twice|\d+ times), without an idempotency key, and ran `update meter .*` \(sim\/small-system\.ts:\d+\) more than once/,
   )
 })
 
@@ -135,7 +135,7 @@ test('a lost update reproduces with few clients and no faults', async () => {
   assert.match(explained?.summary[1] ?? '', /so this is a race/)
   assert.match(
     explained?.summary[2] ?? '',
-    /^Look at bank\.transfer: it ran `select .* before another run of it committed `update /,
+    /^Look at bank\.transfer: it ran a read of stream account 'ada' before another run of it committed an append to/,
   )
 })
 
@@ -149,6 +149,7 @@ test('readToken parses a repro token and returns undefined for malformed input',
     plan: undefined,
     onlyClients: [1, 2, 3, 7],
     operationsMax: undefined,
+    database: 'pglite',
     code: undefined,
   })
 })

@@ -65,6 +65,8 @@ test('the simulator reports a fence that lets a replaced leader commit', async (
           async ({ tx }) => {
             if (!hasDisabled) await tx.query(disableFence)
             hasDisabled = true
+            // This timeout is a second protection, which would end the paused leader's transaction.
+            await tx.query('set local idle_in_transaction_session_timeout = 0')
           },
         ),
       ),

@@ -82,13 +82,11 @@ test('a program with uncommitted writes reads committed data on another connecti
   assert.deepEqual(JSON.parse(text), [0, '23505', 0])
 })
 
-test('a simulation limit that breaks a connection is reported', async () => {
-  const { violations } = await requestPath('/stuck')
+test('a simulation limit that breaks a connection is reported as a limit, and not as a violation', async () => {
+  const { violations, engineLimits } = await requestPath('/stuck')
 
-  assert.match(
-    violations[0]?.detail ?? '',
-    /a limit of the simulation was reached because the statement waited 5000 ms/,
-  )
+  assert.deepEqual(violations, [])
+  assert.match(engineLimits[0]?.reason ?? '', /the statement waited 5000 ms/)
 })
 
 test('a write inside a SQL function counts as a commit', async () => {

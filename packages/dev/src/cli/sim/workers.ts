@@ -6,8 +6,8 @@
  *   R2. A worker is replaced once its memory has grown by `GROWTH_BYTES_MAX`, which bounds leaks in
  *       user code. It is not replaced earlier, because a new worker is slow for its first hundred
  *       seeds.
- *   R3. When `signal` aborts, or a worker stalls or dies, the other workers stop and the finished
- *       runs are returned.
+ *   R3. When `signal` aborts, the workers stop and the finished runs are returned. If a worker stalls
+ *       or dies, the others finish their current runs first.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { getCompileCacheDir } from 'node:module'
@@ -67,8 +67,8 @@ export class Workers implements Disposable {
 
   async run(runs: readonly RunName[], control: SearchControl): Promise<FinishedRuns> {
     const finished: (readonly [number, SeedResult])[] = []
-    const onFailure = new AbortController()
-    const signal = AbortSignal.any([control.signal, onFailure.signal])
+    const { signal } = control
+    let failure: unknown
     let [next, end, violations] = [0, runs.length, 0]
     const work = async (runner: Runner): Promise<void> => {
       while (next < end && violations < VIOLATIONS_MAX && !signal.aborted) {
@@ -84,11 +84,12 @@ export class Workers implements Disposable {
     const onError = (error: unknown): void => {
       // An error in this process has its stack, and concerns every run.
       if (this.#workers.length === 0 && finished.length === 0) throw error
-      onFailure.abort(error)
+      failure ??= error
+      next = runs.length
     }
     await Promise.all(this.#runners.map(async (runner) => work(runner).catch(onError)))
     const wanted = finished.filter(([index]) => index < end).toSorted(([a], [b]) => a - b)
-    return { results: new Map(wanted), failure: onFailure.signal.reason }
+    return { results: new Map(wanted), failure }
   }
 
   [Symbol.dispose](): void {

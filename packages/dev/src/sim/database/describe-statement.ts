@@ -20,9 +20,10 @@ export function describeStatement(
   position: Pick<StatementFacts, 'transaction' | 'startedAtUs'>,
 ): StepInfo {
   const { text, params = [] } = query
+  const { context } = session
   const usesFrameworkTables = /\bhf\./.test(text)
-  const isOfFramework =
-    usesFrameworkTables && findSender(query) === undefined && !hasTag(text, 'application-data')
+  const isOnStream = hasTag(text, 'application-data')
+  const isOfFramework = usesFrameworkTables && findSender(query) === undefined && !isOnStream
   const isUserStatement = classifyStatement(text).isUserStatement && !isOfFramework
   const origin = session.isUserManaged
     ? { location: findProgramLine(session.client, text) }
@@ -34,6 +35,7 @@ export function describeStatement(
     ...(isUserStatement && { text: text.slice(0, TEXT_CHARS_MAX), values: formatValues(params) }),
   }
   return {
+    ...(isOnStream && { operation: context?.operation, traceId: context?.trace.traceId }),
     ...origin,
     isInApplicationTransaction: session.mayHaveChanged,
     usesFrameworkTables,

@@ -121,7 +121,9 @@ function splitArray(value: string): readonly string[] {
 }
 
 /** Quotes the start of a statement, with its source line if that is known. */
-export function quote({ text, location }: Statement): string {
+export function quote({ text, location, stream, writes }: Statement): string {
+  if (stream !== undefined)
+    return `${writes.length > 0 ? 'an append to' : 'a read of'} stream ${stream}`
   const line = text.replaceAll(/\s+/g, ' ').trim()
   const start =
     line.length > STATEMENT_CHARS_MAX ? `${line.slice(0, STATEMENT_CHARS_MAX).trimEnd()}…` : line

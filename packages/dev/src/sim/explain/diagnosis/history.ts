@@ -2,6 +2,7 @@
  * Reads from a trace what the application did: its statements, its calls and its telemetry.
  */
 import { EVENTS_PATH } from 'holdfast/internal'
+import { hasTag } from '../../database/classify-statement.ts'
 import type { StatementFacts, StepInfo, TraceStep } from '../../kernel/trace.ts'
 
 type Origin = Pick<StepInfo, 'operation' | 'traceId' | 'location'>
@@ -19,6 +20,8 @@ export interface Statement extends Origin, Pick<StatementFacts, 'startedAtUs' | 
   readonly result: string
   readonly writes: readonly string[]
   readonly reads: readonly string[]
+  /** For Holdfast's own statement on a stream, the stream, such as `account 'ada'`. */
+  readonly stream?: string | undefined
   /** It is infinite unless the statement's effects were committed. */
   committedAtUs: number
 }
@@ -140,7 +143,12 @@ function toStatement(
   const result = detail.slice(detail.search(/ -> (?:failed: |\d+ \w*$)/) + ' -> '.length)
   const listTables = (pattern: RegExp): readonly string[] =>
     Array.from(text.matchAll(pattern), ([, table = '']) => table.toLowerCase())
+  const stream = hasTag(text, 'application-data') ? `${values[0]} '${values[2]}'` : undefined
+  const writes = listTables(WRITTEN)
+  // A stream counts as a table, because it is read through a function.
+  const streams = stream === undefined ? [] : [stream]
   return {
+    stream,
     operation: info?.operation,
     traceId: info?.traceId,
     location: info?.location,
@@ -153,8 +161,8 @@ function toStatement(
     startedAtUs,
     result,
     rowCount: Number.parseInt(result, 10) || 0,
-    writes: listTables(WRITTEN),
-    reads: listTables(READ),
+    writes: writes.length === 0 ? [] : [...writes, ...streams],
+    reads: writes.length === 0 ? [...listTables(READ), ...streams] : listTables(READ),
     committedAtUs: Infinity,
   }
 }
