@@ -38,6 +38,8 @@ test('every link, anchor and image resolves, and only links lead to other hosts'
     })),
   )
   const broken = references.filter(({ tag, url }) => {
+    // The build embeds small images in their pages.
+    if (tag === 'img' && url.protocol === 'data:') return false
     if (url.origin !== origin) return tag !== 'a'
     const target = decodeURIComponent(url.pathname).replace(/\/$/, '/index.html')
     const html = pages.get(target)
