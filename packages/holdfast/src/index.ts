@@ -224,3 +224,18 @@ export {
   type ShardKeys,
   type ShardKeyType,
 } from './model/index.ts'
+export {
+  type EnqueuedJob,
+  type EnqueueOptions,
+  type Job,
+  job,
+  type JobContext,
+  type JobEnding,
+  type JobOptions,
+  type JobProgress,
+  type JobReader,
+  type JobSnapshot,
+  type JobStatus,
+  type JobWriter,
+  type ListOptions,
+} from './model/index.ts'

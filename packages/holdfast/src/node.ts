@@ -21,6 +21,7 @@ export {
   guardClient,
   httpNetwork,
   type InstrumentListeners,
+  jobsIn,
   mount,
   type MountedSystem,
   type MutualTlsNetwork,

@@ -12,6 +12,7 @@
 import { assert, HoldfastError } from '../base/errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import type { Executor } from './connection.ts'
+import type { Transaction } from './database.ts'
 
 /** The schema that Holdfast's SQL is written with. */
 export const DEFAULT_SCHEMA = 'hf'
@@ -103,4 +104,9 @@ function foreignSchemaError(service: string, schema: string, owner: string): Hol
     detail: `a transaction of service '${service}' would use the schema ${schema}, which belongs to service '${owner}'`,
     fix: "Give the application's connections the same search_path as the service's database URL.",
   })
+}
+
+/** Runs Holdfast's statements in a handler's transaction, without the handler's role. */
+export function frameworkExecutor(tx: Transaction): Executor {
+  return { '~schema': tx['~schema'], query: (text, params) => tx.frameworkQuery(text, params) }
 }

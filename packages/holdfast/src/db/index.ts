@@ -7,7 +7,12 @@ export { currentShareClaim } from './connection-share.ts'
 export { openDatabase } from './create-database.ts'
 export type { Database, StatementOptions, Transaction, TransactionOptions } from './database.ts'
 export { DatabaseView } from './database-view.ts'
-export { inFrameworkSchema, qualify, SERVICE_SCHEMA_SQL } from './framework-schema.ts'
+export {
+  frameworkExecutor,
+  inFrameworkSchema,
+  qualify,
+  SERVICE_SCHEMA_SQL,
+} from './framework-schema.ts'
 export { findUnusableTables, inspectPrivileges, type Privileges } from './migrations/privileges.ts'
 export { explainStandbyWait } from './quorum/standby-hint.ts'
 export { claimSchema, verifySearchPath } from './schema-owner.ts'
@@ -85,3 +90,4 @@ export {
   readAudit,
 } from './audit.ts'
 export { copyParams } from './deferred-statement.ts'
+export { atMs, epochMs, inMs } from './sql-times.ts'

@@ -18,6 +18,7 @@
  * - `independent-write`: starts with WITH, but what it writes does not depend on other rows.
  * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
  * - `saga-poll`: looks for sagas that are due or expired. A printed trace hides it.
+ * - `job-poll`: does the same for jobs, or renews their leases.
  */
 export type StatementTag =
   | 'emit'
@@ -30,6 +31,7 @@ export type StatementTag =
   | 'independent-write'
   | 'unlogged'
   | 'saga-poll'
+  | 'job-poll'
 
 /** Returns the comment that gives a statement a tag. */
 export function sqlTag(tag: StatementTag): string {

@@ -46,6 +46,8 @@ export interface Claim {
   readonly sharedBy?: IdempotencyScope | undefined
   /** True if the request does not make this claim, but undoes the call that made it. */
   readonly isCompensation?: boolean
+  /** True if a repeated run can skip calls that an earlier one has made. */
+  readonly isResumable?: boolean
 }
 
 /** Describes the inbox row of an earlier claim. */

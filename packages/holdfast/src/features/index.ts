@@ -10,6 +10,7 @@ import {
   type StreamResults,
   streamsFeature,
 } from './event-sourcing/index.ts'
+import { jobsFeature } from './jobs/index.ts'
 import { type LeaderResults, leadersFeature } from './leaders/index.ts'
 import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
 import { replicasFeature } from './replicas/index.ts'
@@ -19,6 +20,7 @@ import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
 /** Migrations, checks, hooks and workers run in this order. A feature follows those that it uses. */
 export const FEATURES: readonly Feature[] = [
+  jobsFeature,
   sagasFeature,
   streamsFeature,
   projectionsFeature,

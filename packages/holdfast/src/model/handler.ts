@@ -22,6 +22,7 @@ import type {
 import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { HttpResponse } from './http-response.ts'
+import type { JobReader, JobWriter } from './jobs/job-client.ts'
 import type { Logger } from './logger.ts'
 import type { Outcome } from './outcome.ts'
 import type { AnyPrincipal, PrincipalContext } from './principal.ts'
@@ -138,6 +139,8 @@ export interface BasePrepareContext<Tx = unknown> {
   readonly call: Call
   /** Reads and awaits this service's sagas. */
   readonly sagas: SagaWaiter
+  /** Reads this service's jobs. */
+  readonly jobs: JobReader
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
   /** Writes log lines that carry the trace, service, operation and caller. */
@@ -173,6 +176,8 @@ export interface TransactionContext<C extends Contract, Tx> extends PrincipalCon
   readonly emit: Emit<C>
   /** Starts, reads and cancels this service's sagas in the transaction. */
   readonly sagas: SagaWriter
+  /** Enqueues, reads and cancels this service's jobs in the transaction. */
+  readonly jobs: JobWriter
   /** Reads and appends to this service's streams in the transaction. */
   readonly streams: StreamWriter
   /** Chooses the version of a projection to read. */
@@ -224,6 +229,8 @@ export interface QueryContext<Op, Tx> {
   readonly response: HttpResponse
   /** Reads this service's sagas. */
   readonly sagas: SagaReader
+  /** Reads this service's jobs. */
+  readonly jobs: JobReader
   /** Reads this service's streams. */
   readonly streams: StreamReader & StreamFeed
   /** Chooses the version of a projection to read. */

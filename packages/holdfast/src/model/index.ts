@@ -250,7 +250,6 @@ export {
   LOCAL_TIMEOUT_MS_DEFAULT,
   type LocalStep,
   type LoopStep,
-  type RetryPolicy,
   type SagaStep,
   type SleepStep,
   type StepFunction,
@@ -361,3 +360,18 @@ export type { ReplicaSnapshot } from './replicas/replica-snapshot.ts'
 export type { ReconciliationStatus } from './reconciliation/reconciliation-status.ts'
 export type { ShardRate } from './sharding/shard-rate.ts'
 export type { ProjectionStatus } from './event-sourcing/projection-status.ts'
+export type { RetryPolicy } from './retry-policy.ts'
+export { type Job, job, type JobLimit, jobOperation, type JobOptions } from './jobs/job.ts'
+export {
+  type EnqueuedJob,
+  type EnqueueOptions,
+  JOB_STATUSES,
+  type JobProgress,
+  type JobReader,
+  type JobReference,
+  type JobSnapshot,
+  type JobStatus,
+  type JobWriter,
+  type ListOptions,
+} from './jobs/job-client.ts'
+export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'

@@ -50,3 +50,9 @@ export function assertCount(where: string, name: string, value: number, max: num
 export function invalidDeclaration(where: string, problem: string): HoldfastError {
   return new HoldfastError('HF_DECLARATION_INVALID', { detail: `${where}: ${problem}` })
 }
+
+/** Checks a numeric option. @throws HF_DECLARATION_INVALID */
+export function assertPositiveInteger(where: string, name: string, value: number): void {
+  if (Number.isSafeInteger(value) && value >= 1) return
+  throw invalidDeclaration(where, `${name} must be a positive integer, but is ${value}`)
+}

@@ -21,6 +21,7 @@ import type { DatabaseDeclaration } from './executor.ts'
 import { type Follower, withFollowerSubscriptions } from './event-sourcing/follower.ts'
 import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
+import { assertJobsBelong, type Job } from './jobs/job.ts'
 import { assertLeadersFit, type Leader } from './leaders/leader.ts'
 import { findRouteProblems } from './http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
@@ -75,6 +76,8 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
   readonly subscriptions?: readonly Subscription<C, Tx>[]
   /** The sagas that this service runs. It subscribes to the events that they wait for. */
   readonly sagas?: readonly Saga[]
+  /** The background functions of this service, declared with `job`. */
+  readonly jobs?: readonly Job[]
   /** The event-sourced streams that this service stores, declared with `stream`. */
   readonly streams?: readonly Stream[]
   /** The tables that are computed from `streams`, declared with `projection`. */
@@ -140,6 +143,8 @@ export interface Service extends ServiceAuth {
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
   readonly sagas: readonly Saga[]
+  /** The declared jobs, and those of the sagas' `run` steps. */
+  readonly jobs: readonly Job[]
   readonly streams: readonly Stream[]
   readonly projections: readonly Projection[]
   readonly followers: readonly Follower[]
@@ -179,7 +184,8 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
-  const { sagas = [] } = options
+  const { sagas = [], jobs = [] } = options
+  assertJobsBelong(contract['~contract'].name, jobs)
   assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
   const leaders = [...(options.leaders ?? []), ...(options.reconciliations ?? []).map(toLeader)]
   assertLeadersFit(where, leaders, options.uses ?? [])
@@ -204,6 +210,7 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
     ),
     subscriptions: withSagaSubscriptions(subscriptions, sagas),
     sagas,
+    jobs,
     streams: checkStreams(contract, options.streams ?? []),
     projections: checkProjections(where, options.projections ?? [], options.streams ?? []),
     leaders,
@@ -278,6 +285,7 @@ const OPTIONS: readonly string[] = [
   'handlers',
   'subscriptions',
   'sagas',
+  'jobs',
   'streams',
   'projections',
   'followers',

@@ -55,7 +55,7 @@ export interface Tenancy<C extends Contract = Contract> {
   /**
    * The entry points that may run statements without a tenant, and then see no tenant's rows: a
    * command or query (`'signUp'`), a subscription (`'billing.invoiced'`), `'schedule:NAME'`,
-   * `'leader:NAME'` or `'saga:NAME'`. Anywhere else, such a statement throws HF_HANDLER_FAILED.
+   * `'leader:NAME'`, `'job:NAME'` or `'saga:NAME'`. Anywhere else, such a statement throws HF_HANDLER_FAILED.
    *
    * @defaultValue none
    */
@@ -74,13 +74,15 @@ export interface BackgroundWork {
   }[]
   readonly schedules?: readonly { readonly name: string }[]
   readonly leaders?: readonly { readonly name: string }[]
+  readonly jobs?: readonly { readonly name: string }[]
   readonly sagas?: readonly { readonly name: string }[]
 }
 
 /** Converts an operation's name in logs, such as `notes@sweep`, to its name in `withoutTenant`. */
 export function entryPointOf(operation: string): string {
-  const [, separator, name = operation] = /^[^.<@:]+([.<@:])([^/]+)/.exec(operation) ?? []
+  const [, separator, name = operation] = /^[^.<@:#]+([.<@:#])([^/]+)/.exec(operation) ?? []
   if (separator === '@') return `schedule:${name}`
+  if (separator === '#') return `job:${name}`
   return separator === ':' ? `saga:${name}` : name
 }
 
@@ -89,7 +91,7 @@ export function findTenantProblems(
   contract: Contract,
   { webhooks = {}, withoutTenant = [] }: ServiceTenancy,
   authorize: Readonly<Record<string, unknown>>,
-  { subscriptions = [], schedules = [], leaders = [], sagas = [] }: BackgroundWork,
+  { subscriptions = [], schedules = [], leaders = [], sagas = [], jobs = [] }: BackgroundWork,
 ): readonly string[] {
   const list: unknown = withoutTenant
   if (!Array.isArray(list)) return ['tenancy.withoutTenant must be an array of names']
@@ -97,14 +99,15 @@ export function findTenantProblems(
     (each) => each.kind !== 'event',
   )
   const hooks = operations.filter(({ http }) => http?.webhook !== undefined).map(({ name }) => name)
-  const jobs = [
+  const recurring = [
     ...schedules.map(({ name }) => `schedule:${name}`),
     ...leaders.map(({ name }) => `leader:${name}`),
   ]
   const known = [
     ...operations.map(({ name }) => name),
     ...subscriptions.map(({ event }) => `${event.contract}.${event.name}`),
-    ...jobs,
+    ...recurring,
+    ...jobs.map(({ name }) => `job:${name}`),
     ...sagas.map(({ name }) => `saga:${name}`),
   ]
   const derived = new Map<string, unknown>(Object.entries(webhooks))
@@ -128,7 +131,7 @@ export function findTenantProblems(
         (name) =>
           `an anonymous request to '${name}' has no tenant, so its statements would match no rows. Set authorize.${name} to 'authenticated', or add '${name}' to tenancy.withoutTenant`,
       ),
-    ...jobs
+    ...recurring
       .filter(isUnlisted)
       .map(
         (name) =>

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../base/world/index.ts'
 import { currentContext } from './context.ts'
-import type { SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
+import type { JobChange, SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
 import type { LogLevel, LogRecord } from './log.ts'
 import { acceptsLevel, describeContext, type LogSink, writeRecord } from './logger.ts'
 import { redactFields } from './redact.ts'
@@ -64,6 +64,15 @@ const SAGA_LEVELS: Partial<Record<SagaChange, LogLevel>> = {
   compensated: 'info',
 }
 
+const JOB_LEVELS: Partial<Record<JobChange, LogLevel>> = {
+  parked: 'error',
+  failed: 'error',
+  retrying: 'warn',
+  crashed: 'warn',
+  'lease-lost': 'warn',
+  canceled: 'info',
+}
+
 function levelOf(event: TelemetryEvent): LogLevel {
   if (event.type === 'request.completed') {
     if (event.status >= 500) return 'warn'
@@ -73,6 +82,7 @@ function levelOf(event: TelemetryEvent): LogLevel {
   if (event.type === 'event.delivery_failed')
     return event.retryInMs === undefined ? 'error' : 'warn'
   if (event.type === 'saga') return SAGA_LEVELS[event.change] ?? 'debug'
+  if (event.type === 'job') return JOB_LEVELS[event.change] ?? 'debug'
   return LEVELS[event.type] ?? 'info'
 }
 
@@ -91,7 +101,8 @@ const LEVELS: Partial<Record<TelemetryEvent['type'], LogLevel>> = {
 function messageOf(event: TelemetryEvent): string {
   if (event.type === 'error') return 'operation failed'
   if (event.type === 'lifecycle') return `service ${event.phase}`
-  if (event.type === 'saga' || event.type === 'lease') return `${event.type} ${event.change}`
+  if (event.type === 'saga' || event.type === 'job' || event.type === 'lease')
+    return `${event.type} ${event.change}`
   if (event.type === 'event.delivery_failed' && event.retryInMs === undefined)
     return 'event dead-lettered'
   if (event.type === 'request.completed' && event.code !== undefined) return 'request failed'

@@ -34,6 +34,25 @@ export type SagaChange =
   | 'completed'
   | 'compensated'
 
+/**
+ * What has happened to a job. `committed` and `checkpointed` follow a transaction of an attempt.
+ * `retrying` follows a failed attempt, and `postponed` one that does not count, such as at a shutdown.
+ * `crashed` means that a lease has expired, and `lease-lost` that its holder has noticed.
+ */
+export type JobChange =
+  | 'enqueued'
+  | 'started'
+  | 'committed'
+  | 'checkpointed'
+  | 'retrying'
+  | 'postponed'
+  | 'crashed'
+  | 'lease-lost'
+  | 'parked'
+  | 'completed'
+  | 'failed'
+  | 'canceled'
+
 /** Describes something that happened in `service`. Durations are in ms. */
 export type TelemetryEvent =
   | {
@@ -171,6 +190,19 @@ export type TelemetryEvent =
       readonly step: string | undefined
       /** The error or reason. It can include the message of an error that a step threw. */
       readonly detail: string | undefined
+      readonly traceId: string | undefined
+    }
+  | {
+      /** A job changed. The change has been committed. */
+      readonly type: 'job'
+      readonly service: string
+      readonly job: string
+      readonly id: string
+      readonly change: JobChange
+      /** The error or reason. It can include the message of an error that the job threw. */
+      readonly detail?: string | undefined
+      /** For `started`, the time for which the job was ready. At the end of an attempt, its duration. */
+      readonly durationMs?: number | undefined
       readonly traceId: string | undefined
     }
   | {

@@ -13,7 +13,13 @@ export {
   type PublicClient,
   type OperationContext,
 } from './context.ts'
-export type { ReadReason, SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
+export type {
+  ReadReason,
+  JobChange,
+  SagaChange,
+  TelemetryEvent,
+  TelemetryListener,
+} from './events.ts'
 export { guardListener } from './guard-listener.ts'
 export { addFrameworkFolder, isFrameworkFrame, findUserLocation } from './source-location.ts'
 export {

@@ -87,6 +87,7 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return describeSaga(event)
     case 'lifecycle':
       return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
+    case 'job':
     case 'event.delivered':
     case 'query.routed':
     case 'lease':

@@ -495,6 +495,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the versioned value is too large',
     fix: 'Write with the context of a recent read, which replaces its siblings. Prune retired replicas.',
   },
+  HF_JOB_INVALID: {
+    effect: 'none',
+    status: 500,
+    title: 'a value is not valid for its job',
+    fix: "Correct the value or the call that the message names. If the schema of the input changed, increase the job's `version` and add an `upcast` function.",
+  },
+  HF_JOB_INTERRUPTED: {
+    effect: 'none',
+    status: 500,
+    title: 'an attempt of a job has to stop',
+    fix: 'Let this error end the function, and pass its `signal` to everything that takes long.',
+  },
   HF_SAGA_INVALID: {
     effect: 'none',
     status: 500,

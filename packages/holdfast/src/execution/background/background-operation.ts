@@ -9,19 +9,22 @@ import {
   reportError,
   runInContext,
   type SpanAttributes,
+  type SpanLink,
 } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 
 /** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
 export interface BackgroundOperationOptions extends Pick<
   OperationContext,
-  'deadline' | 'criticality' | 'lease'
+  'deadline' | 'criticality' | 'lease' | 'principal'
 > {
   readonly kind: BackgroundKind
   /** The name in logs and metrics, such as `ledger@report`. */
   readonly operation: string
   readonly spanName: string
   readonly attributes?: SpanAttributes
+  /** The span that has asked for the work, in another trace. */
+  readonly link?: SpanLink | undefined
 }
 
 /** Work that no request has caused, from its start until `end`. */
@@ -38,7 +41,7 @@ export interface BackgroundOperation {
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
   serviceContext: ServiceContext,
-  { kind, spanName, attributes, ...fields }: BackgroundOperationOptions,
+  { kind, spanName, attributes, link, ...fields }: BackgroundOperationOptions,
 ): BackgroundOperation {
   const { operation } = fields
   const ids = newTrace(serviceContext.world.random)
@@ -46,6 +49,7 @@ export function startBackgroundOperation(
     name: spanName,
     kind: 'internal',
     attributes: { 'holdfast.operation': operation, ...attributes },
+    links: link === undefined ? [] : [{ traceId: link.traceId, spanId: link.spanId }],
     ids,
     isDetached: true,
   })

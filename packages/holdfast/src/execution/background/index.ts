@@ -3,7 +3,8 @@
  * while a service is idle.
  */
 export { BackgroundLoop, type StepResult } from './background-loop.ts'
-export { startBackgroundOperation } from './background-operation.ts'
+export { type BackgroundOperation, startBackgroundOperation } from './background-operation.ts'
 export { type BackgroundWorker, combineWorkers } from './background-worker.ts'
 export { type DueAt, IdleBackoff } from './idle-backoff.ts'
 export { CORE_HEARTBEATS, type DueWork, type Heartbeat } from './stored-work.ts'
+export { describeError, StoredValues, toStoredText } from './stored-values.ts'

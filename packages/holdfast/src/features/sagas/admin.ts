@@ -2,6 +2,8 @@
  * Lets operators inspect and control sagas. Each change commits together with its audit entry.
  */
 import {
+  epochMs,
+  inMs,
   auditStatement,
   type Database,
   type Executor,
@@ -25,7 +27,7 @@ import {
   type StoredSignal,
 } from './progress.ts'
 import { CANNOT_CONTINUE, isPivotSignature } from './releases.ts'
-import { epochMs, inMs, WAKE_SQL } from './store.ts'
+import { WAKE_SQL } from './store.ts'
 import { toStoredText } from './values.ts'
 
 /** One line of a list of sagas. Times are milliseconds since the Unix epoch. */

@@ -8,7 +8,7 @@
  *   C3. The `id` of a row includes the tenant (`qualifyId`), so no tenant reaches another's saga.
  */
 import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
-import { parsePrincipal, qualifyId } from '../../execution/auth/index.ts'
+import { qualifyId } from '../../execution/auth/index.ts'
 import { type Executor, IN_CURRENT_BUCKET, inFrameworkSchema } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import {
@@ -29,6 +29,7 @@ import { purgeIfExpired } from './retention.ts'
 import { IS_EXPIRED_SQL, type StoredContext, WAKE_SQL } from './store.ts'
 import {
   checkIdentifier,
+  checkPrincipal,
   decodeState,
   encodeState,
   invalidValue,
@@ -109,18 +110,6 @@ export async function insertSaga<Input>(
   throw new HoldfastError('HF_SAGA_CONFLICT', {
     detail: `'${saga.name}' was already started for the ID '${toStoredText(id)}' with a different state or by another user`,
   })
-}
-
-async function checkPrincipal(
-  { name, service, principal: schema }: Saga,
-  value: object,
-): Promise<Principal> {
-  const parsed =
-    schema === undefined
-      ? { problem: `the contract '${service}' declares no \`principal\`` }
-      : await parsePrincipal(schema, Object(value))
-  if ('principal' in parsed) return parsed.principal
-  throw invalidValue(`the principal for '${name}' is invalid: ${parsed.problem}`)
 }
 
 function captureContext(principal: Principal | undefined): StoredContext {

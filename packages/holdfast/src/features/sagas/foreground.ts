@@ -5,13 +5,13 @@
  * executes itself. Its definition is not registered, so it does not constrain the service's releases.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Database } from '../../db/index.ts'
+import { inMs, type Database } from '../../db/index.ts'
 import type { Call, EdgeOperation, Saga } from '../../model/index.ts'
 import { CheckpointWriter } from './checkpoint-writer.ts'
 import { type CallOutcome, countInterruptions } from './outcomes.ts'
 import { definitionOf, Release } from './releases.ts'
 import { type RunResult, runSaga } from './run.ts'
-import { CLAIM_MS, CLAIMED_COLUMNS, type ClaimedSaga, inMs } from './store.ts'
+import { CLAIM_MS, CLAIMED_COLUMNS, type ClaimedSaga } from './store.ts'
 
 /** A saga instance and the process that runs it. */
 export interface ForegroundRun extends Pick<ServiceContext, 'service' | 'world' | 'database'> {

@@ -1,11 +1,11 @@
 /**
  * Counts the unfinished sagas of a service, reading a bounded number of rows.
  */
-import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
+import { atMs, type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
 import { COUNT_MAX, type DatabaseSnapshot } from '../../host/metrics/index.ts'
 import type { Service } from '../../model/index.ts'
 import { keyParams, KEYS_FROM_PARAMS, readyOfKeysSql, type ScanBounds } from './scan-bounds.ts'
-import { atMs, NO_TIME_BOUNDS } from './store.ts'
+import { NO_TIME_BOUNDS } from './store.ts'
 
 /** Reports every declared saga. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
 export async function measureSagas(

@@ -9,7 +9,7 @@ import { assert, type Code, type HoldfastError, isHoldfastError } from '../../ba
 import { copyForAttempt } from '../../execution/index.ts'
 import { type CallStep, type LocalStep, type SagaFailure, unchecked } from '../../model/index.ts'
 import { isPlainObject } from '../../model/serialization/index.ts'
-import { hasNoEndpoint } from '../../rpc/index.ts'
+import { isTurnedAway } from '../../rpc/index.ts'
 import { type Draft, isAbort } from './draft.ts'
 import { type Action, hasDeclaredCompensation, stepOf } from './planner.ts'
 import type { StepRecord } from './progress.ts'
@@ -48,32 +48,6 @@ const PERMANENT_CODES: ReadonlySet<Code> = new Set([
 /** A 401 from an external service is not permanent, because its credentials can be renewed. */
 function isPermanent({ code, response }: HoldfastError): boolean {
   return PERMANENT_CODES.has(code) && response?.status !== 401
-}
-
-/** Errors with which Holdfast, here or in the callee, turns away work that it may accept later. */
-const DELAYING_CODES: ReadonlySet<Code> = new Set([
-  'HF_BULKHEAD_FULL',
-  'HF_CIRCUIT_OPEN',
-  'HF_DB_CONFLICT',
-  'HF_DB_FULL',
-  'HF_DB_LOCK_TIMEOUT',
-  'HF_DB_NO_QUORUM',
-  'HF_DB_READ_ONLY',
-  'HF_DB_UNREACHABLE',
-  'HF_DB_WRONG_SHARD',
-  'HF_DEADLINE_EXPIRED',
-  'HF_DRAINING',
-  'HF_EDGE_THROTTLED',
-  'HF_IDEMPOTENCY_KEY_IN_PROGRESS',
-  'HF_OUTBOX_FULL',
-  'HF_OVERLOADED',
-  'HF_PROJECTION_NOT_READY',
-  'HF_QUOTA_EXCEEDED',
-])
-
-function isTurnedAway(error: unknown): boolean {
-  if (!isHoldfastError(error) || error.effect !== 'none') return false
-  return DELAYING_CODES.has(error.code) || hasNoEndpoint(error)
 }
 
 const ANY_JSON = unchecked()

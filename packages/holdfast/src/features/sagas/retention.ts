@@ -11,6 +11,7 @@
  *       entry that explains the current setting is never deleted.
  */
 import {
+  atMs,
   AUDIT_RETENTION,
   type Database,
   type Executor,
@@ -19,7 +20,7 @@ import {
   queryByIndex,
   sqlTag,
 } from '../../db/index.ts'
-import { atMs, BATCH_ROWS, IS_EXPIRED_SQL } from './store.ts'
+import { BATCH_ROWS, IS_EXPIRED_SQL } from './store.ts'
 
 const AUDIT_CUTOFF = `now() - ${AUDIT_RETENTION}`
 

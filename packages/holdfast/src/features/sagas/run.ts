@@ -14,7 +14,12 @@
  */
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { type Executor, findDatabaseError, type Transaction } from '../../db/index.ts'
+import {
+  type Executor,
+  findDatabaseError,
+  frameworkExecutor,
+  type Transaction,
+} from '../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import {
   type Call,
@@ -43,7 +48,6 @@ import { recordCall, recordLocal, recordRollback, settle } from './outcomes.ts'
 import { type Action, type Plan, plan } from './planner.ts'
 import { findStuckReason, type Progress, timeoutMsOf } from './progress.ts'
 import { CANNOT_CONTINUE, definitionOf, type Release, type Successor } from './releases.ts'
-import { frameworkExecutor } from './runtime.ts'
 import {
   type Checkpoint,
   CLAIM_MS,

@@ -3,7 +3,7 @@
  */
 import { qualifyId } from '../../execution/auth/index.ts'
 import type { DeliveredEvent, ServiceContext } from '../../execution/context/index.ts'
-import type { Database, Executor, Transaction } from '../../db/index.ts'
+import { type Database, frameworkExecutor, type Transaction } from '../../db/index.ts'
 import {
   assertKnownOptions,
   flattenSteps,
@@ -213,9 +213,4 @@ function findAddressee(
 
 function isFinished(status: SagaStatus): boolean {
   return status !== 'running' && status !== 'compensating'
-}
-
-/** Runs the statements of sagas in a handler's transaction, without the handler's role. */
-export function frameworkExecutor(tx: Transaction): Executor {
-  return { '~schema': tx['~schema'], query: (text, params) => tx.frameworkQuery(text, params) }
 }

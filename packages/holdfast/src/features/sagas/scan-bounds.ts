@@ -15,12 +15,17 @@
 import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import type { Clock } from '../../base/world/index.ts'
-import { type Database, queryByIndex, sqlTag, type Statement } from '../../db/index.ts'
 import {
   atMs,
+  epochMs,
+  type Database,
+  queryByIndex,
+  sqlTag,
+  type Statement,
+} from '../../db/index.ts'
+import {
   type ClaimRequest,
   type Claims,
-  epochMs,
   findReadyKeys,
   firstReadyKey,
   type KeyBounds,

@@ -9,14 +9,14 @@
  *   S1. An event that no wait can consume never fails its delivery. It is kept or counted.
  *   S2. An event that a wait may consume is never dropped. It is kept, or its delivery fails.
  */
-import { type Executor, IN_CURRENT_BUCKET } from '../../db/index.ts'
+import { epochMs, inMs, type Executor, IN_CURRENT_BUCKET } from '../../db/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import { childrenOf, type Saga, type SagaStatus, type SagaStep } from '../../model/index.ts'
 import { STEPS_SQL } from './archive.ts'
 import type { StepRecord, StoredSignal } from './progress.ts'
 import { definitionOf } from './releases.ts'
 import { purgeIfExpired } from './retention.ts'
-import { epochMs, inMs, IS_EXPIRED_SQL, WAKE_SQL } from './store.ts'
+import { IS_EXPIRED_SQL, WAKE_SQL } from './store.ts'
 import { invalidValue, toStoredText } from './values.ts'
 
 /** Below these limits every event is kept, for operators and for waits that a release may add. */

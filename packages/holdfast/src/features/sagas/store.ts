@@ -18,7 +18,10 @@
  *   R7. A statement that claims a saga or makes it ready sets its `xid` (`scan-bounds.ts`).
  */
 import {
+  atMs,
   type Database,
+  epochMs,
+  inMs,
   isHeldSql,
   isOwnedSql,
   queryByIndex,
@@ -98,14 +101,6 @@ export const NOT_SAVED_SQLSTATE = 'HF0S1'
 /** Bounds the work of one maintenance statement. */
 export const BATCH_ROWS = 1_000
 
-/** Converts a timestamp to milliseconds since the Unix epoch, in SQL. */
-export const epochMs = (timestamp: string): string =>
-  `floor(extract(epoch from ${timestamp}) * 1000)::float8`
-
-/** The SQL for the time that lies a number of milliseconds ahead. */
-export const inMs = (parameter: string): string =>
-  `clock_timestamp() + ${parameter}::float8 * interval '1 millisecond'`
-
 /** The assignments with which any process reports a change to a saga and wakes it (R3). */
 export const WAKE_SQL = `
   changes = saga.changes + 1,
@@ -156,9 +151,6 @@ export interface Seen {
 /** It changes when sagas may have arrived from elsewhere: by a failover, a restore or a move. */
 const SCOPE_SQL = `concat_ws('/', extract(epoch from pg_postmaster_start_time()), 'hf.saga'::regclass::oid,
   (select concat_ws('/', count(*), sum(bucket), sum(epoch)) from hf.shard_bucket where state = 'owned'))`
-
-/** Converts milliseconds since the Unix epoch to a timestamp, in SQL. */
-export const atMs = (ms: string): string => `to_timestamp(${ms}::float8 / 1000)`
 
 /** Returns the SQL for the rows that match `condition` and whose `xid` is unseen and at most `upTo`. */
 export const unseenSql = (xmax: string, xids: string, upTo: string, condition: string): string => `

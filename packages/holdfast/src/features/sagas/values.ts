@@ -2,45 +2,28 @@
  * Converts a saga's state and the other values that it stores to and from JSON.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { describeIssues, type Saga, type Schema, type Upcasters } from '../../model/index.ts'
-import {
-  isPlainObject,
-  jsonOf,
-  type Serialized,
-  serialize,
-  unstorable,
-  validate,
-} from '../../model/serialization/index.ts'
-import { redactMessage } from '../../telemetry/index.ts'
+import { StoredValues, toStoredText } from '../../execution/background/index.ts'
+import type { Saga } from '../../model/index.ts'
+import { isPlainObject, jsonOf, serialize } from '../../model/serialization/index.ts'
 
-const VALUE_BYTES_MAX = 256 * 1024
-const ID_CHARS_MAX = 255
-const MESSAGE_CHARS_MAX = 500
+export { describeError, toStoredText } from '../../execution/background/index.ts'
+
+const values = new StoredValues('HF_SAGA_INVALID', 256 * 1024)
+
+/** These throw HF_SAGA_INVALID. */
+export const {
+  invalidValue,
+  toStoredJson,
+  parseStored,
+  checkIdentifier,
+  checkPrincipal,
+  checkPage,
+} = values
 
 /** A state in both of its forms. */
 export interface State {
   readonly json: unknown
   readonly value: object
-}
-
-/** Creates the error for a value that a saga cannot use. */
-export function invalidValue(detail: string, cause?: unknown): HoldfastError {
-  return new HoldfastError('HF_SAGA_INVALID', { detail, cause })
-}
-
-/** Validates a value and returns it as JSON that PostgreSQL can store. @throws HF_SAGA_INVALID */
-export async function toStoredJson(schema: Schema, value: unknown, what: string): Promise<unknown> {
-  return jsonOf(await serializeBounded(schema, value, what))
-}
-
-async function serializeBounded(schema: Schema, value: unknown, what: string): Promise<Serialized> {
-  const result = await serialize(schema, value, 'stored')
-  if (result.issues !== undefined)
-    throw invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, result.cause)
-  const bytes = Buffer.byteLength(result.text ?? '')
-  if (bytes <= VALUE_BYTES_MAX) return result
-  throw invalidValue(`${what} has ${bytes} bytes, but the limit is ${VALUE_BYTES_MAX}`)
 }
 
 /**
@@ -50,7 +33,7 @@ async function serializeBounded(schema: Schema, value: unknown, what: string): P
  */
 export async function encodeState(saga: Saga, state: unknown): Promise<State> {
   const what = `the state of '${saga.name}'`
-  const first = await serializeBounded(saga.state, state, what)
+  const first = await values.serializeBounded(saga.state, state, what)
   const value = first.parsed
   if (!isPlainObject(value)) throw invalidValue(`${what} must be a plain object`)
   const json = jsonOf(first)
@@ -112,48 +95,4 @@ function findLostPath(before: unknown, after: unknown): readonly string[] | unde
     if (path !== undefined) return [key, ...path]
   }
   return undefined
-}
-
-/** Upcasts a stored value to the current version and parses it. @throws HF_SAGA_INVALID */
-export async function parseStored(
-  schema: Schema,
-  current: { readonly version: number; readonly upcast: Upcasters },
-  json: unknown,
-  version: number,
-  what: string,
-): Promise<unknown> {
-  if (version !== current.version && current.upcast[version] === undefined)
-    throw invalidValue(`${what} has version ${version}, which this release cannot read`)
-  let value = structuredClone(json)
-  try {
-    for (let from = version; from < current.version; from += 1)
-      value = current.upcast[from]?.(value)
-  } catch (cause) {
-    throw invalidValue(`an upcaster of ${what} threw ${describeError(cause)}`, cause)
-  }
-  const result = await validate(schema, value)
-  if (result.issues === undefined) return result.value
-  throw invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`)
-}
-
-/** Checks a saga's ID or concurrency key. @throws HF_SAGA_INVALID */
-export function checkIdentifier(value: unknown, what: string): string {
-  if (typeof value !== 'string' || value.length === 0 || value.length > ID_CHARS_MAX)
-    throw invalidValue(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`)
-  const problem = unstorable(value)
-  if (problem !== undefined) throw invalidValue(`${what} ${problem}`)
-  return value
-}
-
-/** Describes an error in one bounded line that PostgreSQL can store and a log can show. */
-export function describeError(error: unknown): string {
-  if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
-  return error instanceof Error
-    ? toStoredText(`${error.name}: ${redactMessage(error)}`)
-    : `a ${typeof error}`
-}
-
-/** Shortens and escapes text from an untrusted source. */
-export function toStoredText(text: string): string {
-  return escapeText(text.slice(0, MESSAGE_CHARS_MAX).toWellFormed())
 }

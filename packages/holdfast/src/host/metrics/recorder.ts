@@ -74,6 +74,7 @@ function record(series: ServiceSeries, event: TelemetryEvent): void {
       return series.denials(1)
     case 'error':
       return series.errors(1)
+    case 'job':
     case 'lifecycle':
     case 'compensation.unmatched':
       return undefined

@@ -5,18 +5,12 @@
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import type { Event, NamedOperation } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
-import { assertKnownOptions, invalidDeclaration } from '../options.ts'
+import { assertKnownOptions, assertPositiveInteger, invalidDeclaration } from '../options.ts'
+import { resolveRetry, type RetryPolicy } from '../retry-policy.ts'
 import type { SagaRetry, SignalChoice } from './saga-steps.ts'
 
 /** A function of a step. Its context type was checked where it was declared. */
 export type StepFunction = (context: never) => unknown
-
-/** `SagaRetry` with the defaults applied. */
-export interface RetryPolicy {
-  readonly maxAttempts: number
-  readonly maxDelayMs: number
-  readonly maxDurationMs: number
-}
 
 interface BaseStep {
   readonly name: string
@@ -107,28 +101,6 @@ export const RETRY_DEFAULT: RetryPolicy = {
   maxAttempts: Infinity,
   maxDelayMs: 300_000,
   maxDurationMs: 7 * 86_400_000,
-}
-
-/** Applies `retry` on top of `defaults`. */
-export function resolveRetry(
-  where: string,
-  defaults: RetryPolicy,
-  retry: SagaRetry = {},
-): RetryPolicy {
-  assertKnownOptions(`${where}: retry`, retry, ['maxAttempts', 'maxDelay', 'maxDuration'])
-  const { maxAttempts, maxDelay, maxDuration } = retry
-  if (maxAttempts !== undefined) assertPositiveInteger(where, 'retry.maxAttempts', maxAttempts)
-  return {
-    maxAttempts: maxAttempts ?? defaults.maxAttempts,
-    maxDelayMs: maxDelay === undefined ? defaults.maxDelayMs : durationMs(maxDelay),
-    maxDurationMs: maxDuration === undefined ? defaults.maxDurationMs : durationMs(maxDuration),
-  }
-}
-
-/** Checks a numeric option. @throws HF_DECLARATION_INVALID */
-export function assertPositiveInteger(where: string, name: string, value: number): void {
-  if (Number.isSafeInteger(value) && value >= 1) return
-  throw invalidDeclaration(where, `${name} must be a positive integer, but is ${value}`)
 }
 
 /** The options of all kinds of steps. Each kind accepts a subset. */

@@ -10,14 +10,12 @@ import { checkVersions, type Contract, type Upcasters } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import { deepFreeze } from '../freeze.ts'
 import type { TransactionContext } from '../handler.ts'
-import { assertKnownOptions, invalidDeclaration } from '../options.ts'
+import { assertKnownOptions, assertPositiveInteger, invalidDeclaration } from '../options.ts'
+import { resolveRetry, type RetryPolicy } from '../retry-policy.ts'
 import {
-  assertPositiveInteger,
   childrenOf,
   flattenSteps,
-  resolveRetry,
   RETRY_DEFAULT,
-  type RetryPolicy,
   type SagaStep,
   type Signal,
   StepBuilder,

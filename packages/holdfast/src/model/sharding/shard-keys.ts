@@ -3,6 +3,7 @@
  * The types enforce the same, but JavaScript and casts bypass them.
  */
 import type { Contract } from '../contract.ts'
+import type { Job } from '../jobs/job.ts'
 import { invalidDeclaration } from '../options.ts'
 import { declaresRecords } from '../reconciliation/record-queries.ts'
 import { isScatterGather } from './scatter-gather.ts'
@@ -19,6 +20,7 @@ interface EntryPoints {
   readonly handlers: Readonly<Record<string, object>>
   readonly subscriptions: readonly Subscription[]
   readonly sagas: readonly Saga[]
+  readonly jobs: readonly Job[]
   readonly shardBy?: ShardKeyTable
 }
 
@@ -28,10 +30,16 @@ export function assertShardKeys(where: string, service: EntryPoints): void {
   if (problems.length > 0) throw invalidDeclaration(where, problems.join('; '))
 }
 
-function findUnused({ shardBy, subscriptions, sagas, handlers }: EntryPoints): readonly string[] {
+function findUnused({
+  shardBy,
+  subscriptions,
+  sagas,
+  jobs,
+  handlers,
+}: EntryPoints): readonly string[] {
   const isUsed =
     shardBy !== undefined ||
-    [...subscriptions, ...sagas].some((each) => each.shardBy !== undefined) ||
+    [...subscriptions, ...sagas, ...jobs].some((each) => each.shardBy !== undefined) ||
     Object.values(handlers).some(isScatterGather)
   return isUsed ? ['shardBy and scatterGather need a database that is declared with sharded()'] : []
 }
@@ -47,6 +55,9 @@ function findMissing(service: EntryPoints): readonly string[] {
     ...subscriptions
       .filter((each) => typeof each.shardBy !== 'function')
       .map(({ event }) => `the subscription to '${event.contract}.${event.name}' needs shardBy`),
+    ...service.jobs
+      .filter((each) => each.saga === undefined && typeof each.shardBy !== 'function')
+      .map(({ name }) => `job '${name}' needs shardBy`),
     ...sagas
       .filter((each) => typeof each.shardBy !== 'function')
       .map(({ name }) => `saga '${name}' needs shardBy`),

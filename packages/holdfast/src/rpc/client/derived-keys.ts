@@ -19,6 +19,8 @@
  *       generated key by principal.
  *   K6. The callee stores the key, so the key of an input with a guessable secret is a slow hash.
  *   K7. A key is transient only if the handler's own key is, because a repeated run repeats the call.
+ *   K8. A run that can resume from a checkpoint cannot count its identical requests, so the second
+ *       one needs an explicit key.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
@@ -64,6 +66,12 @@ export class IdempotencyKeyDeriver {
     const counter = compensates === undefined ? request : `undo ${request}`
     this.#counts ??= new Map()
     const occurrence = (this.#counts.get(counter) ?? 0) + 1
+    if (occurrence > 1 && this.#claim.isResumable === true) {
+      throw invalidDeclaration(
+        `call to ${target}.${name}`,
+        'a job with checkpoints has sent this input before, and could not tell the two calls apart after it resumes. Pass an `idempotencyKey` with each of them',
+      )
+    }
     const { scope, id, origin, isCompensation = false } = this.#claim
     const isUnmatched = compensates !== undefined && occurrence > (this.#counts.get(request) ?? 0)
     // No call can have had this key, so the `key` stage must reject the compensation.

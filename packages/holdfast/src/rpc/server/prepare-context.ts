@@ -16,7 +16,7 @@ import { refuseInsideRead, runRead } from './prepare-read.ts'
 /** The service in which a prepare phase runs, and the deadline of its `read` transactions. */
 interface PrepareScope {
   readonly serviceContext: ServiceContext
-  readonly deadline: Deadline
+  readonly deadline: Pick<Deadline, 'remainingMs'>
   /** Runs when the handler has learned of work that may have written to any service. */
   readonly onIndirectRead?: () => void
   /** Wraps each `read`, to record what it has seen. */
@@ -34,7 +34,7 @@ export function createPrepareContext<Subject extends object>(
   { serviceContext, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
-  const context: Omit<BasePrepareContext, 'sagas'> = {
+  const context: Omit<BasePrepareContext, 'sagas' | 'jobs'> = {
     ...subject,
     principal: currentPrincipal(),
     call: bindCall(bind, refuseInsideRead(call)),

@@ -24,7 +24,7 @@ export function isReadError(error: HoldfastError): boolean {
 /** Runs `work` in a read-only transaction (P1). */
 export async function runRead<T>(
   serviceContext: ServiceContext,
-  deadline: Deadline,
+  deadline: Pick<Deadline, 'remainingMs'>,
   work: (tx: unknown) => T | PromiseLike<T>,
 ): Promise<T> {
   const { database, service } = serviceContext
@@ -73,7 +73,8 @@ export function refuseInsideRead(call: Call): Call {
 
 function callInsideReadError(): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', {
-    detail: '`call` was used inside `read`, which holds a database connection',
-    fix: 'Return the data from `read`, and make the call afterward.',
+    detail:
+      '`call` was used inside `read` or another transaction, which holds a database connection',
+    fix: 'Return the data from the transaction, and make the call afterward.',
   })
 }

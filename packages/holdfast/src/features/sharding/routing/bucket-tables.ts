@@ -4,6 +4,7 @@
 import type { Sharding } from '../../../model/index.ts'
 import type { Feature } from '../../../host/index.ts'
 import { projectionsFeature, streamsFeature } from '../../event-sourcing/index.ts'
+import { jobsFeature } from '../../jobs/index.ts'
 import { sagasFeature } from '../../sagas/index.ts'
 import { bucketSql } from './bucket.ts'
 
@@ -11,7 +12,12 @@ import { bucketSql } from './bucket.ts'
  * The features that have rows in buckets. Every shard has their tables, so a move covers the same
  * tables whichever release starts it, and whichever features a later one adds.
  */
-export const MOVED_FEATURES: readonly Feature[] = [sagasFeature, streamsFeature, projectionsFeature]
+export const MOVED_FEATURES: readonly Feature[] = [
+  jobsFeature,
+  sagasFeature,
+  streamsFeature,
+  projectionsFeature,
+]
 
 /** The tables whose rows belong to streams, without their schema. */
 export const STREAM_BUCKET_TABLES: readonly string[] = [
@@ -26,6 +32,8 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'inbox',
   'outbox',
   'cancelable_event',
+  'job',
+  'job_start',
   'saga',
   'saga_step',
   'audit',

@@ -1,0 +1,14 @@
+/**
+ * Converts between timestamps and milliseconds in SQL.
+ */
+
+/** Converts a timestamp to milliseconds since the Unix epoch, in SQL. */
+export const epochMs = (timestamp: string): string =>
+  `floor(extract(epoch from ${timestamp}) * 1000)::float8`
+
+/** The SQL for the time that lies a number of milliseconds ahead. */
+export const inMs = (parameter: string): string =>
+  `clock_timestamp() + ${parameter}::float8 * interval '1 millisecond'`
+
+/** Converts milliseconds since the Unix epoch to a timestamp, in SQL. */
+export const atMs = (ms: string): string => `to_timestamp(${ms}::float8 / 1000)`

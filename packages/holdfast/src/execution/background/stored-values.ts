@@ -1,0 +1,127 @@
+/**
+ * Validates the application's values that background work stores, and reads them back.
+ */
+import { type Code, escapeText, HoldfastError } from '../../base/errors/index.ts'
+import {
+  assertKnownOptions,
+  describeIssues,
+  type ListOptions,
+  type Principal,
+  type Schema,
+  type Upcasters,
+} from '../../model/index.ts'
+import {
+  jsonOf,
+  type Serialized,
+  serialize,
+  unstorable,
+  validate,
+} from '../../model/serialization/index.ts'
+import { redactMessage } from '../../telemetry/index.ts'
+import { parsePrincipal } from '../auth/index.ts'
+
+const ID_CHARS_MAX = 255
+const MESSAGE_CHARS_MAX = 500
+const PAGE_SIZE = { default: 100, max: 1_000 }
+
+/** The conversions of one feature. They throw its error, in which `what` names the value. */
+export class StoredValues {
+  readonly #code: Code
+  readonly #bytesMax: number
+
+  constructor(code: Code, bytesMax: number) {
+    this.#code = code
+    this.#bytesMax = bytesMax
+  }
+
+  readonly invalidValue = (detail: string, cause?: unknown): HoldfastError =>
+    new HoldfastError(this.#code, { detail, cause })
+
+  /** Validates a value and returns it as JSON that PostgreSQL can store. */
+  readonly toStoredJson = async (schema: Schema, value: unknown, what: string): Promise<unknown> =>
+    jsonOf(await this.serializeBounded(schema, value, what))
+
+  readonly serializeBounded = async (
+    schema: Schema,
+    value: unknown,
+    what: string,
+  ): Promise<Serialized> => {
+    const result = await serialize(schema, value, 'stored')
+    if (result.issues !== undefined)
+      throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, result.cause)
+    const bytes = Buffer.byteLength(result.text ?? '')
+    if (bytes <= this.#bytesMax) return result
+    throw this.invalidValue(`${what} has ${bytes} bytes, but the limit is ${this.#bytesMax}`)
+  }
+
+  /** Upcasts a stored value to the current version and parses it. */
+  readonly parseStored = async (
+    schema: Schema,
+    current: { readonly version: number; readonly upcast: Upcasters },
+    json: unknown,
+    version: number,
+    what: string,
+  ): Promise<unknown> => {
+    if (version !== current.version && current.upcast[version] === undefined)
+      throw this.invalidValue(`${what} has version ${version}, which this release cannot read`)
+    let value = structuredClone(json)
+    try {
+      for (let from = version; from < current.version; from += 1)
+        value = current.upcast[from]?.(value)
+    } catch (cause) {
+      throw this.invalidValue(`an upcaster of ${what} threw ${describeError(cause)}`, cause)
+    }
+    const result = await validate(schema, value)
+    if (result.issues === undefined) return result.value
+    throw this.invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`)
+  }
+
+  /** Checks an ID or a key. */
+  readonly checkIdentifier = (value: unknown, what: string): string => {
+    if (typeof value !== 'string' || value.length === 0 || value.length > ID_CHARS_MAX)
+      throw this.invalidValue(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`)
+    const problem = unstorable(value)
+    if (problem !== undefined) throw this.invalidValue(`${what} ${problem}`)
+    return value
+  }
+
+  /** Parses a principal that code outside a handler has supplied. */
+  readonly checkPrincipal = async (
+    { name, service, principal }: { name: string; service: string; principal: Schema | undefined },
+    value: object,
+  ): Promise<Principal> => {
+    const parsed =
+      principal === undefined
+        ? { problem: `the contract '${service}' declares no \`principal\`` }
+        : await parsePrincipal(principal, Object(value))
+    if ('principal' in parsed) return parsed.principal
+    throw this.invalidValue(`the principal for '${name}' is invalid: ${parsed.problem}`)
+  }
+
+  /** Checks the options of a list, and returns them as SQL parameters. */
+  readonly checkPage = (
+    options: ListOptions<string>,
+    statuses: readonly string[],
+  ): { status: string | null; after: string | null; limit: number } => {
+    assertKnownOptions('list', options, ['status', 'after', 'limit'])
+    const { status = null, after = null, limit = PAGE_SIZE.default } = options
+    if (status !== null && !statuses.includes(status))
+      throw this.invalidValue(`status must be one of ${statuses.join(', ')}`)
+    if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_SIZE.max)
+      throw this.invalidValue(`limit must be an integer from 1 to ${PAGE_SIZE.max}`)
+    return { status, after: after === null ? null : this.checkIdentifier(after, 'after'), limit }
+  }
+}
+
+/** Describes an error in one bounded line that PostgreSQL can store and a log can show. */
+export function describeError(error: unknown): string {
+  if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
+  return error instanceof Error
+    ? toStoredText(`${error.name}: ${redactMessage(error)}`)
+    : `a ${typeof error}`
+}
+
+/** Shortens and escapes text from an untrusted source. */
+export function toStoredText(text: string): string {
+  return escapeText(text.slice(0, MESSAGE_CHARS_MAX).toWellFormed())
+}

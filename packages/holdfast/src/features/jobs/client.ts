@@ -1,0 +1,129 @@
+/**
+ * Implements the `jobs` object. Every statement names the principal's tenant, so none reaches another's jobs.
+ */
+import { toDate } from '../../base/world/index.ts'
+import { epochMs, IN_CURRENT_BUCKET } from '../../db/index.ts'
+import {
+  type Job,
+  JOB_STATUSES,
+  type JobReference,
+  type JobSnapshot,
+  type JobStatus,
+  type JobWriter,
+  type ListOptions,
+} from '../../model/index.ts'
+import { assert } from '../../base/errors/index.ts'
+import { enqueueJobs, type JobAccess } from './enqueue.ts'
+import { CANCEL_SQL } from './transitions.ts'
+import { decodeValue, jobValues } from './values.ts'
+
+/** Checks that the caller may use a job, and runs one operation on it. */
+export type WithJob = <T>(job: JobReference, work: (access: JobAccess) => Promise<T>) => Promise<T>
+
+/** Creates a `jobs` object. */
+export function createJobWriter(withJob: WithJob): JobWriter {
+  return {
+    get: (job, id) => withJob(job, (access) => getJob(access, id)),
+    list: (job, options = {}) => withJob(job, (access) => listJobs(access, options)),
+    cancel: (job, id) => withJob(job, (access) => cancelJob(access, id)),
+    enqueueMany: (job, entries) => withJob(job, (access) => enqueueJobs(access, entries)),
+    enqueue: (job, input, options) =>
+      withJob(job, async (access) => {
+        const [enqueued] = await enqueueJobs(access, [{ ...options, input }])
+        assert(enqueued !== undefined, 'each entry has a result')
+        return enqueued
+      }),
+  }
+}
+
+/** Returns true if PostgreSQL accepts the text as the ID of a job. */
+export function isJobId(id: string): boolean {
+  return /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)
+}
+
+const IS_VISIBLE = `name = $1 and tenant = $2 and ${IN_CURRENT_BUCKET} and (expires_at <= now()) is not true`
+
+// The row is read as text, because an application's driver can have its own type parsers.
+const SELECT = `
+  select json_strip_nulls(json_build_object('id', id, 'status', status, 'enqueuedBy', context->'principal'->'id',
+    'enqueuedAtMs', ${epochMs('enqueued_at')}, 'failures', failures, 'progress', progress, 'error', error))::text as fields,
+    result::text
+  from hf.job where ${IS_VISIBLE}`
+
+const SELECT_PAGE = `${SELECT} and ($3::text is null or status = $3)
+  and id < coalesce($4::text, repeat('f', 32))::uuid order by id desc limit $5::int`
+
+interface Row {
+  readonly fields: string
+  readonly result: string | null
+}
+
+/** Runs a statement whose first two parameters are the job's name and the tenant. */
+export async function queryJobs<T>(
+  { job, executor, principal }: JobAccess,
+  text: string,
+  ...params: readonly unknown[]
+): Promise<T[]> {
+  return (await executor.query<T>(text, [job.name, principal?.tenant ?? '', ...params])).rows
+}
+
+async function getJob<Result>(
+  access: JobAccess,
+  id: string,
+): Promise<JobSnapshot<Result> | undefined> {
+  if (!isJobId(id)) return undefined
+  const [row] = await queryJobs<Row>(access, `${SELECT} and id = $3::text::uuid`, id)
+  return row && toSnapshot(access.job, row)
+}
+
+async function listJobs<Result>(
+  access: JobAccess,
+  options: ListOptions<JobStatus>,
+): Promise<JobSnapshot<Result>[]> {
+  const { status, after, limit } = jobValues.checkPage(options, JOB_STATUSES)
+  if (after !== null && !isJobId(after))
+    throw jobValues.invalidValue('after must be the ID of a job')
+  const rows = await queryJobs<Row>(access, SELECT_PAGE, status, after, limit)
+  return Promise.all(rows.map((row) => toSnapshot<Result>(access.job, row)))
+}
+
+async function toSnapshot<Result>(job: Job, row: Row): Promise<JobSnapshot<Result>> {
+  const { id, status, enqueuedBy, enqueuedAtMs, failures, progress, error } = JSON.parse(row.fields)
+  const known = {
+    id,
+    status,
+    enqueuedBy,
+    enqueuedAt: toDate(enqueuedAtMs),
+    failures,
+    progress,
+    error,
+  }
+  try {
+    // The value was parsed by this job's schema.
+    return { ...known, result: (await decodeValue(job, 'result', row.result)) as Result }
+  } catch (cause) {
+    // The getter is inherited, so that the snapshot can still be logged and serialized.
+    return Object.setPrototypeOf(known, {
+      get result(): never {
+        throw cause
+      },
+    })
+  }
+}
+
+/** Implements `jobs.cancel`. */
+export async function cancelJob(access: JobAccess, id: string): ReturnType<JobWriter['cancel']> {
+  if (!isJobId(id)) return 'not-found'
+  const [changed] = await queryJobs<{ status: JobStatus }>(
+    access,
+    `update hf.job set ${CANCEL_SQL} where ${IS_VISIBLE} and id = $3::text::uuid and expires_at is null returning status`,
+    id,
+  )
+  if (changed !== undefined) {
+    await access.onChange('canceled', changed.status === 'canceled' ? [id] : [])
+    return 'canceled'
+  }
+  const found = await getJob(access, id)
+  if (found === undefined) return 'not-found'
+  return found.status === 'canceled' ? 'canceled' : 'too-late'
+}

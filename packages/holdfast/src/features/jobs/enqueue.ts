@@ -1,0 +1,206 @@
+/**
+ * Enqueues jobs in a transaction that the caller has opened.
+ *
+ * Invariants:
+ *   E1. A job exists if and only if the transaction that enqueued it commits.
+ *   E2. All entries are validated before the first is written.
+ *   E3. A unique index decides which job has a key, so concurrent transactions agree.
+ */
+import { hash } from 'node:crypto'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { uuid, type World } from '../../base/world/index.ts'
+import { atMs, type Executor, inMs } from '../../db/index.ts'
+import {
+  assertKnownOptions,
+  type EnqueuedJob,
+  type EnqueueOptions,
+  type Job,
+  type Principal,
+} from '../../model/index.ts'
+import { currentContext, formatTraceparent } from '../../telemetry/index.ts'
+import { PRIORITY_MAX } from './crashes.ts'
+import { jobValues, toDueTime } from './values.ts'
+
+/** One declared job, as one principal uses it in one transaction. */
+export interface JobAccess {
+  readonly job: Job
+  readonly executor: Executor
+  readonly world: Pick<World, 'clock' | 'random'>
+  readonly principal: Principal | undefined
+  /** Checks that a job belongs to the transaction's bucket, and returns its shard key. */
+  readonly place?: ((input: unknown, key: string) => string) | undefined
+  /** Tells the workers. `ids` omits jobs that were only replaced, or that are still running. */
+  onChange(change: 'enqueued' | 'canceled', ids: readonly string[]): Promise<void> | void
+}
+
+/** The saga that is woken when a job ends. */
+export interface JobParent {
+  readonly name: string
+  readonly id: string
+}
+
+/** A job to enqueue. */
+export interface JobEntry extends EnqueueOptions {
+  readonly input: unknown
+}
+
+interface NewJob {
+  readonly id: string
+  readonly key: string
+  readonly priority: number
+  readonly unique_key: string | undefined
+  readonly input: string | undefined
+  readonly in_ms: number | undefined
+  readonly at_ms: number | undefined
+  readonly position: number
+}
+
+type Holder = Pick<NewJob, 'id' | 'unique_key'>
+
+const { checkIdentifier, invalidValue, serializeBounded } = jobValues
+
+const ENTRIES_MAX = 10_000
+const BATCH_CHARS_MAX = 64 * 1024 * 1024
+
+/** The job that has a key can finish between the insert and the lookup. */
+const ROUNDS_MAX = 5
+
+/** Enqueues jobs, and returns them in order. @throws HF_JOB_INVALID (effect none) */
+export async function enqueueJobs(
+  access: JobAccess,
+  entries: readonly JobEntry[],
+  parent?: JobParent,
+): Promise<EnqueuedJob[]> {
+  if (!(entries.length <= ENTRIES_MAX))
+    throw invalidValue(
+      `enqueueMany takes an array of at most ${ENTRIES_MAX} jobs. Call it for each part`,
+    )
+  const rows: NewJob[] = []
+  let chars = 0
+  for (const entry of entries) {
+    const row = await toRow(access, entry, rows.length)
+    chars += row.input?.length ?? 0
+    if (chars > BATCH_CHARS_MAX)
+      throw invalidValue('the inputs of enqueueMany exceed 64 MiB. Call it for each part')
+    rows.push(row)
+  }
+  const holders = await insert(access, withoutDuplicates(access.job, rows), parent)
+  const enqueued = rows.map((row) => {
+    const id = holders.get(row.unique_key) ?? row.id
+    return { id, isNew: id === row.id }
+  })
+  await access.onChange(
+    'enqueued',
+    enqueued.flatMap(({ id, isNew }) => (isNew ? id : [])),
+  )
+  return enqueued
+}
+
+async function toRow(
+  { job, world, principal, place }: JobAccess,
+  entry: JobEntry,
+  position: number,
+): Promise<NewJob> {
+  assertKnownOptions(`enqueue of '${job.name}'`, entry, ['input', 'delay', 'priority', 'uniqueKey'])
+  const { input, delay, priority = 0, uniqueKey } = entry
+  if (!Number.isInteger(priority) || Math.abs(priority) > PRIORITY_MAX)
+    throw invalidValue(`priority must be an integer from -${PRIORITY_MAX} to ${PRIORITY_MAX}`)
+  const { text, parsed } = await serializeBounded(job.input, input, `the input of '${job.name}'`)
+  // The function was declared for this job's input.
+  const key = job.key ? checkIdentifier(job.key(parsed as never), `the key of '${job.name}'`) : ''
+  const scope = [job.name, principal?.tenant, place?.(parsed, key) ?? principal?.tenant]
+  const due = delay === undefined ? undefined : toDueTime(delay, world.clock)
+  return {
+    id: uuid(world.random, world.clock.wallMs()),
+    key,
+    priority,
+    unique_key:
+      uniqueKey === undefined
+        ? undefined
+        : hash(
+            'sha256',
+            JSON.stringify([scope, checkIdentifier(uniqueKey, 'uniqueKey')]),
+            'base64url',
+          ),
+    input: text,
+    in_ms: due?.inMs,
+    at_ms: due?.atMs,
+    position,
+  }
+}
+
+/** Applies `onDuplicate` within a batch. The result is sorted, so that two batches cannot deadlock. */
+function withoutDuplicates({ onDuplicate }: Job, rows: readonly NewJob[]): NewJob[] {
+  const byKey = new Map<string, NewJob>()
+  for (const row of rows) {
+    const key = row.unique_key ?? row.id
+    const first = byKey.get(key)
+    if (first === undefined) byKey.set(key, row)
+    else if (onDuplicate === 'replace') byKey.set(key, { ...row, id: first.id })
+  }
+  return [...byKey].toSorted(([one], [other]) => (one < other ? -1 : 1)).map(([, row]) => row)
+}
+
+/** Returns the ID of the job that has each unique key. */
+async function insert(
+  { job, executor, principal }: JobAccess,
+  rows: readonly NewJob[],
+  parent: JobParent | undefined,
+): Promise<ReadonlyMap<string | undefined, string>> {
+  const trace = currentContext()?.trace
+  const context = JSON.stringify({ traceparent: trace && formatTraceparent(trace), principal })
+  const shared = [
+    job.name,
+    principal?.tenant ?? '',
+    job.version,
+    context,
+    parent ? JSON.stringify(parent) : null,
+    job.retentionMs,
+  ]
+  const hasKeys = rows.some((row) => row.unique_key !== undefined)
+  const text = hasKeys ? INSERT_UNIQUE[job.onDuplicate] : INSERT
+  const holders = new Map<string | undefined, string>()
+  let left = rows
+  const record = (found: { readonly rows: readonly Holder[] }): void => {
+    for (const { unique_key: key, id } of found.rows) holders.set(key, id)
+    left = left.filter(({ unique_key: key }) => key !== undefined && !holders.has(key))
+  }
+  for (let round = 0; left.length > 0; round += 1) {
+    if (round === ROUNDS_MAX)
+      throw new HoldfastError('HF_DB_CONFLICT', {
+        detail: `a uniqueKey of '${job.name}' keeps passing from one job to the next`,
+      })
+    record(await executor.query<Holder>(text, [...shared, JSON.stringify(left)]))
+    if (left.length > 0)
+      record(
+        await executor.query<Holder>(SELECT_HOLDERS, [
+          JSON.stringify(left.map((row) => row.unique_key)),
+        ]),
+      )
+  }
+  return holders
+}
+
+const DUE_AT = `coalesce(${atMs('at_ms')}, ${inMs('in_ms')})`
+
+// The microseconds keep the order of a batch. JSON is passed as text, which every driver leaves alone.
+const INSERT = `
+  insert into hf.job as job (name, tenant, version, context, parent, retention_ms, id, key, priority, unique_key, input, status, wake_at)
+  select $1::text, $2::text, $3::int, $4::text::jsonb, $5::text::jsonb, $6::float8, id, key, priority, unique_key, input::json,
+    case when ${DUE_AT} > clock_timestamp() then 'scheduled' else 'ready' end,
+    greatest(${DUE_AT}, (select clock_timestamp())) + position * interval '1 microsecond'
+  from json_to_recordset($7::text::json)
+    as given(id uuid, key text, priority int, unique_key text, input text, in_ms float8, at_ms float8, position int)`
+
+const REPLACED = ['version', 'context', 'key', 'priority', 'input', 'status', 'wake_at', 'xid']
+const ON_DUPLICATE = `${INSERT} on conflict (unique_key) where unique_key is not null do`
+
+// A job that has started has a key only if an earlier release declared 'ignore'.
+const INSERT_UNIQUE = {
+  ignore: `${ON_DUPLICATE} nothing returning unique_key, id::text`,
+  replace: `${ON_DUPLICATE} update set ${REPLACED.map((each) => `${each} = excluded.${each}`).join(', ')}
+    where job.started_at is null returning unique_key, id::text`,
+}
+
+const SELECT_HOLDERS = `select unique_key, id::text from hf.job
+  where unique_key = any(array(select json_array_elements_text($1::text::json)))`

@@ -1,0 +1,10 @@
+/**
+ * Background jobs.
+ *
+ * Start with `attempt.ts`, which runs one job, and `lease.ts`, which fences it. `worker.ts` finds the
+ * jobs that are ready, and `claim.ts` takes them within their limits.
+ */
+export { createJobWriter } from './client.ts'
+export { jobsFeature } from './feature.ts'
+export { NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'
+export { jobValues } from './values.ts'

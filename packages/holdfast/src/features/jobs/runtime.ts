@@ -1,0 +1,141 @@
+/**
+ * Gives the handlers of a running service access to its jobs, and connects them to the workers.
+ */
+import { type Executor, frameworkExecutor, type Transaction } from '../../db/index.ts'
+import type { ServiceContext, ServiceHooks } from '../../execution/context/index.ts'
+import type { Job, JobReader, JobReference, Principal } from '../../model/index.ts'
+import { captureContext, currentContext, currentPrincipal } from '../../telemetry/index.ts'
+import { createJobWriter, type WithJob } from './client.ts'
+import type { JobAccess, JobParent } from './enqueue.ts'
+import { jobValues } from './values.ts'
+
+/** The channel on which workers learn of new jobs. */
+export const JOBS_CHANNEL = 'hf.jobs'
+
+/** Wakes the workers of all processes. */
+export const NOTIFY_JOBS_SQL: string = `select pg_notify('${JOBS_CHANNEL}', '')::text`
+
+/** A process sends at most one notification in this time. A worker that receives one looks again after it. */
+export const NOTIFY_MS = 20
+
+const { invalidValue } = jobValues
+
+const runtimes = new WeakMap<ServiceContext, JobRuntime>()
+
+/** Returns the runtime for the context that `Feature.attach` receives. */
+export function jobRuntimeOf(context: ServiceContext): JobRuntime {
+  const runtime = runtimes.get(context) ?? new JobRuntime(context)
+  runtimes.set(context, runtime)
+  return runtime
+}
+
+/** The jobs of one database of a running service. */
+export class JobRuntime {
+  /** Set if this process runs jobs. `onEnqueued` returns true if no other process has to help. */
+  worker: { onEnqueued(name: string): boolean; onCanceled(): void } | undefined
+  /** Lets sagas adapt the functions of their steps. */
+  implement: (job: Job) => Job = (job) => job
+  /** Lets sagas continue without waiting for a poll. */
+  onChildEnded: (parent: JobParent) => void = () => {}
+  readonly #context: ServiceContext
+  #notifiedMs = -Infinity
+
+  constructor(context: ServiceContext) {
+    this.#context = context
+  }
+
+  /** Adds `jobs` to handlers. Its functions act for the current operation, wherever they are called. */
+  readonly hooks: ServiceHooks = {
+    openWriteScope: (context, { tx, track }) => {
+      const bind = captureContext()
+      const withJob: WithJob = async (job, work) => work(this.open(context, tx, job))
+      const jobs = createJobWriter(bind((job, work) => track(withJob(job, work))))
+      return { members: { jobs } }
+    },
+    openReadScope: (context, tx, onIndirectRead) => ({
+      jobs: createReader(context, frameworkExecutor(tx), onIndirectRead),
+    }),
+    openPrepareScope: (context, { onIndirectRead }) => ({
+      jobs: createReader(context, context.database, onIndirectRead),
+    }),
+  }
+
+  /** Opens a job for the current principal in a transaction of `context`. @throws HF_JOB_INVALID */
+  open(context: ServiceContext, tx: Transaction, reference: JobReference): JobAccess {
+    const subject = { service: context.service.name, job: reference.name }
+    const traceId = currentContext()?.trace.traceId
+    return {
+      ...openJob(context, frameworkExecutor(tx), reference),
+      onChange: (change, ids) =>
+        tx.afterCommit(() => {
+          for (const id of ids)
+            context.onTelemetry({ type: 'job', ...subject, id, change, traceId })
+          if (change === 'enqueued') this.announce(reference.name)
+          else if (ids.length === 0) this.worker?.onCanceled()
+        }),
+    }
+  }
+
+  /** Wakes the workers after a commit that has made jobs ready. */
+  announce(name: string): void {
+    const { database, world } = this.#context
+    if (this.worker?.onEnqueued(name) === true || database.isServer !== true) return
+    const nowMs = world.clock.monotonicMs()
+    if (nowMs - this.#notifiedMs < NOTIFY_MS) return
+    this.#notifiedMs = nowMs
+    // The next poll finds the jobs anyway, and reports a failure of the database.
+    database.query(NOTIFY_JOBS_SQL).catch(() => undefined)
+  }
+}
+
+function createReader(
+  context: ServiceContext,
+  executor: Executor,
+  onIndirectRead?: () => void,
+): JobReader {
+  const bind = captureContext()
+  const jobs = createJobWriter(
+    bind(async (job, work) => work(openJob(context, executor, job)).finally(onIndirectRead)),
+  )
+  return { get: (job, id) => jobs.get(job, id), list: (job, options) => jobs.list(job, options) }
+}
+
+function openJob(context: ServiceContext, executor: Executor, reference: JobReference): JobAccess {
+  const { service, world, shards } = context
+  const job = service.jobs.find((each) => each === reference)
+  if (job === undefined)
+    throw invalidValue(`'${reference.name}' is not in the \`jobs\` of service '${service.name}'`)
+  if (context === shards?.unsharded)
+    throw invalidValue(
+      'the jobs of a sharded service can be used only by a handler that has a shard key',
+    )
+  const principal = currentPrincipal()
+  return {
+    job,
+    executor,
+    world,
+    principal,
+    place: placementOf(context, job, principal),
+    onChange() {},
+  }
+}
+
+/** A job commits with its handler, so both need one bucket. So do all jobs under one `maxPerKey`. */
+function placementOf(
+  { shards, bucket }: ServiceContext,
+  job: Job,
+  principal: Principal | undefined,
+): JobAccess['place'] {
+  const { name, shardBy, concurrency, rate } = job
+  if (shards === undefined || shardBy === undefined) return undefined
+  return (input, key) => {
+    const placed = shards.place(shardBy, { input, principal }, `job '${name}'`)
+    if (placed.bucket !== (bucket ?? placed.bucket))
+      throw invalidValue(`'${name}' must have the same shard key as the handler that enqueues it`)
+    const isPerKey = (concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
+    if (!isPerKey || placed.key === key || placed.key === principal?.tenant) return placed.key
+    throw invalidValue(
+      `'${name}' has a maxPerKey, so its shard key must be its \`key\` or its tenant`,
+    )
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * The `jobs` object of a handler's context, which enqueues, reads and cancels jobs.
+ */
+import type { Duration } from '../../base/time/index.ts'
+
+/** Identifies a declared job and carries the types of its input and its result. */
+export interface JobReference<Input = never, Result = unknown> {
+  readonly name: string
+  /** Never present at run time. */
+  readonly '~job'?: (input: Input) => Result
+}
+
+/** Every `JobStatus`. */
+export const JOB_STATUSES = [
+  'scheduled',
+  'ready',
+  'running',
+  'parked',
+  'completed',
+  'failed',
+  'canceled',
+] as const
+
+/**
+ * - `scheduled`: it waits for its delay or its next attempt.
+ * - `ready`: it waits for a worker or a limit.
+ * - `parked`: its stored values cannot be read, or it keeps crashing its process.
+ * - `completed`, `failed` and `canceled` are final, unless an operator retries a failed job.
+ */
+export type JobStatus = (typeof JOB_STATUSES)[number]
+
+/** How far a job has come, in units of its own choice. */
+export interface JobProgress {
+  readonly done: number
+  readonly total?: number | undefined
+  /** At most 500 characters. */
+  readonly message?: string | undefined
+}
+
+/** A job at one moment. */
+export interface JobSnapshot<Result> {
+  readonly id: string
+  readonly status: JobStatus
+  /** The ID of the principal who enqueued the job. Check it before you show the job to a user. */
+  readonly enqueuedBy: string | undefined
+  readonly enqueuedAt: Date
+  /** The number of attempts that have failed. */
+  readonly failures: number
+  readonly progress: JobProgress | undefined
+  /**
+   * Set if the job has completed. If another release stored a result that does not match this
+   * release's schema, reading this property throws HF_JOB_INVALID.
+   */
+  readonly result: Result | undefined
+  /** The reason passed to `fail`, or a description of the last error for operators. */
+  readonly error: string | undefined
+}
+
+/** When a job runs, and what makes it a duplicate. */
+export interface EnqueueOptions {
+  /** A duration, or a time at most 366 days ahead, by the database's clock. @defaultValue none */
+  readonly delay?: Duration | Date | undefined
+  /**
+   * An integer from -100 to 100. Among one tenant's ready jobs with this name, higher ones start first.
+   *
+   * @defaultValue 0
+   */
+  readonly priority?: number | undefined
+  /**
+   * 1 to 255 characters. Each tenant has its own keys. The job's `onDuplicate` says what happens
+   * if the key is in use.
+   *
+   * @defaultValue none
+   */
+  readonly uniqueKey?: string | undefined
+}
+
+/** The result of enqueuing a job. */
+export interface EnqueuedJob {
+  readonly id: string
+  /** False if `id` is that of an earlier job with the same `uniqueKey`. */
+  readonly isNew: boolean
+}
+
+/** Selects one page of a list. */
+export interface ListOptions<Status> {
+  /** @defaultValue any status */
+  readonly status?: Status | undefined
+  /** The last ID of the previous page. @defaultValue the first page */
+  readonly after?: string | undefined
+  /** From 1 to 1,000. @defaultValue 100 */
+  readonly limit?: number | undefined
+}
+
+/** Reads the jobs of this service. Each tenant sees only its own. */
+export interface JobReader {
+  /** Returns a job, or `undefined` if it does not exist or is no longer retained. */
+  get<Result>(
+    job: JobReference<never, Result>,
+    id: string,
+  ): Promise<JobSnapshot<Result> | undefined>
+  /** Lists jobs, newest first. @throws HF_JOB_INVALID (effect none) if an option is invalid. */
+  list<Result>(
+    job: JobReference<never, Result>,
+    options?: ListOptions<JobStatus>,
+  ): Promise<JobSnapshot<Result>[]>
+}
+
+/** Enqueues and cancels jobs in a transaction. Nothing changes unless it commits. */
+export interface JobWriter extends JobReader {
+  /**
+   * Enqueues a job, which runs for the current principal.
+   *
+   * @throws HF_JOB_INVALID (effect none) if the input or an option is invalid.
+   */
+  enqueue<Input>(
+    job: JobReference<Input>,
+    input: NoInfer<Input>,
+    options?: EnqueueOptions,
+  ): Promise<EnqueuedJob>
+  /**
+   * Enqueues up to 10,000 jobs in one statement, and returns them in the same order.
+   *
+   * @throws HF_JOB_INVALID (effect none) if any of them is invalid.
+   */
+  enqueueMany<Input>(
+    job: JobReference<Input>,
+    entries: readonly ({ readonly input: NoInfer<Input> } & EnqueueOptions)[],
+  ): Promise<EnqueuedJob[]>
+  /**
+   * Cancels a job. It commits nothing more and never starts again. If it is running, its signal aborts
+   * within about 3 seconds, and its status changes when its function has returned. The result is
+   * `too-late` if it has completed or failed.
+   */
+  cancel(job: JobReference, id: string): Promise<'canceled' | 'too-late' | 'not-found'>
+}

@@ -1,0 +1,71 @@
+/**
+ * What the function of a job receives and returns.
+ */
+import type { Duration } from '../../base/time/index.ts'
+import type { Contract } from '../contract.ts'
+import type { BasePrepareContext, TransactionContext } from '../handler.ts'
+import type { PrincipalContext } from '../principal.ts'
+import type { JobProgress } from './job-client.ts'
+
+/** The result of `complete`, `fail` or `retryAfter`. It has an effect only if the function returns it. */
+export interface JobEnding {
+  readonly '~ending': 'complete' | 'fail' | 'retry'
+}
+
+/** The options of one transaction of a job. */
+export interface JobTransactionOptions {
+  /** At most 60 seconds. It starts when the transaction has a connection. @defaultValue '5s' */
+  readonly timeout?: Duration
+}
+
+/** What a job and a saga's `run` step both receive. `Extra` is added to the context of a transaction. */
+export interface AttemptScope<C extends Contract, Tx, Result, Extra = unknown>
+  extends BasePrepareContext<Tx>, PrincipalContext<C> {
+  /** Starts at 1, and increases after each failure. A crash, a shutdown or `retryAfter` is not one. */
+  readonly attempt: number
+  /** A UUID that is the same in every attempt. Pass it to an SDK, with a suffix for each of several calls. */
+  readonly idempotencyKey: string
+  /** Aborts after a cancellation, the timeout, a shutdown or the loss of the lease. Stop soon when it does. */
+  readonly signal: AbortSignal
+  /** Reports progress, which readers see within about a second. @throws HF_JOB_INVALID */
+  readonly progress: (progress: JobProgress) => void
+  /**
+   * Commits a short transaction, unless the job has been canceled or another attempt has started.
+   * A later attempt runs it again, unless a checkpoint tells it not to.
+   *
+   * @throws HF_JOB_INTERRUPTED (effect none) if this attempt is over; HF_DB_*
+   */
+  readonly transaction: <T>(
+    work: (context: TransactionContext<C, Tx> & Extra) => T | PromiseLike<T>,
+    options?: JobTransactionOptions,
+  ) => Promise<T>
+  /** Return this to commit the writes, the events and the result of `work` together, exactly once. */
+  readonly complete: (
+    work: (context: TransactionContext<C, Tx>) => Result | PromiseLike<Result>,
+    options?: JobTransactionOptions,
+  ) => JobEnding
+  /** Return this to run again after a duration or at a time, as a `Retry-After` header asks. */
+  readonly retryAfter: (delay: Duration | Date) => JobEnding
+}
+
+/** Saves the point from which the next attempt resumes. */
+export interface CheckpointSaver<Checkpoint> {
+  /**
+   * Replaces the checkpoint. The `saveCheckpoint` of a `transaction` commits with its writes.
+   *
+   * @throws HF_JOB_INVALID if the value does not match the job's `checkpoint` schema.
+   */
+  readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>
+}
+
+/** The context of a job's function. It holds no transaction. */
+export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
+  extends AttemptScope<C, Tx, Result, CheckpointSaver<Checkpoint>>, CheckpointSaver<Checkpoint> {
+  readonly id: string
+  /** The input, as parsed by the job's schema. */
+  readonly input: Input
+  /** What an earlier attempt has saved last, if anything. */
+  readonly checkpoint: Checkpoint | undefined
+  /** Return this to fail the job without further attempts. */
+  readonly fail: (reason: string) => JobEnding
+}

@@ -1,0 +1,246 @@
+/**
+ * A job is a function that runs in the background, outside a transaction, for up to days (ADR 0088).
+ */
+import { type Duration, durationMs } from '../../base/time/index.ts'
+import { checkVersions, type Contract, type Upcasters } from '../contract.ts'
+import { deepFreeze } from '../freeze.ts'
+import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from '../options.ts'
+import type { PrincipalContext } from '../principal.ts'
+import { resolveRetry, type RetryPolicy } from '../retry-policy.ts'
+import type { InputOf, OutputOf, Schema } from '../schema.ts'
+import type { ShardKey, ShardKeyFunction } from '../sharding/sharding-options.ts'
+import type { MaybeSharded } from '../sharding/sharding.ts'
+import { findCallerLocation } from '../source-location.ts'
+import type { JobReference } from './job-client.ts'
+import type { JobContext, JobEnding } from './job-context.ts'
+
+/** Limits across all instances, from 1 to 10,000. The shards of a service divide `max` evenly. */
+export interface JobLimit {
+  /** For all jobs with this name. @defaultValue no limit */
+  readonly max?: number | undefined
+  /** For each `key`, or without one for each tenant. @defaultValue no limit */
+  readonly maxPerKey?: number | undefined
+}
+
+/** The schemas, the function and the limits of a job. */
+export interface JobOptions<
+  C extends Contract,
+  Tx,
+  I extends Schema,
+  R extends Schema,
+  P extends Schema,
+> {
+  /** Identifies the job in its service's database, such as `'export'`. */
+  readonly name: string
+  /** The input, the result and the checkpoint are each stored as JSON of at most 1 MiB. */
+  readonly input: I
+  /** @defaultValue the job returns nothing */
+  readonly result?: R
+  /** It must accept its own output. @defaultValue every attempt starts from the beginning */
+  readonly checkpoint?: P
+  /** Runs at least once. If it throws, it is retried. */
+  readonly run: (
+    context: JobContext<C, Tx, OutputOf<I>, InputOf<R>, OutputOf<P>>,
+  ) => Promise<InputOf<R> | JobEnding> | InputOf<R> | JobEnding
+  /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
+  readonly timeout?: Duration
+  /** The delay between attempts starts at 1 second and doubles, with jitter. */
+  readonly retry?: {
+    /** @defaultValue 10 */
+    readonly maxAttempts?: number
+    /** @defaultValue '1h' */
+    readonly maxDelay?: Duration
+    /** How long retries go on without a new checkpoint, including `retryAfter`. @defaultValue '7d' */
+    readonly maxDuration?: Duration
+  }
+  /**
+   * Groups a tenant's jobs, for example by customer. The groups take turns, and `maxPerKey` applies
+   * to each. It returns 1 to 255 characters, and is evaluated when the job is enqueued.
+   *
+   * @defaultValue each tenant is one group
+   */
+  readonly key?: (input: OutputOf<I>) => string
+  /** How many attempts run at once. One tenant gets three quarters of `max` and of `perInstance`. */
+  readonly concurrency?: JobLimit & {
+    /** For each process and shard, from 1 to 1,000. @defaultValue 20 */
+    readonly perInstance?: number
+  }
+  /** How many attempts start in any period of the length `per`. @defaultValue no limit */
+  readonly rate?: JobLimit & { readonly per: Duration }
+  /**
+   * What happens when a job is enqueued with a `uniqueKey` that is in use.
+   *
+   * - `'ignore'`: nothing. A key is in use until its job has finished.
+   * - `'replace'`: the earlier job gets the new input, options and principal. A key is in use until
+   *   its job first starts. With a `delay`, this debounces.
+   *
+   * @defaultValue 'ignore'
+   */
+  readonly onDuplicate?: 'ignore' | 'replace'
+  /** How long a finished job is kept. @defaultValue '7d' */
+  readonly retention?: Duration
+  /** The version of the input's schema. Older releases do not run a newer one. @defaultValue 1 */
+  readonly version?: number
+  /** For each older version, a function that converts its input to the next. @defaultValue none */
+  readonly upcast?: Upcasters
+}
+
+/** Requires a shard key if the database is sharded. */
+export type JobShardKey<C, Input, IsSharded> = [IsSharded] extends [true]
+  ? {
+      /** Returns the shard key. The handler that enqueues the job must run on the same key. */
+      readonly shardBy: (context: { readonly input: Input } & PrincipalContext<C>) => ShardKey
+    }
+  : unknown
+
+/** A declared job, with the defaults applied. List it in its service's `jobs`. */
+export interface Job<Input = never, Result = unknown> extends JobReference<Input, Result> {
+  readonly service: string
+  /** The principal schema of the service's contract, if it has one. */
+  readonly principal: Schema | undefined
+  readonly input: Schema
+  readonly result?: Schema | undefined
+  readonly checkpoint?: Schema | undefined
+  readonly run: (context: never) => unknown
+  readonly timeoutMs: number
+  readonly retry: RetryPolicy
+  readonly key?: ((input: never) => unknown) | undefined
+  readonly concurrency: JobLimit & { readonly perInstance: number }
+  readonly rate?: (JobLimit & { readonly perMs: number }) | undefined
+  readonly onDuplicate: 'ignore' | 'replace'
+  readonly retentionMs: number
+  readonly version: number
+  readonly upcast: Upcasters
+  readonly shardBy?: ShardKeyFunction | undefined
+  /** Set if it runs a step of this saga. Its name is then `SAGA/STEP` or `SAGA/STEP/compensate`. */
+  readonly saga?: string
+  /** The file and line of the declaration, if the stack trace provides them. */
+  readonly location: string | undefined
+}
+
+const OPTIONS: readonly string[] = [
+  'name',
+  'input',
+  'result',
+  'checkpoint',
+  'run',
+  'timeout',
+  'retry',
+  'key',
+  'concurrency',
+  'rate',
+  'onDuplicate',
+  'retention',
+  'version',
+  'upcast',
+  'shardBy',
+]
+
+const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
+const LIMIT_MAX = 10_000
+const PER_INSTANCE_MAX = 1_000
+const RETRY_DEFAULT = { maxAttempts: 10, maxDelayMs: 3_600_000, maxDurationMs: 7 * 86_400_000 }
+
+/**
+ * Declares a job of the service that implements `contract` and owns `db`. It exists only if the
+ * transaction that enqueues it commits, and the transaction of `complete` commits exactly once.
+ *
+ * An attempt holds a lease (Gray and Cheriton, SOSP 1989), which also fences its transactions.
+ *
+ * @throws HF_DECLARATION_INVALID if the name or an option is invalid.
+ * @example
+ * const settle = job(orders, database, {
+ *   name: 'settle',
+ *   input: z.object({ orderId: z.string(), url: z.url() }),
+ *   run: async ({ input, signal, complete, retryAfter }) => {
+ *     const { ok } = await fetch(input.url, { signal })
+ *     return ok ? complete(({ tx }) => markPaid(tx, input.orderId)) : retryAfter('1m')
+ *   },
+ * })
+ */
+export function job<
+  C extends Contract,
+  Tx,
+  I extends Schema,
+  R extends Schema = Schema<void, void>,
+  P extends Schema = Schema<never, never>,
+  IsSharded extends boolean = false,
+>(
+  contract: C,
+  _db: MaybeSharded<Tx, IsSharded>,
+  options: JobOptions<C, Tx, I, R, P> &
+    JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
+): Job<InputOf<I>, OutputOf<R>> {
+  const { name, input, result, checkpoint, run, key, concurrency = {}, rate } = options
+  const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
+  const { perInstance = 20 } = concurrency
+  const where = `job '${name}'`
+  assertKnownOptions(where, options, OPTIONS)
+  assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace'])
+  assertCount(where, 'concurrency.perInstance', perInstance, PER_INSTANCE_MAX)
+  const declared: Job<InputOf<I>, OutputOf<R>> = {
+    name,
+    service: contract['~contract'].name,
+    principal: contract['~contract'].principal,
+    input,
+    result,
+    checkpoint,
+    run,
+    timeoutMs: durationMs(options.timeout ?? '1h'),
+    retry: resolveRetry(where, RETRY_DEFAULT, options.retry),
+    key,
+    concurrency: {
+      ...checkLimit(`${where}: concurrency`, concurrency, 'perInstance'),
+      perInstance,
+    },
+    rate: rate && { ...checkLimit(`${where}: rate`, rate, 'per'), perMs: durationMs(rate.per) },
+    onDuplicate,
+    retentionMs: durationMs(options.retention ?? '7d'),
+    version,
+    upcast,
+    // The service checks that this is a function.
+    shardBy: (options as Pick<Job, 'shardBy'>).shardBy,
+    location: findCallerLocation(),
+  }
+  const problem = findProblem(declared) ?? checkVersions(version, upcast, 'an input')
+  if (problem !== undefined) throw invalidDeclaration(where, problem)
+  return deepFreeze(declared)
+}
+
+/** Returns the name of a job in telemetry, such as `reports#export`, or that of its saga's step. */
+export function jobOperation({ service, name, saga }: Job): string {
+  return `${service}${saga === undefined ? '#' : ':'}${name}`
+}
+
+/** Checks a service's `jobs`. @throws HF_DECLARATION_INVALID */
+export function assertJobsBelong(service: string, jobs: readonly Job[]): void {
+  const where = `service '${service}'`
+  for (const [index, { name, service: owner }] of jobs.entries()) {
+    if (owner !== service)
+      throw invalidDeclaration(where, `job '${name}' is declared for '${owner}'`)
+    if (jobs.findIndex((each) => each.name === name) !== index)
+      throw invalidDeclaration(where, `two jobs are named '${name}'`)
+  }
+}
+
+function checkLimit(where: string, limit: JobLimit, otherOption: string): JobLimit {
+  assertKnownOptions(where, limit, ['max', 'maxPerKey', otherOption])
+  const { max, maxPerKey } = limit
+  if (max !== undefined) assertCount(where, 'max', max, LIMIT_MAX)
+  if (maxPerKey !== undefined) assertCount(where, 'maxPerKey', maxPerKey, LIMIT_MAX)
+  return { max, maxPerKey }
+}
+
+function findProblem(declared: Job): string | undefined {
+  const { name, input, result = input, checkpoint = input, run, key, concurrency, rate } = declared
+  if (typeof name !== 'string' || !NAME_PATTERN.test(name))
+    return `the name must match ${NAME_PATTERN.source}`
+  for (const [option, value] of Object.entries({ input, result, checkpoint }))
+    if (!('~standard' in Object(value))) return `${option} must be a schema`
+  for (const [option, value] of Object.entries({ run, key: key ?? run }))
+    if (typeof value !== 'function') return `${option} must be a function`
+  if (rate !== undefined && (rate.max ?? rate.maxPerKey) === undefined)
+    return 'rate needs `max` or `maxPerKey`'
+  const isPerKey = (concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
+  return isPerKey && (key ?? declared.principal) === undefined ? 'maxPerKey needs `key`' : undefined
+}

@@ -1,0 +1,208 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { suite, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { job } from 'holdfast'
+import { z } from 'zod'
+import { engines } from '../../support/databases.ts'
+import { database, defaults, eventually, Gate, JobRig, log, media } from './rig.ts'
+
+for (const engine of engines) {
+  suite(`attempts of jobs on ${engine.name}`, () => {
+    test('a retry resumes from the checkpoint with the same key, and completes with its writes', async () => {
+      const keys = new Set<string>()
+      const encode = job(media, database, {
+        ...defaults,
+        checkpoint: z.int(),
+        result: z.object({ at: z.date(), by: z.string().optional() }),
+        async run({
+          checkpoint = 0,
+          attempt,
+          transaction,
+          complete,
+          progress,
+          idempotencyKey,
+          principal,
+        }) {
+          keys.add(idempotencyKey)
+          for (let part = checkpoint; part < 3; part += 1) {
+            await transaction(async ({ tx, saveCheckpoint }) => {
+              await log(tx, `part ${part}`)
+              await saveCheckpoint(part + 1)
+              if (part === 1 && attempt === 1) throw new Error('disk full')
+            })
+            progress({ done: part + 1, total: 3 })
+          }
+          return complete(async ({ tx }) => {
+            await log(tx, 'done')
+            if (attempt === 2) throw new Error('disk full')
+            return { at: new Date(5), by: principal?.tenant }
+          })
+        },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      const found = await rig.until(
+        encode,
+        await rig.enqueue(encode, '', 'acme'),
+        'completed',
+        'acme',
+      )
+      assert.deepEqual(await rig.lines(), ['part 0', 'part 1', 'part 2', 'done'])
+      assert.partialDeepStrictEqual(found, {
+        failures: 2,
+        enqueuedBy: 'ada',
+        progress: { done: 3, total: 3 },
+        result: { at: new Date(5), by: 'acme' },
+      })
+      assert.equal(keys.size, 1)
+    })
+
+    test('each way of failing ends with its own error and number of attempts', async () => {
+      const encode = job(media, database, {
+        ...defaults,
+        timeout: '50ms',
+        retry: { maxAttempts: 2, maxDelay: '10ms', maxDuration: '500ms' },
+        async run({ input, fail, retryAfter, complete, signal }) {
+          if (input === 'throw') throw new TypeError('broken')
+          if (input === 'fail') return fail('no such file')
+          if (input === 'postpone') return retryAfter('20ms')
+          if (input === 'slow') await once(signal, 'abort')
+          if (input === 'forget') complete(({ tx }) => log(tx, 'lost'))
+          return undefined
+        },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      for (const [input, failures, error] of [
+        ['throw', 2, /TypeError: broken/],
+        ['fail', 1, /^no such file$/],
+        ['postpone', 0, /retry.maxDuration/],
+        ['slow', 2, /`timeout`/],
+        ['forget', 2, /return complete/],
+      ] as const) {
+        const found = await rig.until(encode, await rig.enqueue(encode, input), 'failed')
+        assert.match(found.error ?? '', error)
+        assert.equal(found.failures, failures, input)
+      }
+    })
+
+    for (const [name, change] of [
+      ['another attempt has the job', `owner = 'other'`],
+      ['the job was canceled', 'is_canceled = true'],
+      ['a failover has lost its last transaction', 'commits = 0'],
+    ]) {
+      test(`an attempt commits nothing after ${name}`, async () => {
+        const errors: unknown[] = []
+        const encode = job(media, database, {
+          ...defaults,
+          async run({ transaction }): Promise<void> {
+            if (errors.length > 0) return
+            await transaction(({ tx }) => log(tx, 'before'))
+            await rig.db.query(`update hf.job set ${change}`)
+            errors.push(
+              await transaction(({ tx }) => log(tx, 'after')).catch((error: unknown) => error),
+            )
+          },
+        })
+        await using rig: JobRig = await JobRig.open(engine, { jobs: [encode] })
+        await rig.enqueue(encode, '')
+        await eventually(() => errors.length > 0)
+        assert.partialDeepStrictEqual({ ...Object(errors[0]) }, { code: 'HF_JOB_INTERRUPTED' })
+        assert.deepEqual(await rig.lines(), ['before'])
+      })
+    }
+
+    test('a canceled job counts as running until its function returns, and does not complete', async () => {
+      using gate = new Gate()
+      const encode = job(media, database, {
+        ...defaults,
+        async run({ signal, complete, progress }) {
+          progress({ done: 1 })
+          await once(signal, 'abort')
+          await gate.pass()
+          return complete(({ tx }) => log(tx, 'done'))
+        },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      const id = await rig.enqueue(encode, '')
+      await eventually(async () => (await rig.outside().get(encode, id))?.progress?.done === 1)
+      assert.equal(await rig.handle(({ jobs }) => jobs.cancel(encode, id)), 'canceled')
+      await gate.reached
+      await rig.until(encode, id, 'running')
+      gate.open()
+      await rig.until(encode, id, 'canceled')
+      assert.deepEqual(await rig.lines(), [])
+    })
+
+    test('a shutdown hands a job over with its last checkpoint, and does not count an attempt', async () => {
+      const encode = job(media, database, {
+        ...defaults,
+        retry: { maxAttempts: 1 },
+        checkpoint: z.string(),
+        result: z.string(),
+        async run({ signal, checkpoint, saveCheckpoint, attempt }) {
+          if (checkpoint !== undefined) return `${checkpoint} ${attempt}`
+          await once(signal, 'abort')
+          await saveCheckpoint('resumed')
+          return 'cut short'
+        },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      const id = await rig.enqueue(encode, '')
+      await eventually(() => rig.count('started') === 1)
+      await rig.stop()
+      await rig.addInstance({ jobs: [encode] })
+      assert.equal((await rig.until(encode, id)).result, 'resumed 1')
+    })
+
+    test('an input that a release cannot read parks that job alone, until a release can', async () => {
+      const old = job(media, database, { ...defaults, run() {} })
+      const next = { ...defaults, input: z.number(), version: 2, run() {} }
+      const broken = job(media, database, { ...next, upcast: { 1: (each) => each } })
+      const fixed = job(media, database, { ...next, upcast: { 1: Number } })
+      await using rig = await JobRig.open(engine, { jobs: [broken] })
+      const { id } = await rig.outside().enqueue(old, '7')
+      await rig.until(broken, await rig.enqueue(broken, 8))
+      assert.match((await rig.until(old, id, 'parked')).error ?? '', /does not match its schema/)
+      await rig.stop()
+      assert.ok(rig.count('parked') > 0)
+      await rig.addInstance({ jobs: [fixed] })
+      assert.equal((await rig.until(fixed, id)).failures, 0)
+    })
+
+    test("jobs that keep crashing are parked, and three of them stop only their own tenant's", async () => {
+      const encode = job(media, database, { ...defaults, run() {} })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      for (const input of 'abc') await rig.outside('evil').enqueue(encode, input, { delay: '1h' })
+      await rig.db.query(`update hf.job set status = 'running', crashes = 5`)
+      await rig.loseLeases()
+      await eventually(() => rig.count('parked') === 3)
+      const held = await rig.outside('evil').enqueue(encode, '', { delay: '100ms' })
+      const other = await rig.outside('acme').enqueue(encode, '', { delay: '200ms' })
+      await rig.until(encode, other.id, 'completed', 'acme')
+      assert.equal((await rig.outside('evil').get(encode, held.id))?.status, 'ready')
+    })
+
+    test('a serializable transaction outlasts a heartbeat', async () => {
+      let runs = 0
+      const encode = job(media, database, {
+        ...defaults,
+        run: ({ complete, progress }) =>
+          complete(
+            async ({ tx }) => {
+              runs += 1
+              await log(tx, 'done')
+              progress({ done: runs })
+              await delay(1_300)
+            },
+            { timeout: '30s' },
+          ),
+      })
+      await using rig = await JobRig.open(engine, {
+        jobs: [encode],
+        db: { ...database, isolation: 'serializable' },
+      })
+      await rig.until(encode, await rig.enqueue(encode, ''))
+      assert.equal(runs, 1)
+    })
+  })
+}
