@@ -248,6 +248,9 @@ export {
   childrenOf,
   flattenSteps,
   LOCAL_TIMEOUT_MS_DEFAULT,
+  type ChildStep,
+  isDelegating,
+  type RunStep,
   type LocalStep,
   type LoopStep,
   type SagaStep,
@@ -375,3 +378,4 @@ export {
   type ListOptions,
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
+export { stepJobName } from './sagas/step-jobs.ts'

@@ -33,6 +33,7 @@ import { assertRecordsAvoidProjections } from './reconciliation/record-queries.t
 import { routeShape } from './route.ts'
 import type { Saga } from './sagas/saga.ts'
 import { assertSagasBelong, withSagaSubscriptions } from './sagas/service-sagas.ts'
+import { stepJobsOf } from './sagas/step-jobs.ts'
 import { assertDistinctSchedules, type Schedule } from './schedules/schedule.ts'
 import { assertShardKeys, type ShardKeyTable } from './sharding/shard-keys.ts'
 import { assertShardable } from './sharding/shard-limits.ts'
@@ -186,7 +187,7 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
   const { sagas = [], jobs = [] } = options
   assertJobsBelong(contract['~contract'].name, jobs)
-  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
+  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [], jobs)
   const leaders = [...(options.leaders ?? []), ...(options.reconciliations ?? []).map(toLeader)]
   assertLeadersFit(where, leaders, options.uses ?? [])
   const subscriptions = withFollowerSubscriptions(where, options)
@@ -210,7 +211,7 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
     ),
     subscriptions: withSagaSubscriptions(subscriptions, sagas),
     sagas,
-    jobs,
+    jobs: [...jobs, ...sagas.flatMap(stepJobsOf)],
     streams: checkStreams(contract, options.streams ?? []),
     projections: checkProjections(where, options.projections ?? [], options.streams ?? []),
     leaders,

@@ -31,6 +31,7 @@ export type SagaChange =
   | 'step-compensated'
   | 'stuck'
   | 'claim-lost'
+  | 'repeated'
   | 'completed'
   | 'compensated'
 

@@ -111,8 +111,7 @@ async function toSnapshot<Result>(job: Job, row: Row): Promise<JobSnapshot<Resul
   }
 }
 
-/** Implements `jobs.cancel`. */
-export async function cancelJob(access: JobAccess, id: string): ReturnType<JobWriter['cancel']> {
+async function cancelJob(access: JobAccess, id: string): ReturnType<JobWriter['cancel']> {
   if (!isJobId(id)) return 'not-found'
   const [changed] = await queryJobs<{ status: JobStatus }>(
     access,

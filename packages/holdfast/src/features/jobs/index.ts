@@ -6,5 +6,8 @@
  */
 export { createJobWriter } from './client.ts'
 export { jobsFeature } from './feature.ts'
-export { NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'
-export { jobValues } from './values.ts'
+export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'
+export { decodeValue, jobValues } from './values.ts'
+export type { AnyJobContext } from './attempt.ts'
+export { cancelJobs, findEndedJobs, readJobValues, retryJobs } from './children.ts'
+export { enqueueJobs, type JobAccess, type JobParent } from './enqueue.ts'

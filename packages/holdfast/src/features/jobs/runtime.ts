@@ -71,7 +71,7 @@ export class JobRuntime {
           for (const id of ids)
             context.onTelemetry({ type: 'job', ...subject, id, change, traceId })
           if (change === 'enqueued') this.announce(reference.name)
-          else if (ids.length === 0) this.worker?.onCanceled()
+          else this.worker?.onCanceled()
         }),
     }
   }

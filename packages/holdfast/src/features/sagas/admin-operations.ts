@@ -212,6 +212,7 @@ function withoutInputs(saga: SagaDetails): SagaDetails {
     delete step.input
     delete step.compensationInput
     delete step.items
+    step.children &&= { ...step.children, after: undefined }
   }
   return { ...saga, signals: [] }
 }

@@ -90,7 +90,8 @@ export const insertArchivedSql = (saved: string, steps: string): string => `
 /** The SQL for the records in the row `saga`, and its archived ones that were not skipped. */
 export const STEPS_SQL = `coalesce(saga.progress->'steps', '[]') || (
   select coalesce(jsonb_agg(record), '[]') from hf.saga_step as archived
-  where archived.name = saga.name and archived.id = saga.id and record->>'status' <> 'skipped')`
+  where archived.name = saga.name and archived.id = saga.id and record->>'status' <> 'skipped'
+    and position < (saga.progress->'archive'->>'nextPosition')::int)`
 
 /** Reads the last archived record that still needs a compensation, with its inputs. */
 export async function readNextToCompensate(

@@ -8,13 +8,14 @@
  *   C3. The `id` of a row includes the tenant (`qualifyId`), so no tenant reaches another's saga.
  */
 import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
-import { qualifyId } from '../../execution/auth/index.ts'
+import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
 import { type Executor, IN_CURRENT_BUCKET, inFrameworkSchema } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import {
   type AnyPrincipal,
   assertKnownOptions,
   type CancelSagaResult,
+  type ListOptions,
   type Principal,
   type Saga,
   type SagaSnapshot,
@@ -23,12 +24,14 @@ import {
 } from '../../model/index.ts'
 import { holdsSecret, unstorable } from '../../model/serialization/index.ts'
 import { currentContext, currentPrincipal, formatTraceparent } from '../../telemetry/index.ts'
-import type { Progress } from './progress.ts'
+import { hasStarted, type Progress } from './progress.ts'
 import { definitionOf } from './releases.ts'
 import { purgeIfExpired } from './retention.ts'
 import { IS_EXPIRED_SQL, type StoredContext, WAKE_SQL } from './store.ts'
+import { LIST_ORDER_SQL } from './tables.ts'
 import {
   checkIdentifier,
+  checkPage,
   checkPrincipal,
   decodeState,
   encodeState,
@@ -67,6 +70,7 @@ export async function insertSaga<Input>(
   state: NoInfer<Input>,
   options: {
     readonly principal?: AnyPrincipal | undefined
+    readonly parent?: StoredContext['parent']
     readonly check?: (state: unknown) => void
   },
 ): Promise<StartedSaga> {
@@ -91,7 +95,7 @@ export async function insertSaga<Input>(
     key ?? principal?.tenant ?? '',
     hash,
     fingerprint,
-    JSON.stringify(captureContext(principal)),
+    JSON.stringify({ ...captureContext(principal), parent: options.parent }),
     JSON.stringify(progress),
   ]
   const storedId = qualifyId(principal?.tenant, id)
@@ -142,23 +146,79 @@ export async function getSaga<State>(
   options: { readonly tenant?: string | undefined } = {},
 ): Promise<SagaSnapshot<State> | undefined> {
   assertKnownOptions('getSaga', options, ['tenant'])
-  const storedId = qualifyId(options.tenant ?? currentPrincipal()?.tenant, id)
+  return readSaga(executor, saga, id, options)
+}
+
+// The JSON is read as text, because an application's driver can have its own type parsers.
+const SELECT_SNAPSHOT = `select id, status, progress::text, stuck_reason as stuck from hf.saga`
+
+interface SnapshotRow {
+  readonly id: string
+  readonly status: SagaStatus
+  readonly progress: string
+  readonly stuck: string | null
+}
+
+/** Implements `getSaga`. With `step`, it also says whether the saga has reached that step. */
+export async function readSaga<State>(
+  executor: Executor,
+  saga: Saga<never, State>,
+  id: string,
+  { tenant, step }: { readonly tenant?: string | undefined; readonly step?: string | undefined },
+): Promise<(SagaSnapshot<State> & { readonly hasReachedStep?: boolean }) | undefined> {
+  const storedId = qualifyId(tenant ?? currentPrincipal()?.tenant, id)
   if (unstorable(storedId) !== undefined) return undefined
-  // The JSON is read as text, because an application's driver can have its own type parsers.
-  const { rows } = await inFrameworkSchema(executor, saga.service).query<{
-    status: SagaStatus
-    progress: string
-    stuck: string | null
-  }>(
-    `select status, (progress - 'steps')::text as progress, stuck_reason as stuck from hf.saga
-     where name = $1 and id = $2 and ${IS_VISIBLE}`,
+  const { rows } = await inFrameworkSchema(executor, saga.service).query<SnapshotRow>(
+    `${SELECT_SNAPSHOT} where name = $1 and id = $2 and ${IS_VISIBLE}`,
     [saga.name, storedId],
   )
-  const [row] = rows
-  if (row === undefined) return undefined
-  const progress: Omit<Progress, 'steps'> = JSON.parse(row.progress)
+  return rows[0] && toSnapshot(saga, rows[0], step)
+}
+
+const STATUSES: readonly SagaStatus[] = [
+  'running',
+  'compensating',
+  'completed',
+  'compensated',
+  'abandoned',
+]
+
+// An ID without a tenant begins with `@` only if it is escaped as `@/`.
+const LIST_SQL = `${SELECT_SNAPSHOT}
+  where ${LIST_ORDER_SQL} > $1 and ${LIST_ORDER_SQL} < $2 and ($3::boolean or id !~ '^@[^/]')
+    and ($4::text is null or status = $4) and ${IS_VISIBLE}
+  order by ${LIST_ORDER_SQL} limit $5`
+
+/** Implements `sagas.list`. */
+export async function listTenantSagas<State>(
+  executor: Executor,
+  saga: Saga<never, State>,
+  options: ListOptions<SagaStatus>,
+): Promise<SagaSnapshot<State>[]> {
+  const { status, after, limit } = checkPage(options, STATUSES)
+  const tenant = currentPrincipal()?.tenant
+  const position = (id: string): string => `${saga.name}/${qualifyId(tenant, id)}`
+  // The tenant's prefix ends with a slash, which precedes `0`.
+  const params = [
+    position(after ?? ''),
+    `${position('').slice(0, -1)}0`,
+    tenant !== undefined,
+    status,
+    limit,
+  ]
+  const { rows } = await executor.query<SnapshotRow>(LIST_SQL, params)
+  return Promise.all(rows.map((row) => toSnapshot(saga, row)))
+}
+
+async function toSnapshot<State>(
+  saga: Saga<never, State>,
+  row: SnapshotRow,
+  step?: string,
+): Promise<SagaSnapshot<State>> {
+  const progress: Progress = JSON.parse(row.progress)
   const known = {
-    id,
+    id: unqualifyId(row.id),
+    ...(step === undefined ? {} : { hasReachedStep: hasStarted(progress, step) }),
     status: row.status,
     failure: progress.failure,
     stuckReason: row.stuck ?? undefined,
@@ -195,14 +255,22 @@ export async function cancelSaga(
   reason: string,
 ): Promise<CancelSagaResult> {
   if (unstorable(id) !== undefined) return 'not-found'
-  const { rows } = await executor.query<{ status: SagaStatus; pivot: Progress['pivot'] | null }>(
-    `select status, progress->>'pivot' as pivot from hf.saga
+  const { rows } = await executor.query<{
+    status: SagaStatus
+    pivot: Progress['pivot'] | null
+    repeats: boolean
+  }>(
+    `select status, progress->>'pivot' as pivot, progress->'cycle' is not null as repeats from hf.saga
      where name = $1 and id = $2 and ${IS_VISIBLE} for no key update`,
     [name, id],
   )
   const [row] = rows
   if (row === undefined) return 'not-found'
-  if (row.status === 'completed' || row.status === 'abandoned' || row.pivot === 'passed')
+  if (
+    row.status === 'completed' ||
+    row.status === 'abandoned' ||
+    (row.pivot === 'passed' && !row.repeats)
+  )
     return 'too-late'
   if (row.status !== 'running') return 'canceled'
   await executor.query(
@@ -210,5 +278,5 @@ export async function cancelSaga(
      where name = $1 and id = $2`,
     [name, id, toStoredText(reason)],
   )
-  return row.pivot === 'started' ? 'pending' : 'canceled'
+  return row.pivot === null ? 'canceled' : 'pending'
 }

@@ -70,7 +70,10 @@ export function isAbort(value: unknown): value is SagaAbort {
 }
 
 /** Builds the context of a step's function. */
-export function stepContext({ id, principal, state }: DraftSource, item: unknown): object {
+export function stepContext(
+  { id, principal, state }: Pick<DraftSource, 'id' | 'principal' | 'state'>,
+  item: unknown,
+): object {
   return { id, principal, state: copyForAttempt(state.value), item: copyForAttempt(item), abort }
 }
 
@@ -173,6 +176,17 @@ export class Draft {
     delete record.delays
     if (note !== undefined) record.note = note
     if (status === 'done') this.notices.push({ change: 'step-completed', step: record.path })
+  }
+
+  /** Forgets the steps of a finished cycle. The next one overwrites its archived records. */
+  beginCycle(): void {
+    const { progress } = this
+    progress.cycle = { index: (progress.cycle?.index ?? 0) + 1, startedAtMs: this.now.earliestMs }
+    progress.steps = []
+    delete progress.archive
+    delete progress.pivot
+    this.#records.clear()
+    this.notices.push({ change: 'repeated' })
   }
 
   /** Decides to compensate. The first failure is the one that is kept. */

@@ -2,9 +2,11 @@
  * Attaches sagas to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { jobRuntimeOf } from '../jobs/index.ts'
 import { SAGA_OPERATIONS } from './admin-operations.ts'
 import { sagaHooks } from './hooks.ts'
 import { measureSagas } from './measure.ts'
+import { implementStepJob } from './run-step.ts'
 import { SagaRuntime } from './runtime.ts'
 import { ScanBounds } from './scan-bounds.ts'
 import { SAGA_DUE_WORK, SAGA_HEARTBEAT } from './simulator-sql.ts'
@@ -21,7 +23,13 @@ export const sagasFeature: Feature = {
   heartbeat: SAGA_HEARTBEAT,
   operations: SAGA_OPERATIONS,
   attach(context) {
-    const runtime = new SagaRuntime(context)
+    const jobs = jobRuntimeOf(context)
+    const runtime = new SagaRuntime(context, jobs)
+    jobs.onChildEnded = ({ name, id }) => runtime.onReady(name, id)
+    jobs.implement = (job) => {
+      const saga = context.service.sagas.find(({ name }) => name === job.saga)
+      return saga === undefined ? job : implementStepJob(saga, job)
+    }
     const names = context.service.sagas.map(({ name }) => name)
     const bounds = new ScanBounds(context.database, context.world.clock, names)
     return {

@@ -16,6 +16,7 @@ export function sagaHooks(
       const writer = runtime.inTransaction(context, tx)
       const sagas: SagaWriter = {
         get: bind((saga, id) => track(writer.get(saga, id))),
+        list: bind((saga, options) => track(writer.list(saga, options))),
         start: bind((saga, state) => track(writer.start(saga, state))),
         cancel: bind((saga, id) => track(writer.cancel(saga, id))),
       }
@@ -24,13 +25,17 @@ export function sagaHooks(
     openReadScope: (context, tx, onIndirectRead) => {
       const get: SagaWriter['get'] = (saga, id) =>
         runtime.inTransaction(context, tx).get(saga, id).finally(onIndirectRead)
-      return { sagas: { get: captureContext()(get) } }
+      const list: SagaWriter['list'] = (saga, options) =>
+        runtime.inTransaction(context, tx).list(saga, options).finally(onIndirectRead)
+      const bind = captureContext()
+      return { sagas: { get: bind(get), list: bind(list) } }
     },
     openPrepareScope: ({ database }, { abort, onIndirectRead }) => {
       const bind = captureContext()
       const waiter = runtime.outsideTransaction(abort, database)
       const sagas: SagaWaiter = {
         get: bind((saga, id) => waiter.get(saga, id).finally(onIndirectRead)),
+        list: bind((saga, options) => waiter.list(saga, options).finally(onIndirectRead)),
         wait: bind((saga, id, options) => waiter.wait(saga, id, options).finally(onIndirectRead)),
       }
       return { sagas }

@@ -13,9 +13,8 @@ import type { Timers } from '../../base/world/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { executeTransaction } from '../../execution/index.ts'
-import type { LocalStep } from '../../model/index.ts'
 import { NotAttempted } from './outcomes.ts'
-import type { Action } from './planner.ts'
+import type { Action, TransactionStep } from './planner.ts'
 import { ON_COMPENSATED } from './progress.ts'
 
 /** After this wait for a connection, the step is delayed and gives up its slot. */
@@ -34,7 +33,7 @@ const WHOLE_TIME_RATIO = 0.9
  */
 export async function executeLocalStep<T>(
   serviceContext: ServiceContext,
-  action: Action<LocalStep>,
+  action: Action<TransactionStep>,
   renew: (forMs: number) => Promise<void>,
   work: Parameters<typeof executeTransaction<T>>[2],
 ): Promise<T> {
@@ -82,7 +81,7 @@ function keepRenewing(timers: Timers, renew: () => Promise<void>): () => void {
   }
 }
 
-function timeoutError({ step, path }: Action<LocalStep>): HoldfastError {
+function timeoutError({ step, path }: Action<TransactionStep>): HoldfastError {
   const detail =
     path === ON_COMPENSATED
       ? `\`onCompensated\` did not finish within its fixed limit of ${step.timeoutMs} ms`

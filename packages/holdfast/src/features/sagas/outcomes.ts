@@ -7,7 +7,7 @@
  */
 import { assert, type Code, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
-import { type CallStep, type LocalStep, type SagaFailure, unchecked } from '../../model/index.ts'
+import { type CallStep, type SagaFailure, unchecked } from '../../model/index.ts'
 import { isPlainObject } from '../../model/serialization/index.ts'
 import { isTurnedAway } from '../../rpc/index.ts'
 import { type Draft, isAbort } from './draft.ts'
@@ -157,7 +157,8 @@ function recordCompensation(
   return draft.halt(record, error, false)
 }
 
-function markCompensated(draft: Draft, record: StepRecord): void {
+/** Ends the compensation of a step. */
+export function markCompensated(draft: Draft, record: StepRecord): void {
   record.status = 'compensated'
   record.compensatedAtMs = draft.now.earliestMs
   draft.notices.push({ change: 'step-compensated', step: record.path })
@@ -223,11 +224,7 @@ async function recordRefusal(
 }
 
 /** Records the result of a local handler. @throws HF_SAGA_INVALID if the result is invalid. */
-export async function recordLocal(
-  draft: Draft,
-  action: Action<LocalStep>,
-  result: unknown,
-): Promise<void> {
+export async function recordLocal(draft: Draft, action: Action, result: unknown): Promise<void> {
   const record = settle(draft, action)
   delete record.delays
   if (action.isCompensation) return markCompensated(draft, record)
@@ -240,7 +237,7 @@ export async function recordLocal(
 }
 
 /** Records a local transaction that was rolled back. */
-export function recordRollback(draft: Draft, action: Action<LocalStep>, error: unknown): void {
+export function recordRollback(draft: Draft, action: Action, error: unknown): void {
   const record = settle(draft, action)
   const { retry } = action.step
   if (error instanceof NotAttempted || isTurnedAway(error)) {

@@ -18,6 +18,9 @@ import { types } from 'node:util'
 import { assert } from '../../base/errors/index.ts'
 import {
   type CallStep,
+  type ChildStep,
+  type RunStep,
+  isDelegating,
   type EdgeOperation,
   flattenSteps,
   LOCAL_TIMEOUT_MS_DEFAULT,
@@ -31,11 +34,21 @@ import {
 } from '../../model/index.ts'
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import { type Draft, isPastRetention } from './draft.ts'
-import { isActive, ON_COMPENSATED, type StepRecord, type StoredSignal } from './progress.ts'
+import {
+  cycleSuffix,
+  isActive,
+  ON_COMPENSATED,
+  REPEAT_WHILE,
+  type StepRecord,
+  type StoredSignal,
+} from './progress.ts'
 import { invalidValue, parseStored, toStoredJson } from './values.ts'
 
+/** A step that advances in transactions on the service's own database. */
+export type TransactionStep = LocalStep | RunStep | ChildStep
+
 /** One attempt of a step or of its compensation. */
-export interface Action<Step = CallStep | LocalStep> {
+export interface Action<Step = CallStep | TransactionStep> {
   readonly step: Step
   readonly path: string
   readonly item: unknown
@@ -63,6 +76,8 @@ export interface Plan {
 export interface Circumstances {
   readonly startedAtMs: number
   readonly cancelReason: string | undefined
+  /** The saga's count of changes, which the end of a child increases. @defaultValue 0 */
+  readonly changes?: number
   /** False if the worker is about to release the saga, so that no action is recorded as sent. */
   readonly canAct: boolean
   /** The steps that must not begin, because the next release does not have them. */
@@ -75,10 +90,14 @@ interface Scope {
   readonly item: unknown
 }
 
+/** A child wakes its parent, but a row that waits needs a time (`saga_wakes`). */
+const CHILDREN_WAIT_MS = 30 * 86_400_000
+
 const ANY_JSON = unchecked()
 const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
 const OUTPUT_MISSING =
   'an operator recorded that the call succeeded, so there is no output from which to build its compensation. Undo the call by hand'
+const CYCLE_MS_MIN = 1_000
 const SLEEP_MS_MAX = 366 * 86_400_000
 
 /** Advances the draft as far as possible without I/O, and returns what to do next. */
@@ -119,12 +138,20 @@ export function needsCompensation(saga: Saga, record: StepRecord): boolean {
 }
 
 function hasCompensation(step: SagaStep): boolean {
+  // Children that are still running have to be stopped.
+  if (isDelegating(step)) return step.phase === 'before-pivot'
   return 'compensation' in step && step.compensation !== undefined
+}
+
+function isTransactionStep(step: SagaStep): step is TransactionStep {
+  return step.kind === 'local' || isDelegating(step)
 }
 
 class Planner {
   readonly #draft: Draft
   readonly #circumstances: Circumstances
+  /** When the current cycle started. */
+  readonly #startedAtMs: number
   /** When the saga times out, or `Infinity` if it no longer can. */
   readonly #timeoutAtMs: number
   #ready: Action[] = []
@@ -136,7 +163,8 @@ class Planner {
     this.#draft = draft
     this.#circumstances = circumstances
     const canTimeOut = (draft.progress.pivot ?? draft.progress.failure) === undefined
-    this.#timeoutAtMs = canTimeOut ? circumstances.startedAtMs + draft.progress.timeoutMs : Infinity
+    this.#startedAtMs = draft.progress.cycle?.startedAtMs ?? circumstances.startedAtMs
+    this.#timeoutAtMs = canTimeOut ? this.#startedAtMs + draft.progress.timeoutMs : Infinity
   }
 
   async plan(): Promise<Plan> {
@@ -145,9 +173,14 @@ class Planner {
     const { cancelReason, canAct } = this.#circumstances
     if (cancelReason !== undefined && progress.pivot === undefined)
       draft.beginCompensation({ reason: 'canceled', message: cancelReason })
-    let isFinished = await this.#sequence(saga.steps, { suffix: '', item: undefined })
+    if (saga.repeatWhile !== undefined) progress.cycle ??= { index: 0 }
+    let isFinished = await this.#sequence(saga.steps, {
+      suffix: cycleSuffix(progress),
+      item: undefined,
+    })
     const isCalling = progress.steps.some(({ isInFlight }) => isInFlight)
     const isOverdue = !isFinished && this.#isDue(this.#timeoutAtMs)
+    if (isFinished && saga.repeatWhile !== undefined) isFinished = this.#endCycle(saga.repeatWhile)
     if (isOverdue && !isCalling) draft.timeOut()
     if (isOverdue || progress.failure !== undefined) {
       this.#ready = []
@@ -167,15 +200,38 @@ class Planner {
     }
   }
 
+  /** Returns true if the cycle was the last. The next one begins in a new run, behind other sagas. */
+  #endCycle(repeatWhile: NonNullable<Saga['repeatWhile']>): boolean {
+    const draft = this.#draft
+    const record = draft.reach(REPEAT_WHILE, REPEAT_WHILE)
+    // The cycle has finished, so nothing undoes it.
+    draft.progress.pivot = 'passed'
+    if (!this.#mayAttempt(record)) return false
+    try {
+      if (!this.#test(repeatWhile, { suffix: '', item: undefined })) {
+        record.status = 'done'
+        return true
+      }
+      if (!this.#isDue(this.#startedAtMs + CYCLE_MS_MIN)) return false
+      draft.beginCycle()
+      this.#wakeAtMs = draft.now.earliestMs
+    } catch (error) {
+      draft.recordBug(record, draft.saga.retry, error)
+      this.#mayAttempt(record)
+    }
+    return false
+  }
+
   /**
    * Local steps run one at a time, because each saves the saga's progress in its own transaction.
-   * The one that was reached first is next, so that the branches take turns.
+   * The one that has waited longest is next, so that the branches take turns.
    */
   #dispatch(): readonly Action[] {
-    const locals = this.#ready.filter(({ step }) => step.kind === 'local')
-    const first = this.#draft.progress.steps.find((record) =>
-      locals.some(({ path }) => path === record.path),
-    )
+    const locals = this.#ready.filter(({ step }) => step.kind !== 'call')
+    const seenBy = ({ children }: StepRecord): number => children?.seenChanges ?? -1
+    const [first] = this.#draft.progress.steps
+      .filter((record) => locals.some(({ path }) => path === record.path))
+      .toSorted((one, other) => seenBy(one) - seenBy(other))
     const actions = this.#ready.filter(
       ({ step, path }) => step.kind === 'call' || path === first?.path,
     )
@@ -240,9 +296,9 @@ class Planner {
       record.isEntered = true
       if (scope.item !== undefined && hasCompensation(step)) record.item = scope.item
       await this.#advance(step, record, scope)
-      // Only calls and local steps have attempts whose outcome is still to come.
+      // Only calls and transactions have attempts whose outcome is still to come.
       const hasRecovered = (record.failures?.retryAtMs ?? Infinity) <= draft.now.earliestMs
-      if (hasRecovered && step.kind !== 'call' && step.kind !== 'local') delete record.failures
+      if (hasRecovered && step.kind !== 'call' && !isTransactionStep(step)) delete record.failures
     } catch (error) {
       draft.recordBug(record, step.retry, error)
       this.#mayAttempt(record)
@@ -260,8 +316,13 @@ class Planner {
       case 'call':
         return this.#call(step, record, scope)
       case 'local':
-        this.#ready.push({ step, path: record.path, item: scope.item, isCompensation: false })
-        return undefined
+      case 'run':
+      case 'child':
+      case 'fanOut':
+        return this.#transact(
+          { step, path: record.path, item: scope.item, isCompensation: false },
+          record,
+        )
       case 'sleep':
         record.dueAtMs ??= this.#sleepEndMs(step, scope)
         return this.#isDue(record.dueAtMs) ? this.#draft.end(record, 'done') : undefined
@@ -274,6 +335,12 @@ class Planner {
       case 'parallel':
         return this.#branches(step.branches, record, scope)
     }
+  }
+
+  /** A step that waits for its children has nothing to do until the saga changes (D2 in `delegation.ts`). */
+  #transact(action: Action<TransactionStep>, { children }: StepRecord): void {
+    if (children?.seenChanges !== (this.#circumstances.changes ?? 0)) this.#ready.push(action)
+    else this.#isDue(this.#draft.now.latestMs + CHILDREN_WAIT_MS)
   }
 
   async #call(step: CallStep, record: StepRecord, { item }: Scope): Promise<void> {
@@ -420,6 +487,7 @@ class Planner {
       next.status = 'compensating'
       delete next.failures
       delete next.delays
+      next.children &&= { ...next.children, seenChanges: undefined }
     }
     if (!isActive(record)) return true
     if (this.#mayAttempt(record)) this.#planCompensation(record)
@@ -428,10 +496,13 @@ class Planner {
 
   #planCompensation(record: StepRecord): void {
     const step = stepOf(this.#draft.saga, record)
-    assert(step?.kind === 'call' || step?.kind === 'local', 'only these steps have effects')
+    assert(
+      step !== undefined && (step.kind === 'call' || isTransactionStep(step)),
+      'only these steps have effects',
+    )
     const action = { path: record.path, item: record.item }
-    if (step.kind === 'local') {
-      this.#ready.push({ ...action, step, isCompensation: record.name !== ON_COMPENSATED })
+    if (step.kind !== 'call') {
+      this.#transact({ ...action, step, isCompensation: record.name !== ON_COMPENSATED }, record)
     } else if (step.compensation?.input === undefined) {
       // The callee finds the original call by its key, so it must still retain that key.
       this.#repeatCall({ ...action, step, isCompensation: true }, record)

@@ -51,6 +51,8 @@ export interface StepRecord {
   items?: readonly unknown[]
   /** The number of finished iterations of a loop. */
   iterations?: number
+  /** The jobs or sagas to which the step has given its work. */
+  children?: Children
   /** How the step ended, if not simply with success. */
   note?: string
   /** The outcome that an operator has recorded for the step itself. */
@@ -59,6 +61,24 @@ export interface StepRecord {
   isCompensationAssumed?: true
   /** Orders the record among the archived ones. Without it, the record follows all that have one. */
   position?: number
+}
+
+/** What a step knows about its children (`delegation.ts`). */
+export interface Children {
+  /** The stored IDs of those whose end it has not counted. A `run` step keeps that of its job. */
+  readonly active: readonly string[]
+  readonly completed: number
+  readonly failed: number
+  /** The input of the last child of a `fanOut`, as JSON. */
+  readonly after?: unknown
+  /** True once all children have been started. */
+  readonly isExhausted?: boolean
+  /** True once the compensation has canceled the children, or has started the job that undoes a `run`. */
+  readonly isUndoing?: boolean
+  /** True if a child has failed the step, so that only an operator's retry runs it again. */
+  readonly hasFailed?: boolean
+  /** The step waits while the saga's `changes` has this value. */
+  readonly seenChanges?: number | undefined
 }
 
 /** The outcome that an operator has established for a failing step, outside of Holdfast. */
@@ -106,6 +126,8 @@ export interface Progress {
   /** The records that are not archived. Steps that may have had an effect are in the order of their effects. */
   steps: StepRecord[]
   archive?: Archive
+  /** Set if the saga has `repeatWhile`. The first cycle has the index 0, and starts with the saga. */
+  cycle?: { readonly index: number; readonly startedAtMs?: number }
   /** `'started'` while the pivot may have taken effect. */
   pivot?: 'started' | 'passed'
   /** Set once the saga has decided to compensate. */
@@ -128,6 +150,14 @@ export interface StoredSignal {
 
 /** The path and name under which `onCompensated` is recorded. No step can have this name. */
 export const ON_COMPENSATED = '(onCompensated)'
+
+/** The same for `repeatWhile`. */
+export const REPEAT_WHILE = '(repeatWhile)'
+
+/** Returns the first index of every path, which gives each cycle its own idempotency keys. */
+export function cycleSuffix({ cycle }: Progress): string {
+  return cycle === undefined || cycle.index === 0 ? '' : `[${cycle.index}]`
+}
 
 /** Returns the timeout of a running saga, which a release can extend but not shorten. */
 export function timeoutMsOf(saga: Saga, { timeoutMs = 0 }: Progress): number {

@@ -94,7 +94,9 @@ function signaturesOf(steps: readonly SagaStep[], parent: string | undefined): [
     if (step.kind === 'call') parts.push(nameOf(step.operation))
     if (step.kind === 'call' && step.compensation !== undefined)
       parts.push(`compensated by ${nameOf(step.compensation.operation)}`)
-    if (step.kind === 'local' && step.compensation !== undefined) parts.push('with a compensation')
+    if ((step.kind === 'local' || step.kind === 'run') && step.compensation !== undefined)
+      parts.push('with a compensation')
+    if ('child' in step) parts.push('steps' in step.child ? 'saga' : 'job', step.child.name)
     if (parent !== undefined) parts.push(`in '${parent}'`)
     parts.push(`(${step.phase})`)
     return [[step.name, parts.join(' ')], ...signaturesOf(childrenOf(step), step.name)]

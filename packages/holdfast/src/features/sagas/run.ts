@@ -25,7 +25,8 @@ import {
   type Call,
   type CallStep,
   deepFreeze,
-  type LocalStep,
+  flattenSteps,
+  isDelegating,
   type Saga,
   sagaSignals,
   type SagaStatus,
@@ -41,11 +42,15 @@ import {
 import { archiveEnded, readNextToCompensate } from './archive.ts'
 import { PendingCalls, sendCall } from './call-step.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
+import { advanceChildStep } from './child-step.ts'
+import { NO_CHILDREN, recordFinding } from './delegation.ts'
+import { advanceRunStep } from './run-step.ts'
+import type { SagaRuntime } from './runtime.ts'
 import { CRASHES_PARKED, describeCrashes, isSuspect } from './crashes.ts'
 import { Draft, type DraftSource, isAbort, type Notice, stepContext } from './draft.ts'
 import { executeLocalStep } from './local-step.ts'
 import { recordCall, recordLocal, recordRollback, settle } from './outcomes.ts'
-import { type Action, type Plan, plan } from './planner.ts'
+import { type Action, type Plan, plan, type TransactionStep } from './planner.ts'
 import { findStuckReason, type Progress, timeoutMsOf } from './progress.ts'
 import { CANNOT_CONTINUE, definitionOf, type Release, type Successor } from './releases.ts'
 import {
@@ -69,6 +74,8 @@ export interface RunOptions {
   readonly serviceContext: ServiceContext
   readonly saga: Saga
   readonly release: Release
+  /** Only a saga with children needs it. */
+  readonly runtime?: SagaRuntime
   readonly call: Call
   /** Aborts `call` at shutdown. */
   readonly signal?: AbortSignal
@@ -211,7 +218,8 @@ class SagaRun {
 
   async #findObstacle(): Promise<Obstacle | undefined> {
     const { saga } = this.#options
-    const { crashes, definition, progress, startedAtMs } = this.#claimed
+    const { crashes, definition, progress } = this.#claimed
+    const startedAtMs = progress.cycle?.startedAtMs ?? this.#claimed.startedAtMs
     const stuckReason = describeCrashes(crashes)
     if (stuckReason !== undefined) {
       // A parked saga gets one more run if it is to be compensated.
@@ -296,6 +304,7 @@ class SagaRun {
     const isCalling = draft.progress.steps.some(({ isInFlight }) => isInFlight)
     const circumstances = {
       startedAtMs: this.#claimed.startedAtMs,
+      changes: this.#requests.changes,
       cancelReason: cancelReason ?? undefined,
       canAct: !isPaused && hasTurn && !shouldYield(),
       retiredSteps: this.#successor?.retiredSteps,
@@ -435,7 +444,8 @@ class SagaRun {
   async #waitForChange(timerAtMs: number): Promise<boolean> {
     const { changes } = this.#requests
     const isWaiting = this.#progress.steps.some(
-      ({ status, dueAtMs }) => status === 'running' && dueAtMs !== undefined,
+      ({ status, dueAtMs, children }) =>
+        status === 'running' && (dueAtMs ?? children) !== undefined,
     )
     while (this.#requests.changes === changes) {
       const dueInMs = timerAtMs - this.#now().earliestMs
@@ -451,7 +461,11 @@ class SagaRun {
     const { world, tracer } = this.#options.serviceContext
     // A compensation that follows `onRefused` is part of its step, and the saga is still running.
     const isUndoing = isCompensation && this.#progress.failure !== undefined
-    this.#report({ change: isUndoing ? 'compensation-started' : 'step-started', step: path })
+    const isWaiting = this.#progress.steps.some(
+      (each) => each.path === path && each.children?.seenChanges !== undefined,
+    )
+    if (!isWaiting)
+      this.#report({ change: isUndoing ? 'compensation-started' : 'step-started', step: path })
     const ids = childTrace(world.random, this.#trace)
     const { principal } = this.#claimed.context
     const operation = this.#operation(step.name)
@@ -466,15 +480,14 @@ class SagaRun {
     return endWith(span, runInContext({ ...context, background: { kind: 'sagas' } }, work))
   }
 
-  async #runLocal(action: Action<LocalStep>): Promise<Plan | undefined> {
-    const { step, item, path, isCompensation } = action
+  async #runLocal(action: Action<TransactionStep>): Promise<Plan | undefined> {
+    const { item, path } = action
     const { saga, serviceContext } = this.#options
     const { database, service } = serviceContext
-    const handler = (isCompensation && step.compensation) || step.run
     const { failure, steps } = this.#progress
     // Above read committed, an event during the step is a serialization failure. The repetition
     // therefore locks the row first, and events wait for it.
-    const hasEvents = sagaSignals(saga).length > 0
+    const hasEvents = sagaSignals(saga).length > 0 || flattenSteps(saga.steps).some(isDelegating)
     const hasSnapshot = (service.db.isolation ?? 'read committed') !== 'read committed'
     let isRepeated = steps.some((record) => record.path === path && record.delays !== undefined)
     const renew = (forMs: number) => renewClaim(database, this.#guard(), forMs + CLAIM_MARGIN_MS)
@@ -483,21 +496,13 @@ class SagaRun {
       prepared = await executeLocalStep(serviceContext, action, renew, async (tx, context) => {
         if (hasEvents && hasSnapshot && isRepeated) await this.#adoptEvents(tx)
         isRepeated = true
-        // The handler was declared for this saga's state, contract and database.
-        const result = await handler({
+        const change = await this.#execute(action, tx, {
           ...context,
           ...stepContext(this.#source(), item),
           failure,
-        } as never)
-        if (isAbort(result) && failure === undefined) {
-          // The step may abort the saga only if none of its statements fails.
-          await tx.sendDeferred()
-          throw new Aborted(result)
-        }
+        })
         if (hasEvents && !hasSnapshot) await this.#adoptEvents(tx)
-        const next = await this.#prepare(frameworkExecutor(tx), (draft) =>
-          recordLocal(draft, action, result),
-        )
+        const next = await this.#prepare(frameworkExecutor(tx), change)
         if (next.planned.isOverdue) throw new Overdue("the saga's timeout has passed")
         tx.beforeCommit(saveOrAbort({ guard: this.#guard(), checkpoint: next.checkpoint }))
         return next
@@ -509,6 +514,44 @@ class SagaRun {
     return this.#acceptSaved(prepared)
   }
 
+  /** Does the work of a step's transaction, and returns the change that records it. */
+  async #execute(
+    action: Action<TransactionStep>,
+    tx: Transaction,
+    context: object,
+  ): Promise<Change> {
+    const { step, path, isCompensation } = action
+    if (step.kind === 'local') {
+      // The handler was declared for this saga's state, contract and database.
+      const result = await ((isCompensation && step.compensation) || step.run)(context as never)
+      if (!isAbort(result) || this.#progress.failure !== undefined)
+        return (draft) => recordLocal(draft, action, result)
+      // The step may abort the saga only if none of its statements fails.
+      await tx.sendDeferred()
+      throw new Aborted(result)
+    }
+    const { serviceContext, runtime: sagas } = this.#options
+    assert(sagas !== undefined, 'only a worker runs a saga with children')
+    const { name, id, startedAtMs } = this.#claimed
+    const { changes } = this.#requests
+    const { children = NO_CHILDREN } = this.#progress.steps.find((each) => each.path === path) ?? {}
+    const parent = { name, id, startedAtMs, path }
+    const shared = {
+      ...action,
+      serviceContext,
+      tx,
+      context,
+      source: this.#source(),
+      children,
+      parent,
+      sagas,
+    }
+    const finding = await (step.kind === 'run'
+      ? advanceRunStep({ ...shared, step })
+      : advanceChildStep({ ...shared, step }))
+    return (draft) => recordFinding(draft, action, finding, changes)
+  }
+
   /** Reads the events that have arrived. After a cancellation or a deploy, the guard fails instead. */
   async #adoptEvents(tx: Transaction): Promise<void> {
     const { cancelReason, latestDefinition } = this.#requests
@@ -517,7 +560,10 @@ class SagaRun {
       this.#requests = found
   }
 
-  async #handleRollback(action: Action<LocalStep>, error: unknown): Promise<Plan | undefined> {
+  async #handleRollback(
+    action: Action<TransactionStep>,
+    error: unknown,
+  ): Promise<Plan | undefined> {
     if (isHoldfastError(error, 'HF_DB_COMMIT_UNKNOWN')) throw error
     if (error instanceof Overdue) return this.#save((draft) => void settle(draft, action))
     if (error instanceof Aborted) {
@@ -576,8 +622,8 @@ class SagaRun {
   }
 }
 
-function isLocal(action: Action): action is Action<LocalStep> {
-  return action.step.kind === 'local'
+function isLocal(action: Action): action is Action<TransactionStep> {
+  return action.step.kind !== 'call'
 }
 
 function isCall(action: Action): action is Action<CallStep> {
@@ -589,7 +635,7 @@ function isSetback({ change }: Notice): boolean {
 }
 
 function timeLimitMs({ step, isCompensation }: Action): number {
-  if (step.kind === 'local') return step.timeoutMs
+  if (step.kind !== 'call') return step.timeoutMs
   return ((isCompensation && step.compensation?.operation) || step.operation).policy.deadlineMs
 }
 

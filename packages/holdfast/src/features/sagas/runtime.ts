@@ -18,7 +18,9 @@ import {
 import { currentContext, currentPrincipal, type SagaChange } from '../../telemetry/index.ts'
 import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
 import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
-import { cancelSaga, getSaga, insertSaga } from './client.ts'
+import type { JobParent, JobRuntime } from '../jobs/index.ts'
+import type { ClaimedSaga } from './store.ts'
+import { cancelSaga, getSaga, insertSaga, listTenantSagas, readSaga } from './client.ts'
 import { type SignalResult, signalSaga } from './signals.ts'
 import { checkIdentifier, invalidValue } from './values.ts'
 
@@ -33,21 +35,29 @@ const WAIT_DEADLINE_RATIO = 0.8
 export class SagaRuntime {
   /** Called after a commit that made a saga ready, with its stored ID. The worker sets it. */
   onReady: (name: string, id: string) => void = () => {}
+  readonly jobs: JobRuntime
   readonly #context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>
   /** The waits in progress, by saga name and ID. Each belongs to a request in flight. */
   readonly #waits = new Map<string, Set<Wakeup>>()
 
-  constructor(context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>) {
+  constructor(
+    context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>,
+    jobs: JobRuntime,
+  ) {
+    this.jobs = jobs
     this.#context = context
   }
 
-  inTransaction(context: ServiceContext, tx: Transaction): SagaWriter {
+  inTransaction(context: ServiceContext, tx: Transaction, parent?: JobParent): SagaWriter {
     const executor = frameworkExecutor(tx)
     return {
       get: async (reference, id) => getSaga(executor, this.#declared(reference), id),
+      list: async (reference, options = {}) =>
+        listTenantSagas(executor, this.#declared(reference), options),
       start: async (reference, state) => {
         const saga = this.#declared(reference)
         const started = await insertSaga(executor, saga, state, {
+          parent,
           check: (parsed) => assertInBucket(saga, parsed, context),
         })
         if (started.isNew) tx.afterCommit(this.#announce(saga, toStoredId(started.id), 'started'))
@@ -66,9 +76,11 @@ export class SagaRuntime {
   outsideTransaction(abort: { readonly aborted: boolean }, database: Database): SagaWaiter {
     return {
       get: async (reference, id) => getSaga(database, this.#declared(reference), id),
+      list: async (reference, options = {}) =>
+        listTenantSagas(database, this.#declared(reference), options),
       wait: async (reference, id, options = {}) => {
-        assertKnownOptions('sagas.wait', options, ['timeout'])
-        return this.#wait(this.#declared(reference), id, options.timeout ?? '60s', {
+        assertKnownOptions('sagas.wait', options, ['timeout', 'step'])
+        return this.#wait(this.#declared(reference), id, options, {
           abort,
           database,
         })
@@ -103,21 +115,24 @@ export class SagaRuntime {
     }
   }
 
-  /** Ends the waits for a saga that this process has finished. */
-  notify({ name, id }: { readonly name: string; readonly id: string }, status: SagaStatus): void {
+  /** Wakes the requests and the parent that wait for a saga that this process has finished. */
+  notify({ name, id, context: { parent } }: ClaimedSaga, status: SagaStatus): void {
     if (!isFinished(status)) return
+    if (parent !== undefined) this.onReady(parent.name, parent.id)
     for (const wakeup of this.#waits.get(`${name}/${id}`) ?? []) wakeup.signal()
   }
 
   async #wait<State>(
     saga: Saga<never, State>,
     id: string,
-    timeout: Duration,
+    { timeout = '60s', step }: { readonly timeout?: Duration; readonly step?: string },
     {
       abort,
       database,
     }: { readonly abort: { readonly aborted: boolean }; readonly database: Database },
   ): Promise<SagaSnapshot<State> | undefined> {
+    if (step !== undefined && !flattenSteps(saga.steps).some(({ name }) => name === step))
+      throw invalidValue(`'${saga.name}' has no step '${step}' to wait for`)
     const { world } = this.#context
     const allowedMs = (currentContext()?.deadline?.remainingMs() ?? Infinity) * WAIT_DEADLINE_RATIO
     const deadline = Deadline.in(world.clock, Math.min(durationMs(timeout), allowedMs))
@@ -128,8 +143,9 @@ export class SagaRuntime {
     try {
       for (let polls = 0; ; polls += 1) {
         const delayMs = exponentialBackoffMs(WAIT_POLL_MS_FIRST, polls, WAIT_POLL_MS_MAX)
-        const found = await getSaga(database, saga, id)
-        if (found === undefined || isFinished(found.status)) return found
+        const found = await readSaga(database, saga, id, { step })
+        if (found === undefined || found.hasReachedStep === true || isFinished(found.status))
+          return found
         if (deadline.hasPassed() || abort.aborted) return found
         await wakeup.wait(world.timers, Math.min(delayMs, deadline.remainingMs()))
       }

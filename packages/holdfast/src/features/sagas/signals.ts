@@ -107,6 +107,7 @@ async function readBacklog(
 function mayBeConsumed(saga: Saga, backlog: Backlog, waits: readonly string[]): boolean {
   const { status, definition, steps: records, ahead } = backlog
   if (status !== 'running' && status !== 'unmatched') return false
+  if (saga.repeatWhile !== undefined) return true
   // Another release runs the saga, and may have more waits.
   if (status === 'running' && definition !== definitionOf(saga).hash) return true
   const ended = records.filter((record) => record.status !== 'running')

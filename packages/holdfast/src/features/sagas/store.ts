@@ -50,6 +50,8 @@ export interface StoredContext {
   readonly traceparent?: string | undefined
   /** The end user for whom the steps run. */
   readonly principal?: Principal | undefined
+  /** The step of another saga that waits for this one. */
+  readonly parent?: { readonly name: string; readonly id: string } | undefined
 }
 
 /** A saga that this process has claimed. */

@@ -4,6 +4,13 @@
 import { BUCKET_COLUMN, IS_ADDED_LATER_SQL, type Migration } from '../../db/index.ts'
 import { IS_SUSPECT_SQL } from './crashes.ts'
 import { definitionOfSet } from './releases.ts'
+import { WAKE_SQL } from './store.ts'
+
+/** Identifies the step that has started a child. */
+export const PARENT_SQL = `md5(context->>'parent')`
+
+/** In this order, a tenant's sagas with one name are adjacent, whatever the database's collation is. */
+export const LIST_ORDER_SQL = `((name || '/' || id) collate "C")`
 
 const NO_SAGAS = definitionOfSet([])
 
@@ -116,5 +123,27 @@ insert into hf.saga_definition (name, hash, outline, last_seen_at)
 select '', '${NO_SAGAS.hash}', '${JSON.stringify(NO_SAGAS.outline)}', 'epoch' where ${IS_ADDED_LATER_SQL};
 `
 
+const CHILDREN = `
+create index saga_listed on hf.saga (${LIST_ORDER_SQL});
+create index saga_child on hf.saga (${PARENT_SQL}, started_at) where context ? 'parent' and status = 'completed';
+
+create function hf.wake_parent(parent jsonb) returns void language plpgsql set enable_seqscan = off as $$
+begin
+  update hf.saga as saga set ${WAKE_SQL} where name = parent->>'name' and id = parent->>'id';
+end $$;
+
+create function hf.end_child_saga() returns trigger language plpgsql as $$
+begin
+  perform hf.wake_parent(new.context->'parent');
+  return null;
+end $$;
+create trigger saga_ended after update of expires_at on hf.saga for each row
+  when (new.expires_at is not null and old.expires_at is null and new.context ? 'parent')
+  execute function hf.end_child_saga();
+`
+
 /** See `Feature.migrations` for the rules. */
-export const SAGA_MIGRATIONS: readonly Migration[] = [{ number: 1, name: 'sagas', sql: INITIAL }]
+export const SAGA_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'sagas', sql: INITIAL },
+  { number: 2, name: 'children', sql: CHILDREN },
+]

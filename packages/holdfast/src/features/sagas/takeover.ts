@@ -13,7 +13,7 @@
  *       If it would be, the release cannot continue the saga.
  */
 import { childrenOf, flattenSteps, type SagaStep } from '../../model/index.ts'
-import type { Progress, StepRecord } from './progress.ts'
+import { cycleSuffix, type Progress, type StepRecord } from './progress.ts'
 
 /** The signature of each step, by name, such as `call stock.reserve in 'lines' (before-pivot)`. */
 export type Signatures = Readonly<Record<string, string>>
@@ -65,7 +65,7 @@ class Adapter {
   }
 
   adapt(): Takeover {
-    this.#adaptSequence(this.#steps, '')
+    this.#adaptSequence(this.#steps, cycleSuffix(this.#progress))
     for (const name of this.#changed)
       this.#problem ??= this.#current.has(name) ? this.#checkMoved(name) : this.#checkRemoved(name)
     if (this.#problem !== undefined) return { problem: this.#problem }
@@ -75,7 +75,7 @@ class Adapter {
   /** Returns the current loop indexes of a stored step, unless a step around it has ended. */
   #findOpenSuffix(name: string): string | undefined {
     const parent = parentOf(this.#stored.get(name))
-    if (parent === undefined) return ''
+    if (parent === undefined) return cycleSuffix(this.#progress)
     const suffix = this.#findOpenSuffix(parent)
     if (suffix === undefined) return undefined
     const { status = 'running', iterations = 0 } = this.#records.get(parent + suffix) ?? {}

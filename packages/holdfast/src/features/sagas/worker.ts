@@ -348,6 +348,7 @@ export class SagaWorker implements BackgroundWorker {
       serviceContext: contextOf(this.#serviceContext, claimed),
       saga: queue.saga,
       release: this.#release,
+      runtime: this.#runtime,
       call,
       signal: controller.signal,
       checkpoints: queue.checkpoints,

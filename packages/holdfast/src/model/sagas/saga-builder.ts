@@ -5,7 +5,12 @@
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import type { Event, NamedOperation } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
-import { assertKnownOptions, assertPositiveInteger, invalidDeclaration } from '../options.ts'
+import {
+  assertCount,
+  assertKnownOptions,
+  assertPositiveInteger,
+  invalidDeclaration,
+} from '../options.ts'
 import { resolveRetry, type RetryPolicy } from '../retry-policy.ts'
 import type { SagaRetry, SignalChoice } from './saga-steps.ts'
 
@@ -38,6 +43,35 @@ export interface LocalStep extends BaseStep {
   readonly run: StepFunction
   readonly compensation: StepFunction | undefined
   readonly timeoutMs: number
+}
+
+/** A function that runs as a job. */
+export interface RunStep extends BaseStep {
+  readonly kind: 'run'
+  readonly run: StepFunction
+  readonly compensation: StepFunction | undefined
+  readonly attemptTimeoutMs: number
+  /** The time limit of the step's own transactions. */
+  readonly timeoutMs: number
+}
+
+/** Sagas or jobs that the saga starts and waits for. The `input` of a `fanOut` returns a page. */
+export interface ChildStep extends BaseStep {
+  readonly kind: 'child' | 'fanOut'
+  readonly child: { readonly name: string }
+  readonly input: StepFunction
+  readonly save: StepFunction | undefined
+  readonly concurrency: number
+  readonly maxFailures: number
+  /** True if the children that have completed are compensated with the saga. */
+  readonly isCompensated: boolean
+  /** The time limit of the step's own transactions. */
+  readonly timeoutMs: number
+}
+
+/** True if a step gives its work to jobs or to other sagas. */
+export function isDelegating(step: SagaStep): step is RunStep | ChildStep {
+  return step.kind === 'run' || step.kind === 'child' || step.kind === 'fanOut'
 }
 
 /** A timer. `until` is a duration in milliseconds, or a function of the state. */
@@ -78,7 +112,15 @@ export interface LoopStep extends BaseStep {
 }
 
 /** A declared step of a saga. */
-export type SagaStep = CallStep | LocalStep | SleepStep | WaitStep | BranchStep | LoopStep
+export type SagaStep =
+  | CallStep
+  | LocalStep
+  | RunStep
+  | ChildStep
+  | SleepStep
+  | WaitStep
+  | BranchStep
+  | LoopStep
 
 /** Returns the steps directly inside a step. */
 export function childrenOf(step: SagaStep): readonly SagaStep[] {
@@ -95,6 +137,10 @@ export function flattenSteps(steps: readonly SagaStep[]): readonly SagaStep[] {
 export const LOCAL_TIMEOUT_MS_DEFAULT = 5_000
 const LOCAL_TIMEOUT_MS_MAX = 60_000
 const BRANCHES_MAX = 16
+const CHILDREN_MAX = 1_000
+
+/** What each child adds to the time limit of its step's transactions. */
+const MS_PER_CHILD = 20
 
 /** The defaults of `SagaRetry`. */
 export const RETRY_DEFAULT: RetryPolicy = {
@@ -122,6 +168,12 @@ interface Options {
   readonly items?: StepFunction
   readonly until?: StepFunction
   readonly max?: number
+}
+
+interface ChildOptions extends Omit<Options, 'compensate'> {
+  readonly compensate?: boolean
+  readonly concurrency?: number
+  readonly maxFailures?: number
 }
 
 type Block = (builder: StepBuilder) => unknown
@@ -164,23 +216,12 @@ export class StepBuilder {
   }
 
   local(name: string, handler: StepFunction, options: Options = {}): this {
-    const valid = ['timeout', 'retry']
-    if (this.#phase !== 'pivot') valid.push('if', 'compensate')
-    const base = this.#base(name, options, valid)
-    const where = this.#where(name)
-    const { compensate, timeout } = options
-    if (this.#phase !== 'before-pivot') assertNoCompensation(where, options)
+    const step = this.#withHandler(name, handler, options)
+    const { timeout } = options
     const timeoutMs = timeout === undefined ? LOCAL_TIMEOUT_MS_DEFAULT : durationMs(timeout)
     if (timeoutMs > LOCAL_TIMEOUT_MS_MAX)
-      throw invalidDeclaration(where, `the timeout '${timeout}' exceeds 60 seconds`)
-    return this.#add({
-      ...base,
-      kind: 'local',
-      run: requireFunction(where, 'the handler', handler),
-      compensation:
-        compensate === undefined ? undefined : requireFunction(where, 'compensate', compensate),
-      timeoutMs,
-    })
+      throw invalidDeclaration(this.#where(name), `the timeout '${timeout}' exceeds 60 seconds`)
+    return this.#add({ ...step, kind: 'local', timeoutMs })
   }
 
   pivot(name: string, operation: EdgeOperation, options: Options): this {
@@ -189,6 +230,29 @@ export class StepBuilder {
 
   localPivot(name: string, handler: StepFunction, options?: Options): this {
     return this.#asPivot(name, () => this.local(name, handler, options))
+  }
+
+  run(name: string, handler: StepFunction, options: Options = {}): this {
+    const step = this.#withHandler(name, handler, options)
+    const attemptTimeoutMs = durationMs(options.timeout ?? '1h')
+    return this.#add({
+      ...step,
+      kind: 'run',
+      attemptTimeoutMs,
+      timeoutMs: LOCAL_TIMEOUT_MS_DEFAULT,
+    })
+  }
+
+  runPivot(name: string, handler: StepFunction, options?: Options): this {
+    return this.#asPivot(name, () => this.run(name, handler, options))
+  }
+
+  child(name: string, child: ChildStep['child'], options: ChildOptions): this {
+    return this.#children('child', name, child, options)
+  }
+
+  fanOut(name: string, child: ChildStep['child'], options: ChildOptions): this {
+    return this.#children('fanOut', name, child, options)
   }
 
   sleep(name: string, until: Duration | StepFunction, options: Options = {}): this {
@@ -260,6 +324,63 @@ export class StepBuilder {
     return this.#add({ ...base, kind, control, max, steps: this.#nested(name, block) })
   }
 
+  #withHandler(
+    name: string,
+    handler: StepFunction,
+    options: Options,
+  ): Omit<LocalStep, 'kind' | 'timeoutMs'> {
+    const valid = ['timeout', 'retry']
+    if (this.#phase !== 'pivot') valid.push('if', 'compensate')
+    const base = this.#base(name, options, valid)
+    const where = this.#where(name)
+    const { compensate } = options
+    if (this.#phase !== 'before-pivot') assertNoCompensation(where, options)
+    return {
+      ...base,
+      run: requireFunction(where, 'the handler', handler),
+      compensation:
+        compensate === undefined ? undefined : requireFunction(where, 'compensate', compensate),
+    }
+  }
+
+  #children(
+    kind: ChildStep['kind'],
+    name: string,
+    child: ChildStep['child'],
+    options: ChildOptions,
+  ): this {
+    const where = this.#where(name)
+    if (!('retentionMs' in Object(child))) throw invalidDeclaration(where, 'pass a saga or a job')
+    const own =
+      kind === 'child' ? (['input'] as const) : (['items', 'concurrency', 'maxFailures'] as const)
+    const base = this.#base(name, options, [...own, 'if', 'save', 'compensate'])
+    const {
+      concurrency = kind === 'child' ? 1 : Number.NaN,
+      maxFailures = 0,
+      compensate,
+      save,
+    } = options
+    assertCount(where, 'concurrency', concurrency, CHILDREN_MAX)
+    if (maxFailures !== 0 && maxFailures !== Infinity)
+      assertPositiveInteger(where, 'maxFailures', maxFailures)
+    if (compensate)
+      throw invalidDeclaration(
+        where,
+        'compensate can only be false. A child saga has its own compensations',
+      )
+    return this.#add({
+      ...base,
+      kind,
+      child,
+      input: requireFunction(where, own[0], options[own[0]]),
+      save,
+      concurrency,
+      maxFailures,
+      isCompensated: 'steps' in child && this.#phase === 'before-pivot' && compensate === undefined,
+      timeoutMs: LOCAL_TIMEOUT_MS_DEFAULT + MS_PER_CHILD * concurrency,
+    })
+  }
+
   #asPivot(name: string, add: () => void): this {
     if (this.#isNested || this.#phase !== 'before-pivot')
       throw invalidDeclaration(this.#where(name), 'a saga has at most one pivot, at its top level')
@@ -280,7 +401,7 @@ export class StepBuilder {
     )
   }
 
-  #base(name: string, options: Options, valid: readonly string[]): BaseStep {
+  #base(name: string, options: Pick<Options, 'if' | 'retry'>, valid: readonly string[]): BaseStep {
     assertKnownOptions(this.#where(name), options, valid)
     const retry = resolveRetry(this.#where(name), this.#retry, options.retry)
     if (this.#phase === 'after-pivot' && options.retry?.maxAttempts !== undefined)

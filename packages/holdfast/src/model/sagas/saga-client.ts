@@ -2,6 +2,7 @@
  * The `sagas` object of a handler's context, which starts, reads, awaits and cancels sagas.
  */
 import type { Duration } from '../../base/time/index.ts'
+import type { ListOptions } from '../jobs/job-client.ts'
 
 /** Identifies a declared saga and carries the types of its state. */
 export interface SagaReference<Input = never, State = unknown> {
@@ -59,7 +60,8 @@ export interface StartedSaga {
  * The result of canceling a saga.
  *
  * - `canceled`: the saga is or will be compensated.
- * - `pending`: the pivot is in progress. The saga is compensated only if the pivot fails.
+ * - `pending`: the pivot is in progress. The saga is compensated only if the pivot fails. A saga
+ *   with `repeatWhile` also returns this after its pivot: it finishes its cycle, and starts no step of the next.
  * - `too-late`: the saga has passed its pivot, has completed or was abandoned.
  * - `not-found`: no saga has this ID.
  */
@@ -72,6 +74,11 @@ export interface SagaReader {
     saga: SagaReference<never, State>,
     id: string,
   ): Promise<SagaSnapshot<State> | undefined>
+  /** Lists sagas in the order of their IDs. @throws HF_SAGA_INVALID (effect none) if an option is invalid. */
+  list<State>(
+    saga: SagaReference<never, State>,
+    options?: ListOptions<SagaStatus>,
+  ): Promise<SagaSnapshot<State>[]>
 }
 
 /** Starts and cancels sagas in the handler's transaction. */
@@ -93,11 +100,13 @@ export interface SagaWaiter extends SagaReader {
    * Waits until a saga has finished or `timeout` has passed, and then returns it like `get`. Check
    * the `status` of the result. The wait also ends shortly before the request's deadline.
    *
-   * @param options - `timeout` defaults to 60 seconds.
+   * @param options - `timeout` defaults to 60 seconds. With `step`, the wait also ends when the saga has
+   *   reached the step with this name in its current cycle, and `hasReachedStep` says whether it has.
+   * @throws HF_SAGA_INVALID (effect none) if the saga has no such step.
    */
   wait<State>(
     saga: SagaReference<never, State>,
     id: string,
-    options?: { readonly timeout?: Duration },
-  ): Promise<SagaSnapshot<State> | undefined>
+    options?: { readonly timeout?: Duration; readonly step?: string },
+  ): Promise<(SagaSnapshot<State> & { readonly hasReachedStep?: boolean }) | undefined>
 }

@@ -15,6 +15,9 @@ import type {
 } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import type { TransactionContext } from '../handler.ts'
+import type { JobReference } from '../jobs/job-client.ts'
+import type { AttemptScope, JobEnding } from '../jobs/job-context.ts'
+import type { SagaReference } from './saga-client.ts'
 import type { PrincipalOf } from '../principal.ts'
 import type { EventShardKey } from '../sharding/sharding.ts'
 
@@ -199,6 +202,78 @@ export interface LocalStepOptions<T extends StepTypes> extends LocalPivotOptions
       ) => Promise<unknown> | void
 }
 
+/** The function of a `run` step. It holds no transaction, and runs at least once. */
+export type RunStepHandler<T extends StepTypes> = (
+  context: UpdateContext<T> & AttemptScope<T['contract'], T['tx'], StateUpdate<T>>,
+) => Promise<StateUpdate<T> | JobEnding> | StateUpdate<T> | JobEnding
+
+/** The options of a `runPivot` step. */
+export interface RunPivotOptions {
+  /** The time after which an attempt has failed. @defaultValue '1h' */
+  readonly timeout?: Duration
+  /** @defaultValue the saga's `retry` */
+  readonly retry?: SagaRetry
+}
+
+/** The options of a `run` step. */
+export interface RunStepOptions<T extends StepTypes> extends RunPivotOptions, Conditional<T> {
+  /**
+   * Undoes the step, after its function has stopped. It runs if that function has ever started, so the
+   * state may lack its result. `stepKey` is the `idempotencyKey` that the function had.
+   *
+   * @defaultValue the step is not undone
+   */
+  readonly compensate?: T['isAfterPivot'] extends true
+    ? NothingToCompensate
+    : (
+        context: StepContext<T> &
+          AttemptScope<T['contract'], T['tx'], unknown> & { readonly stepKey: string },
+      ) => unknown
+}
+
+/** A saga or a job of the same service. The output of a saga is its final state. */
+type Child<Input, Output> = SagaReference<Input, Output> & JobReference<Input, Output>
+
+interface ChildrenOptions<T extends StepTypes, Found> extends Conditional<T> {
+  /** Copies the outcome into the state. @defaultValue the state does not change */
+  readonly save?: (context: UpdateContext<T> & Found) => StateUpdate<T>
+  /**
+   * Keeps the child sagas that have completed when this saga is compensated. A child with a pivot
+   * needs it. Unfinished children are canceled in any case, and a completed job is never undone.
+   *
+   * @defaultValue completed sagas are compensated too
+   */
+  readonly compensate?: false
+}
+
+/** The options of a `child` step. */
+export interface ChildStepOptions<T extends StepTypes, Input, Output> extends ChildrenOptions<
+  T,
+  { readonly output: Output }
+> {
+  /** Returns the saga's initial state, or the job's input. */
+  readonly input: (context: StepContext<T>) => Input
+}
+
+/** The options of a `fanOut` step. */
+export interface FanOutOptions<T extends StepTypes, Input> extends ChildrenOptions<
+  T,
+  { readonly completed: number; readonly failed: number }
+> {
+  /** Returns up to `limit` inputs that follow `after`, the last one so far. An empty page is the end. */
+  readonly items: (
+    context: StepContext<T> & {
+      readonly tx: T['tx']
+      readonly after: Input | undefined
+      readonly limit: number
+    },
+  ) => Promise<readonly Input[]> | readonly Input[]
+  /** How many children are unfinished at a time, from 1 to 1,000. */
+  readonly concurrency: number
+  /** How many children may end without completing before the step fails, or `Infinity`. @defaultValue 0 */
+  readonly maxFailures?: number
+}
+
 /** Connects an event to the saga that waits for it. */
 export interface SignalOptions<T extends StepTypes, E> {
   /** Returns the ID of the saga that the event is for, or `undefined` if it is for none. */
@@ -261,6 +336,20 @@ export interface Steps<T extends StepTypes> {
    * returns `abort(...)`, its writes are rolled back. If it throws, it is retried.
    */
   local(name: string, handler: LocalStepHandler<T>, options?: LocalStepOptions<T>): this
+  /** Runs a function as a job, for an SDK or for long work. If it throws, it is retried. */
+  run(name: string, handler: RunStepHandler<T>, options?: RunStepOptions<T>): this
+  /** Starts a saga or a job, and waits for it. The step fails unless the child completes. */
+  child<Input, Output>(
+    name: string,
+    child: Child<Input, Output>,
+    options: NoInfer<ChildStepOptions<T, Input, Output>>,
+  ): this
+  /** Starts a saga or a job for each of any number of items, and waits for all. It counts as one step. */
+  fanOut<Input>(
+    name: string,
+    child: Child<Input, unknown>,
+    options: NoInfer<FanOutOptions<T, Input>>,
+  ): this
   /** Waits for a duration, or until a time at most 366 days ahead, by the database's clock. */
   sleep(
     name: string,
@@ -321,6 +410,15 @@ export interface StepsWithPivot<T extends StepTypes> extends Steps<T> {
     name: string,
     operation: Repeatable<Op>,
     options: PivotOptions<With<T, undefined, true>, NoInfer<Op>>,
+  ): Steps<With<T, undefined, true>>
+  /**
+   * Works like `pivot`, with a function as in `run`. Only `abort(...)` compensates the earlier steps. If
+   * its retries end, the outcome is unknown, and the saga waits for an operator.
+   */
+  runPivot(
+    name: string,
+    handler: RunStepHandler<T>,
+    options?: RunPivotOptions,
   ): Steps<With<T, undefined, true>>
   /** Works like `pivot`, with a local transaction as the step that commits the saga. */
   localPivot(

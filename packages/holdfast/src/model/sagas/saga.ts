@@ -75,6 +75,14 @@ export interface SagaOptions<
    * @defaultValue '24h'
    */
   readonly timeout?: Duration
+  /**
+   * Runs the steps again with the current state, for as long as it returns true after the last step.
+   * Each cycle has its own pivot and `timeout`, and lasts at least a second. A finished cycle is
+   * forgotten and never compensated, so the saga can repeat indefinitely.
+   *
+   * @defaultValue the steps run once
+   */
+  readonly repeatWhile?: (context: { readonly state: OutputOf<S> }) => boolean
   /** How failed steps are retried. A step can override each field. */
   readonly retry?: SagaRetry
   /** Limits across all instances. @defaultValue only the slots of each instance */
@@ -125,6 +133,7 @@ export interface Saga<Input = never, State = unknown> extends SagaReference<Inpu
   readonly id: (state: never) => unknown
   readonly steps: readonly SagaStep[]
   readonly onCompensated: StepFunction | undefined
+  readonly repeatWhile: StepFunction | undefined
   readonly timeoutMs: number
   readonly retry: RetryPolicy
   readonly concurrency: {
@@ -147,6 +156,7 @@ const OPTIONS: readonly string[] = [
   'id',
   'steps',
   'onCompensated',
+  'repeatWhile',
   'timeout',
   'retry',
   'concurrency',
@@ -212,6 +222,7 @@ export function saga<
     id: options.id,
     steps: builder.steps,
     onCompensated: options.onCompensated,
+    repeatWhile: options.repeatWhile,
     timeoutMs: durationMs(timeout),
     retry,
     concurrency: resolveConcurrency(where, options.concurrency),
@@ -259,8 +270,18 @@ function resolveConcurrency(
   return { max, key, maxPerKey }
 }
 
-function findTypeProblems({ state, id, onCompensated, concurrency }: Saga): readonly string[] {
-  const optional = Object.entries({ onCompensated, 'concurrency.key': concurrency.key })
+function findTypeProblems({
+  state,
+  id,
+  onCompensated,
+  repeatWhile,
+  concurrency,
+}: Saga): readonly string[] {
+  const optional = Object.entries({
+    onCompensated,
+    repeatWhile,
+    'concurrency.key': concurrency.key,
+  })
   return [
     ...('~standard' in Object(state) ? [] : ['state must be a schema']),
     ...[['id', id] as const, ...optional.filter(([, value]) => value !== undefined)]

@@ -3,6 +3,8 @@
  * that they wait for.
  */
 import { type Edge, edgeOperations } from '../edge.ts'
+import type { Job } from '../jobs/job.ts'
+import { flattenSteps } from './saga-builder.ts'
 import { invalidDeclaration } from '../options.ts'
 import { type Saga, sagaOperations, sagaSignals } from './saga.ts'
 import { subscribe, type Subscription } from '../subscription.ts'
@@ -12,6 +14,7 @@ export function assertSagasBelong(
   service: string,
   sagas: readonly Saga[],
   uses: readonly Edge[],
+  jobs: readonly Job[],
 ): void {
   const declared = new Set(uses.flatMap(edgeOperations))
   const problems = sagas.flatMap((saga, index) => [
@@ -19,6 +22,7 @@ export function assertSagasBelong(
     ...(sagas.findIndex(({ name }) => name === saga.name) === index
       ? []
       : [`two sagas are named '${saga.name}'`]),
+    ...findChildProblems(saga, [...sagas, ...jobs]),
     ...sagaOperations(saga)
       .filter((each) => !declared.has(each))
       .map(
@@ -27,6 +31,21 @@ export function assertSagasBelong(
       ),
   ])
   if (problems.length > 0) throw invalidDeclaration(`service '${service}'`, problems.join('; '))
+}
+
+function findChildProblems(parent: Saga, declared: readonly (Saga | Job)[]): readonly string[] {
+  return flattenSteps(parent.steps).flatMap((step) => {
+    if (!('child' in step)) return []
+    const subject = `the child '${step.child.name}' of saga '${parent.name}'`
+    const child = declared.find((each) => each === step.child)
+    if (child === undefined) return `${subject} is not in \`sagas\` or \`jobs\``
+    if (!step.isCompensated || !('steps' in child)) return []
+    if (child.repeatWhile !== undefined || child.steps.some(({ phase }) => phase === 'pivot'))
+      return `${subject} has a pivot or repeats, so it cannot be undone. Set \`compensate: false\`, or start it after the parent's pivot`
+    return child.retentionMs > parent.timeoutMs
+      ? []
+      : `${subject} needs a \`retention\` that is longer than the parent's \`timeout\``
+  })
 }
 
 /** Marks the subscriptions to events that sagas wait for, and adds the missing ones. */

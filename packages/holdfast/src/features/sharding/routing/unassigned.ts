@@ -6,7 +6,7 @@
  * expires there as usual.
  *
  * Invariants:
- *   U1. No move starts while an unfinished saga, or an event that is ordered or cancelable, has no
+ *   U1. No move starts while an unfinished saga or job, or an event that is ordered or cancelable, has no
  *       bucket.
  *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
  *       including what compensations have changed in them.
@@ -22,6 +22,7 @@ import type {
   ShardKeyFunction,
 } from '../../../model/index.ts'
 import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
+import { decodeValue } from '../../jobs/index.ts'
 import { decodeState } from '../../sagas/index.ts'
 import { validate } from '../../../model/serialization/index.ts'
 import { bucketOf } from './bucket.ts'
@@ -65,11 +66,31 @@ export async function assignBuckets(source: Source): Promise<void> {
   await assignAll(source, 'assign')
 }
 
+const PASSES_MAX = 5
+
+const FIND_UNFINISHED = `
+  select from hf.saga where ${IS_UNASSIGNED} and name = any($1::text[])
+  union all select from hf.job where ${IS_UNASSIGNED} and expires_at is null limit 1`
+
 async function assignAll(source: Source, mode: AssignMode): Promise<void> {
-  // A saga can emit further events without a bucket until it has one.
-  await assignSagas(source, mode)
-  await assignEvents(source, mode)
-  await assignStreams(source.service, source.database, mode)
+  // Until a saga or a job has a bucket, what it starts and emits has none either.
+  for (let pass = 0; pass < PASSES_MAX; pass += 1) {
+    await assignSagas(source, mode)
+    await assignJobs(source, mode)
+    const names = source.service.sagas.map(({ name }) => name)
+    if (
+      mode === 'check' ||
+      (await source.database.query(FIND_UNFINISHED, [names], TIMEOUT)).rowCount === 0
+    ) {
+      await assignEvents(source, mode)
+      await assignStreams(source.service, source.database, mode)
+      return
+    }
+  }
+  throw unassignedError(source.service, 'new work', {
+    fix: 'Stop the instances of the unsharded release, and try again.',
+    cause: undefined,
+  })
 }
 
 /** Copies the old inbox rows that compensations have changed. Call it after the seal (U2). */
@@ -141,6 +162,58 @@ async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
       fix: 'Make its shardBy return a key for the stored state, or wait until the saga is no longer retained.',
       cause,
     })
+  }
+}
+
+interface JobRow {
+  readonly position: readonly string[]
+  readonly name: string
+  readonly version: number
+  readonly input: string | null
+  readonly principal: Principal | null
+  readonly parentBucket: number | null
+  readonly isFinished: boolean
+}
+
+const SELECT_JOBS = `
+  select array[name, tenant, id::text] as position, name, version, input::text, context->'principal' as principal,
+    (select bucket from hf.saga where name = parent->>'name' and id = parent->>'id') as "parentBucket",
+    expires_at is not null as "isFinished"
+  from hf.job where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3::uuid)
+  order by name, tenant, id limit ${PAGE_ROWS}`
+
+// A running attempt has no fence, so it loses its lease. The job continues when that has expired.
+const ASSIGN_JOBS = `
+  update hf.job set bucket = given.bucket, owner = null
+  from json_to_recordset($1::text::json) as given(position text[], bucket int)
+  where (name, tenant, id) = (position[1], position[2], position[3]::uuid) and job.${IS_UNASSIGNED}`
+
+async function assignJobs({ service, database }: Source, mode: AssignMode): Promise<void> {
+  for (let after: readonly string[] = ['', '', '0'.repeat(32)]; ;) {
+    const { rows } = await database.query<JobRow>(SELECT_JOBS, after, TIMEOUT)
+    const last = rows.at(-1)
+    if (last === undefined) return
+    const given = await Promise.all(
+      rows.map(async (row) => ({
+        position: row.position,
+        bucket: await bucketOfJob(service, row),
+      })),
+    )
+    if (mode === 'assign') await database.query(ASSIGN_JOBS, [JSON.stringify(given)], TIMEOUT)
+    after = last.position
+  }
+}
+
+async function bucketOfJob(service: Service, row: JobRow): Promise<number> {
+  if (row.parentBucket !== null) return row.parentBucket
+  const job = service.jobs.find(({ name }) => name === row.name)
+  try {
+    const input = job && (await decodeValue(job, 'input', row.input, row.version))
+    return evaluate(service, job?.shardBy, { input, principal: row.principal ?? undefined })
+  } catch (cause) {
+    if (row.isFinished) return UNASSIGNED_BUCKET
+    const fix = 'Make its shardBy return a key for the stored input, or cancel the job.'
+    throw unassignedError(service, `a job '${row.name}'`, { fix, cause })
   }
 }
 

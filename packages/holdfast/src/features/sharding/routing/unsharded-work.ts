@@ -45,10 +45,10 @@ const reject = (): Promise<never> =>
 export const SAGAS_WITHOUT_KEY: ServiceHooks = {
   openWriteScope: (_, { track }) => {
     const tracked = (): Promise<never> => track(reject())
-    return { members: { sagas: { get: tracked, start: tracked, cancel: tracked } } }
+    return { members: { sagas: { get: tracked, list: tracked, start: tracked, cancel: tracked } } }
   },
-  openReadScope: () => ({ sagas: { get: reject } }),
-  openPrepareScope: () => ({ sagas: { get: reject, wait: reject } }),
+  openReadScope: () => ({ sagas: { get: reject, list: reject } }),
+  openPrepareScope: () => ({ sagas: { get: reject, list: reject, wait: reject } }),
 }
 
 /** Wraps the first shard's database. Only transactions can run the application's statements. */
