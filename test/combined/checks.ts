@@ -59,6 +59,21 @@ export async function assertNothingLostOrLeaked(
   await assertTable('wallets', 'reminder', 'id, times', ({ deposits }) =>
     deposits.map((_, n) => `deposit-${n} 1`),
   )
+  // The simulator also cancels jobs.
+  const canceled = await read(
+    'wallets',
+    `select tenant, input->>'id' as id from hf.job where is_canceled`,
+  )
+  const isKept = ({ name }: Tenant, id: string): boolean =>
+    !canceled.some((each) => each['tenant'] === name && each['id'] === id)
+  await assertTable('wallets', `receipt where pages <> 'a'`, 'id, pages', (tenant) =>
+    [
+      ...tenant.deposits.map((_, n) => `deposit-${n}`),
+      ...payoutsOf(tenant).flatMap(({ id, isPaid }) => (isPaid ? id : [])),
+    ]
+      .filter((id) => isKept(tenant, id))
+      .map((id) => `${id} ab`),
+  )
   await assertTable('ledger', 'note', 'id, cents', ({ notes }) =>
     notes.map((cents, n) => `note-${n} ${cents}`),
   )

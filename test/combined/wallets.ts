@@ -1,9 +1,10 @@
 /**
- * The wallets: sharded by tenant, with a stream, a projection, a saga, a delayed event and a schedule.
+ * The wallets: sharded by tenant, with a stream, a projection, a saga, jobs, a delayed event and a schedule.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   edge,
+  job,
   type Projection,
   projection,
   requirePrincipal,
@@ -18,7 +19,7 @@ import {
   stream,
   subscribe,
 } from 'holdfast'
-import type { z } from 'zod'
+import { z } from 'zod'
 import {
   amountsIn,
   authenticate,
@@ -32,7 +33,7 @@ import {
   wallets,
 } from './contracts.ts'
 
-const TABLES = ['deposit', 'reminder', 'payout', 'frozen', 'balance_v1', 'balance_v2']
+const TABLES = ['deposit', 'reminder', 'payout', 'receipt', 'frozen', 'balance_v1', 'balance_v2']
 
 export const database = sharded(sql({ migrations: new URL('./wallets/', import.meta.url) }), {
   tables: Object.fromEntries(TABLES.map((table) => [table, 'tenant'])),
@@ -66,6 +67,28 @@ const balances = (version: number): Projection<HandlerExecutor> =>
     },
   })
 
+/** A frozen tenant's jobs hold their slots for a while, and then ask to run again. */
+const receipt = job(wallets, database, {
+  name: 'receipt',
+  input: OwnedAmount,
+  checkpoint: z.boolean(),
+  shardBy: ({ input }) => input.tenant,
+  concurrency: { max: 8, maxPerKey: 2 },
+  rate: { maxPerKey: 20, per: '1s' },
+  async run({ input: { id }, checkpoint, read, transaction, complete, retryAfter }) {
+    if (checkpoint !== true) {
+      await transaction(({ tx, saveCheckpoint }) => {
+        tx.defer(`insert into receipt (id, pages) values ($1, 'a')`, [id])
+        return saveCheckpoint(true)
+      })
+    }
+    if (await read(isFrozen)) return sleep(2_000, retryAfter('1s'))
+    return complete(({ tx }) =>
+      tx.defer(`update receipt set pages = pages || 'b' where id = $1`, [id]),
+    )
+  },
+})
+
 const payout = saga(wallets, database, {
   name: 'payout',
   state: OwnedAmount,
@@ -85,7 +108,7 @@ const payout = saga(wallets, database, {
       })
       .sleep('coolOff', '500ms')
       .pivot('settle', toLedger.settle, { input: ({ state }) => state })
-      .local('debit', async ({ tx, streams, state: { id, cents } }) => {
+      .local('debit', async ({ streams, state: { id, cents } }) => {
         const data = { id, cents: -cents }
         await streams.append(
           wallet,
@@ -93,8 +116,11 @@ const payout = saga(wallets, database, {
           { type: 'changed', data },
           { expectedVersion: 'any' },
         )
-        tx.defer(`update payout set status = 'paid' where id = $1`, [id])
-      }),
+      })
+      .child('receipt', receipt, { input: ({ state }) => state })
+      .run('notify', ({ id, complete }) =>
+        complete(({ tx }) => tx.defer(`update payout set status = 'paid' where id = $1`, [id])),
+      ),
   onCompensated: async ({ tx, id }) => {
     await tx.query(`update payout set status = 'failed' where id = $1`, [id])
   },
@@ -152,6 +178,7 @@ export function declareWallets(release: Release): Service {
     streams: [wallet],
     projections: release === 1 ? [balances(1)] : [balances(1), balances(2)],
     sagas: [payout],
+    jobs: [receipt],
     schedules: release === 1 ? [] : [tick],
     subscriptions: [
       subscribe(wallets.reminded, ({ tx, event }) => countReminder(tx, event.id), {
@@ -160,7 +187,7 @@ export function declareWallets(release: Release): Service {
       }),
     ],
     handlers: {
-      async deposit({ tx, streams, emit, principal, input: data }) {
+      async deposit({ tx, streams, emit, jobs, principal, input: data }) {
         await tx.query('insert into deposit (id, cents) values ($1, $2)', [data.id, data.cents])
         await streams.append(
           wallet,
@@ -171,6 +198,7 @@ export function declareWallets(release: Release): Service {
         emit.deposited(data)
         const reminder = { ...data, tenant: requirePrincipal(principal).tenant }
         emit.reminded(reminder, { delay: '2s', cancelId: data.id })
+        await jobs.enqueue(receipt, reminder)
       },
       async payOut({ tx, sagas, principal, input }) {
         tx.defer(`insert into payout (id, status) values ($1, 'pending')`, [input.id])

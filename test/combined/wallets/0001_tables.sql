@@ -1,6 +1,7 @@
 create table deposit (tenant text, id text, cents int not null, primary key (tenant, id));
 create table reminder (tenant text, id text, times int not null, primary key (tenant, id));
 create table payout (tenant text, id text, status text not null, primary key (tenant, id));
+create table receipt (tenant text, id text, pages text not null, primary key (tenant, id));
 create table frozen (tenant text primary key);
 -- `versions` changes if an event is skipped, repeated or reordered.
 create table balance_v1 (tenant text primary key, cents int not null, versions int[] not null);
@@ -16,7 +17,7 @@ begin
   exception when duplicate_object or unique_violation then null;
   end;
   grant combined_tenant to current_user;
-  foreach name in array array['deposit', 'reminder', 'payout', 'frozen', 'balance_v1', 'balance_v2'] loop
+  foreach name in array array['deposit', 'reminder', 'payout', 'receipt', 'frozen', 'balance_v1', 'balance_v2'] loop
     execute format($sql$
       alter table %1$I alter tenant set default nullif(current_setting('holdfast.tenant'), '');
       alter table %1$I enable row level security;

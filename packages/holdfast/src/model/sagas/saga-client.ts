@@ -11,7 +11,7 @@ export interface SagaReference<Input = never, State = unknown> {
   readonly '~types'?: (input: Input) => State
 }
 
-/** `completed`, `compensated` and `abandoned` are final. Only an operator abandons a saga. */
+/** `completed`, `compensated` and `abandoned` are final, except that a parent can undo its completed child. Only an operator abandons a saga. */
 export type SagaStatus = 'running' | 'compensating' | 'completed' | 'compensated' | 'abandoned'
 
 /** Why a saga is compensated. */

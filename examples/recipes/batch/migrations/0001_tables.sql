@@ -1,0 +1,1 @@
+create table readers (id int primary key, email text not null);

@@ -1,0 +1,55 @@
+/**
+ * A batch of any size: one job for each row, ten at a time, and an event when all have ended.
+ */
+import { command, contract, dependency, event, job, saga, service, sql, system } from 'holdfast'
+import { z } from 'zod'
+
+const Campaign = z.object({ id: z.string() })
+const Reader = z.object({ id: z.int(), email: z.string() })
+
+export const newsletter = contract('newsletter', {
+  send: command({ input: Campaign, idempotencyKey: ({ id }) => id }),
+  sent: event({ payload: Campaign.extend({ bounced: z.int() }) }),
+})
+
+export const mailer = dependency('mailer', () => ({
+  send: async (email: string, _idempotencyKey: string) => ({ isAccepted: email.includes('@') }),
+}))
+
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+
+const deliver = job(newsletter, database, {
+  name: 'deliver',
+  input: Reader,
+  async run({ input, use, idempotencyKey, fail }) {
+    const { isAccepted } = await use(mailer).send(input.email, idempotencyKey)
+    return isAccepted ? undefined : fail('bounced')
+  },
+})
+
+const campaign = saga(newsletter, database, {
+  name: 'campaign',
+  state: Campaign.extend({ bounced: z.int().default(0) }),
+  id: ({ id }) => id,
+  steps: (steps) =>
+    steps
+      .fanOut('deliverAll', deliver, {
+        async items({ tx, after, limit }) {
+          const text = 'select id, email from readers where id > $1 order by id limit $2'
+          return (await tx.query<z.infer<typeof Reader>>(text, [after?.id ?? 0, limit])).rows
+        },
+        concurrency: 10,
+        maxFailures: Infinity,
+        save: ({ failed }) => ({ bounced: failed }),
+      })
+      .local('announce', ({ emit, state }) => emit.sent(state)),
+})
+
+const newsletterService = service(newsletter, database, {
+  dependencies: [mailer],
+  jobs: [deliver],
+  sagas: [campaign],
+  handlers: { send: async ({ sagas, input }) => void (await sagas.start(campaign, input)) },
+})
+
+export const recipe = system('batch', { services: [newsletterService] })

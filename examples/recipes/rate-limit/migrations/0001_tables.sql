@@ -1,0 +1,1 @@
+create table deliveries (id uuid primary key, customer text not null);

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { override } from 'holdfast'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { endpoints, recipe, webhooks } from './system.ts'
+
+test("one customer's burst is spread out, and does not delay another", async () => {
+  let posts = 0
+  const post = async () => ((posts += 1) === 1 ? { retryAfterSeconds: 20 } : {})
+  await using app = await startTestSystem(recipe, {
+    overrides: [override(endpoints, () => ({ post }))],
+  })
+  const delivered = async () =>
+    (
+      await app.sql(
+        'webhooks',
+      )`select count(*)::int from deliveries group by customer order by customer`
+    ).map(({ count }) => count)
+  for (const customer of 'aaaaaaaaaaaab') await app.client(webhooks).publish({ customer, body: '' })
+
+  await app.advance('5s')
+  assert.deepEqual(await delivered(), [4, 1])
+  await app.advance('25s')
+  assert.deepEqual(await delivered(), [12, 1])
+})

@@ -1,0 +1,37 @@
+/**
+ * Webhooks with a rate limit for each customer, which also honor `Retry-After`.
+ */
+import { command, contract, dependency, job, service, sql, system } from 'holdfast'
+import { z } from 'zod'
+
+const Webhook = z.object({ customer: z.string(), body: z.string() })
+
+export const webhooks = contract('webhooks', { publish: command({ input: Webhook }) })
+
+export const endpoints = dependency('endpoints', () => ({
+  post: async (_: z.infer<typeof Webhook>): Promise<{ retryAfterSeconds?: number }> => ({}),
+}))
+
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+
+const deliver = job(webhooks, database, {
+  name: 'deliver',
+  input: Webhook,
+  key: ({ customer }) => customer,
+  rate: { maxPerKey: 5, per: '10s' },
+  async run({ id, input, use, retryAfter, complete }) {
+    const { retryAfterSeconds } = await use(endpoints).post(input)
+    if (retryAfterSeconds !== undefined) return retryAfter(`${retryAfterSeconds}s`)
+    return complete(({ tx }) =>
+      tx.defer('insert into deliveries values ($1, $2)', [id, input.customer]),
+    )
+  },
+})
+
+const webhooksService = service(webhooks, database, {
+  dependencies: [endpoints],
+  jobs: [deliver],
+  handlers: { publish: async ({ jobs, input }) => void (await jobs.enqueue(deliver, input)) },
+})
+
+export const recipe = system('rate-limit', { services: [webhooksService] })

@@ -1,0 +1,1 @@
+create table checks (id text primary key, score int not null);
