@@ -81,6 +81,20 @@ test('a failure after a statement that reads the real clock is reported as such,
   assert.match(engineLimits[0]?.reason ?? '', /the seed does not control 'now'/)
 })
 
+test('a statement that can start a real timer is listed', async (t) => {
+  const scenario = await statementScenario(t, 'create table visit (at timestamptz)', 1, () => [
+    `select set_config(name, '9s', true) from unnest(array['statement_timeout']) as name`,
+  ])
+
+  const { engineLimits } = await simulate(noServices, {
+    ...scenario,
+    database: 'postgres',
+    seeds: 1,
+  })
+
+  assert.match(engineLimits[0]?.reason ?? '', /a timeout whose name is computed/)
+})
+
 test('a notification arrives after its commit, and not after a rollback', async (t) => {
   const files = await project(t, {
     'app.js': `import pg from 'pg'

@@ -164,7 +164,12 @@ export function withVirtualKeywords(script: string): string {
 const UNCONTROLLED =
   /'(?:now|today|tomorrow|yesterday)'\s*::\s*(?:timestamp|date|time)|\b(?:timestamp(?:tz)?|date|time(?: zone)?)\s+'(?:now|today|tomorrow|yesterday)'|\bpgp_(?:sym|pub)_encrypt|\btablesample\b(?!.*\brepeatable\b)|\bpg_(?:terminate|cancel)_backend\b|^\s*copy\b.*\b(?:from|to)\s+program\b/is
 
+/** `withoutTimeouts` cannot replace a computed name, so it may start a real timer. */
+const COMPUTED_SETTING = /\bset_config\s*\(\s*[^\s'$]/i
+
 /** Returns the part of a statement whose result the seed does not determine, if there is one. */
 export function findUncontrolled(text: string): string | undefined {
+  if (/_timeout'/i.test(text) && COMPUTED_SETTING.test(text))
+    return 'a timeout whose name is computed'
   return UNCONTROLLED.exec(text)?.[0]
 }
