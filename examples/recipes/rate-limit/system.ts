@@ -9,7 +9,7 @@ const Webhook = z.object({ customer: z.string(), body: z.string() })
 export const webhooks = contract('webhooks', { publish: command({ input: Webhook }) })
 
 export const endpoints = dependency('endpoints', () => ({
-  post: async (_: z.infer<typeof Webhook>): Promise<{ retryAfterSeconds?: number }> => ({}),
+  post: async (_webhook: z.infer<typeof Webhook>): Promise<{ retryAfterSeconds?: number }> => ({}),
 }))
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

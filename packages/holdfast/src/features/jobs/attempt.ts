@@ -38,7 +38,7 @@ import {
 } from '../../telemetry/index.ts'
 import { type ClaimedJob, LEASE_MS } from './claim.ts'
 import { fence, type FencedChange, isFenced, type Lease, type Release, release } from './lease.ts'
-import { afterError, park, retryAt, type RetryState } from './retries.ts'
+import { afterError, afterFence, park, retryAt, type RetryState } from './retries.ts'
 import {
   decodeValue,
   type DueTime,
@@ -190,14 +190,13 @@ export class Attempt {
       () => (this.#phase = 'returned'),
     )
     this.#started.resolve()
-    const abandoned = this.#abandoned.promise.then(() => {
-      if (this.#phase !== 'running') return
+    const value = await Promise.race([returned, this.#abandoned.promise])
+    if (this.#phase === 'running') {
       this.#phase = 'abandoned'
       this.#operation.report(
         this.#interruptedError(', but its function has ignored `signal` and is still running'),
       )
-    })
-    const value = await Promise.race([returned, abandoned])
+    }
     if (this.#interruptions.size > 0) throw this.#interruptedError()
     return value
   }
@@ -231,9 +230,8 @@ export class Attempt {
       (reason !== undefined || isFenced(thrown))
     ) {
       // An abandoned function ends with its process, which gets as long as after a crash.
-      return this.#phase === 'abandoned'
-        ? { status: 'scheduled', due: { inMs: LEASE_MS } }
-        : { status: 'ready' }
+      if (this.#phase === 'abandoned') return { status: 'scheduled', due: { inMs: LEASE_MS } }
+      return reason === 'handover' ? { status: 'ready' } : afterFence(this.#retryState())
     }
     const isEnding = thrown !== undefined && thrown === this.#ending
     const own = isEnding ? this.#notReturnedError() : thrown

@@ -48,6 +48,15 @@ export function retryAt({ retry, retryingMs }: RetryState, due: DueTime, error?:
   }
 }
 
+/** Applies only if the attempt still has its lease, as after a failover or if it has canceled its own job. */
+export function afterFence(state: RetryState): Release {
+  return retryAt(
+    state,
+    { inMs: state.jitter * recheckMs(state) },
+    'The attempt was canceled, or lost its lease or its database',
+  )
+}
+
 /** Parks a job that this release cannot read. It is offered again, because another release may. */
 export function park(state: RetryState, cause: unknown): Release {
   return {

@@ -228,10 +228,11 @@ class Planner {
    */
   #dispatch(): readonly Action[] {
     const locals = this.#ready.filter(({ step }) => step.kind !== 'call')
-    const seenBy = ({ children }: StepRecord): number => children?.seenChanges ?? -1
     const [first] = this.#draft.progress.steps
       .filter((record) => locals.some(({ path }) => path === record.path))
-      .toSorted((one, other) => seenBy(one) - seenBy(other))
+      .toSorted(
+        (one, other) => (one.children?.seenChanges ?? -1) - (other.children?.seenChanges ?? -1),
+      )
     const actions = this.#ready.filter(
       ({ step, path }) => step.kind === 'call' || path === first?.path,
     )
