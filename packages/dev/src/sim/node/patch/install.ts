@@ -23,6 +23,7 @@ import { zlibPatches } from './zlib.ts'
 import { removeProgramGlobals } from '../loader/global-object.ts'
 import { processPatches } from './process.ts'
 import { randomPatches } from './random.ts'
+import { requestSignalPatch } from './request-signal.ts'
 import { forbiddenApiPatches } from './forbidden-apis.ts'
 import { timePatches } from './time.ts'
 import { timerPatches } from './timers.ts'
@@ -37,6 +38,7 @@ export function installGlobals(driverPatches: readonly Patch[] = []): () => void
     ...randomPatches(),
     ...deterministicIoPatches(),
     ...zlibPatches(),
+    requestSignalPatch(),
     ...measurementPatches(),
     ...forbiddenApiPatches(),
     ...socketPatches(),
