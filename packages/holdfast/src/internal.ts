@@ -95,6 +95,8 @@ export {
   isBasePath,
   isHistoryQuery,
   isSendableHeader,
+  type Job,
+  jobOperation,
   keyScopeOf,
   type LeaderEffect,
   leaderOperation,
@@ -270,12 +272,14 @@ export {
   type ServiceSnapshot,
 } from './host/metrics/index.ts'
 export { FEATURES, type OperationResults, SAGA_STATUSES } from './features/index.ts'
+export { JOB_SIMULATOR_SQL, PARKED_BY_CRASHES } from './features/jobs/index.ts'
 export {
   buildSimulatedCancel,
   SIMULATED_RETRY,
   definitionOf,
   findIncompatibilities,
   ON_COMPENSATED,
+  REPEAT_WHILE,
 } from './features/sagas/index.ts'
 export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export {

@@ -12,6 +12,7 @@ import {
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
+  jobOperation,
   leaderOperation,
   projectionOperation,
   withBasePath,
@@ -32,7 +33,7 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: operations, schedules, leaders and saga steps. */
+/** Lists everything that has a handler: operations, schedules, leaders, jobs and saga steps. */
 export function listHandlers(system: System): readonly string[] {
   const scheduled = system.services.flatMap(({ name, schedules }) =>
     schedules.map((each) => scheduleOperation(name, each.name)),
@@ -48,6 +49,7 @@ export function listHandlers(system: System): readonly string[] {
     ...scheduled,
     ...led,
     ...projected,
+    ...system.services.flatMap(({ jobs }) => jobs.map(jobOperation)),
     ...listSagaHandlers(system),
   ]
 }

@@ -6,6 +6,7 @@ import {
   flattenSteps,
   type LocalStep,
   ON_COMPENSATED,
+  REPEAT_WHILE,
   type Saga,
   type System,
 } from 'holdfast/internal'
@@ -36,10 +37,12 @@ export function listDeclaredSteps({ services }: System): readonly DeclaredStep[]
 export function listSagaHandlers({ services }: System): readonly string[] {
   return services
     .flatMap(({ sagas }) => sagas)
-    .flatMap(({ service, name, steps }) =>
-      [...flattenSteps(steps).map((step) => step.name), ON_COMPENSATED].map(
-        (step) => `${service}:${name}/${step}`,
-      ),
+    .flatMap(({ service, name, steps, repeatWhile }) =>
+      [
+        ...flattenSteps(steps).map((step) => step.name),
+        ON_COMPENSATED,
+        ...(repeatWhile ? [REPEAT_WHILE] : []),
+      ].map((step) => `${service}:${name}/${step}`),
     )
 }
 

@@ -14,6 +14,7 @@
  *   P4. Work that occupies the CPU is lost when its incarnation crashes.
  */
 import {
+  currentContext,
   isHoldfastError,
   findUserLocation,
   type Clock,
@@ -380,7 +381,8 @@ function createTimers(
       const runAndForget = (): void => {
         run()
       }
-      return scheduler.at({ afterUs, actor, label, recurs, run: runAndForget })
+      const traceId = currentContext()?.trace.traceId
+      return scheduler.at({ afterUs, actor, label, recurs, traceId, run: runAndForget })
     },
   }
 }

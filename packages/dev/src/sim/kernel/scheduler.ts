@@ -51,6 +51,8 @@ export interface ScheduledEvent {
    * framework or the simulator, and an `interval` is a tick of `setInterval`.
    */
   readonly recurs?: 'poll' | 'interval' | undefined
+  /** For a timer, the trace of the operation that has set it. */
+  readonly traceId?: string | undefined
 }
 
 /** An event that has not run yet. */

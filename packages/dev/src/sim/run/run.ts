@@ -64,6 +64,7 @@ import {
   findRemovedSubscriptions,
   findUnfinishedWork,
 } from '../checks/invariants/liveness.ts'
+import { RunningJobs } from '../features/jobs/running-jobs.ts'
 import { ReadReplicas } from '../features/replicas/read-replicas.ts'
 import type { SagaTests } from '../features/sagas/cases.ts'
 import { SagaTester } from '../features/sagas/saga-tester.ts'
@@ -111,6 +112,7 @@ export class Run {
   readonly #limiter: OperationLimiter
   readonly #failures: HandlerFailures
   readonly #sagas: SagaTester
+  readonly #runningJobs: RunningJobs
   readonly #recorder: WorkloadRecorder
   readonly #pendingTasks = new PendingTasks()
   readonly #endUs: number
@@ -162,6 +164,7 @@ export class Run {
     this.#failures = this.#createHandlerFailures()
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     this.#sagas = this.#createSagaTester(options.sagaTests)
+    this.#runningJobs = new RunningJobs(scheduler)
     this.#features = this.#createFeatures()
     this.#stubs = new RunningStubs(system, options.stubs, (name, hashState) => {
       scheduler.note(name, 'stub', 'handled a request', () => ({ stateHash: hashState() }))
@@ -274,7 +277,12 @@ export class Run {
       seed: this.#seed,
       scheduler: this.#scheduler,
       servers,
-      timers: new DurableTimers(servers, this.#removedSubscriptions, this.#system),
+      timers: new DurableTimers(
+        servers,
+        this.#removedSubscriptions,
+        this.#system,
+        this.#runningJobs,
+      ),
       options: this.#options,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
       workloadState: () => this.#workloadState,
@@ -396,6 +404,7 @@ export class Run {
     this.#options.onTelemetry?.(event)
     this.#engineLimits.onTelemetry(event)
     this.#monitors.onTelemetry(event)
+    this.#runningJobs.onTelemetry(event)
     const detail = this.#options.previousVersion && describeContractMismatch(event)
     if (detail !== undefined) {
       this.#reportViolation('always', 'the two versions are compatible', detail)

@@ -21,10 +21,20 @@ export interface DueWork {
    * - `slot_at` (timestamptz, only for recurring work): the slot that `due_at` belongs to. They
    *   differ while a run is retried.
    *
+   * These columns are optional:
+   *
+   * - `running_job` (uuid): the job's ID, if `due_at` is only the expiry of its lease.
+   * - `is_fallback` (boolean): other work should wake this work before it is due.
+   * - `is_endless` (boolean): the work may repeat forever by design, so a run can end while it waits.
+   * - `parent` (text): the `name` of the work from which it inherits `is_endless`.
+   *
    * The result is cached until the next commit, so the query must not read the clock. `services` are
    * those of the latest release.
    */
-  readonly query: (services: readonly Service[]) => string
+  readonly query: (
+    services: readonly Service[],
+    database: { readonly service: string; readonly shards: number },
+  ) => string
   /**
    * Set for work that recurs forever, which never keeps a run alive. `stop` is a statement after
    * which none of it becomes due again. Without it, a run ends only after every timer has fired.

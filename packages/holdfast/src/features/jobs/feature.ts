@@ -3,7 +3,7 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { jobRuntimeOf } from './runtime.ts'
-import { JOB_DUE_WORK, JOB_HEARTBEAT } from './simulator-sql.ts'
+import { JOB_DUE_WORK } from './simulator-sql.ts'
 import { JOB_MIGRATIONS } from './tables.ts'
 import { JobWorker } from './worker.ts'
 
@@ -13,7 +13,6 @@ export const jobsFeature: Feature = {
   isUsedBy: ({ service }) => service.jobs.length > 0,
   migrations: JOB_MIGRATIONS,
   dueWork: JOB_DUE_WORK,
-  heartbeat: JOB_HEARTBEAT,
   attach(context) {
     const { jobs } = context.service
     const runtime = jobRuntimeOf(context)

@@ -1,20 +1,57 @@
 /**
- * The SQL with which the simulator waits for jobs.
+ * The SQL with which the simulator waits for jobs, and cancels and retries them.
  */
-import type { DueWork, Heartbeat } from '../../execution/background/index.ts'
+import { isHeldSql, isOwnedSql } from '../../db/index.ts'
+import type { DueWork } from '../../execution/background/index.ts'
+import { CRASHES_PARKED } from './crashes.ts'
+import { type Limits, limitsOf } from './limits.ts'
+import { CANCEL_SQL, setStatusSql } from './transitions.ts'
 
-/** The jobs that have not finished. */
-export const JOB_DUE_WORK: DueWork = {
-  table: 'hf.job',
-  query: () => `
-    select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,
-      case status when 'running' then started_at when 'parked' then null else wake_at end as due_at
-    from hf.job where expires_at is null`,
+/** Matches `scopeOf`. */
+const KEY_SCOPE = `array_to_json(array[job.name, job.tenant, job.key])::text`
+
+/** Returns the SQL for the time from which a scope has fewer than `max` starts, or for null. */
+function selectWindowEnd(scope: string, max: number): string {
+  if (max === Infinity) return 'null::timestamptz'
+  return `(select max(expires_at) from (
+    select expires_at, sum(count) over (order by expires_at desc) as starts
+    from hf.job_start where scope = ${scope}) as recent where starts >= ${max})`
 }
 
-/** The leases of attempts. */
-export const JOB_HEARTBEAT: Heartbeat = {
+function selectRateEnd(limits: readonly Limits[]): string {
+  const ends = limits.map(
+    ({ name, starts, startsPerKey }) => `case when job.name = '${name}' then
+      greatest(${selectWindowEnd(`'${name}'`, starts)}, ${selectWindowEnd(KEY_SCOPE, startsPerKey)}) end`,
+  )
+  return `coalesce(${[...ends, 'null::timestamptz'].join(', ')})`
+}
+
+/**
+ * The jobs that have not finished. A worker claims a job as soon as it can, so one that stays ready
+ * beside a running one is waiting for a slot, and has no time of its own.
+ */
+export const JOB_DUE_WORK: DueWork = {
   table: 'hf.job',
-  key: `concat(id, owner)`,
-  column: 'wake_at',
+  query: (services, { service, shards }) => {
+    const jobs = services.find(({ name }) => name === service)?.jobs ?? []
+    const limits = jobs.flatMap((job) => (job.rate === undefined ? [] : limitsOf(job, shards)))
+    return `
+      with running as materialized (select name from hf.job where status = 'running')
+      select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,
+        greatest(wake_at, rate_end) as due_at, case when status = 'running' then id end as running_job,
+        'saga ' || (parent->>'name') || ' ' || (parent->>'id') as parent
+      from hf.job, lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
+      where expires_at is null and ${isOwnedSql()} and (status <> 'ready' or rate_end is not null
+        or not exists (select from running where running.name = job.name or job.crashes > 1))`
+  },
+}
+
+/** The statements with which the simulator changes the job with the ID `$1`. */
+export const JOB_SIMULATOR_SQL: Readonly<Record<'cancel' | 'retry' | 'extendLease', string>> = {
+  cancel: `update hf.job set ${CANCEL_SQL}
+    where id = $1::text::uuid and expires_at is null and ${isHeldSql()} returning 1`,
+  retry: `update hf.job set ${setStatusSql(`'ready'`)}, crashes = 0
+    where id = $1::text::uuid and status = 'parked' and crashes >= ${CRASHES_PARKED}`,
+  extendLease: `update hf.job set wake_at = wake_at + $2::float8 * interval '1 microsecond'
+    where id = $1::text::uuid and status = 'running'`,
 }

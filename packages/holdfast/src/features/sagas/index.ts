@@ -8,7 +8,7 @@ export { cancelSaga, getSaga, startSaga } from './client.ts'
 export { renewForegroundClaim, runInForeground } from './foreground.ts'
 export type { CallOutcome } from './outcomes.ts'
 export { definitionOf, findIncompatibilities, Release } from './releases.ts'
-export { describeFailingStep, isCompensating, ON_COMPENSATED } from './progress.ts'
+export { describeFailingStep, isCompensating, ON_COMPENSATED, REPEAT_WHILE } from './progress.ts'
 export { buildSimulatedCancel, SIMULATED_RETRY } from './simulator-sql.ts'
 export { sagasFeature } from './feature.ts'
 export {

@@ -91,7 +91,7 @@ interface Scope {
 }
 
 /** A child wakes its parent, but a row that waits needs a time (`saga_wakes`). */
-const CHILDREN_WAIT_MS = 30 * 86_400_000
+export const CHILDREN_WAIT_MS: number = 30 * 86_400_000
 
 const ANY_JSON = unchecked()
 const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'

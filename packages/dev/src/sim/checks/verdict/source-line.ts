@@ -5,6 +5,7 @@
  * statement. An invalid response has no line at all, and is reported at the definition of its handler.
  */
 import {
+  jobOperation,
   leaderOperation,
   projectionOperation,
   scheduleOperation,
@@ -33,7 +34,8 @@ export function findSourceLine(
 
 function indexHandlers({ services }: System): ReadonlyMap<string, object> {
   return new Map<string, object>(
-    services.flatMap(({ name, handlers, subscriptions, schedules, leaders, projections }) => [
+    services.flatMap(({ name, handlers, subscriptions, schedules, leaders, projections, jobs }) => [
+      ...jobs.map((each) => [jobOperation(each), each.run] as const),
       ...projections.map((each) => [projectionOperation(name, each), each.apply] as const),
       ...leaders.map((each) => [leaderOperation(name, each.name), each.handler.run] as const),
       ...schedules.map((each) => [scheduleOperation(name, each.name), each.handler.run] as const),

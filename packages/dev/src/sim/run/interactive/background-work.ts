@@ -5,12 +5,14 @@
  * time can be skipped as soon as nothing is due.
  *
  * Invariants:
- *   B1. A skip never passes a delayed event, a retry, a saga's timer or an application's timeout.
+ *   B1. A skip never passes a delayed event, a retry, a timer of a saga or a job, or an
+ *       application's timeout.
  *   B2. In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
  */
 import { SELECT_RETRY_TIMES, type System, type TelemetryEvent } from 'holdfast/internal'
 import type { Cluster } from '../../cluster/cluster.ts'
 import { findUnfinishedWork } from '../../checks/invariants/liveness.ts'
+import { RunningJobs } from '../../features/jobs/running-jobs.ts'
 import type { SimulatedNetwork } from '../../network/network.ts'
 import type { Process } from '../../kernel/process.ts'
 import { type DurableTimer, DurableTimers } from '../recovery/durable-timers.ts'
@@ -48,28 +50,32 @@ const UNSKIPPED_US_MAX = 60 * SECOND_US
 
 const SLOTS_MAX = 100
 
-/** The events, sagas, projections and schedules of one run. */
+/** The events, jobs, sagas, projections and schedules of one run. */
 export class BackgroundWork {
   readonly #context: BackgroundContext
   readonly #timers: DurableTimers
-  /** The last error of each saga that will retry a step, by the name of its timer. */
-  readonly #retryingSagas = new Map<string, string | undefined>()
+  readonly #jobs: RunningJobs
+  /** What each job or saga that has failed will retry, by the name of its timer. */
+  readonly #retrying = new Map<string, string>()
 
   constructor(context: BackgroundContext) {
     this.#context = context
-    this.#timers = new DurableTimers(context.cluster.servers, [], context.system)
+    this.#jobs = new RunningJobs(context.scheduler)
+    this.#timers = new DurableTimers(context.cluster.servers, [], context.system, this.#jobs)
   }
 
   onTelemetry(event: TelemetryEvent): void {
-    if (event.type !== 'saga') return
-    const name = `saga ${event.saga} ${event.id}`
-    if (event.change === 'step-failed') this.#retryingSagas.set(name, event.detail)
-    else this.#retryingSagas.delete(name)
+    this.#jobs.onTelemetry(event)
+    if (event.type !== 'saga' && event.type !== 'job') return
+    const name = `${event.type} ${event.type === 'job' ? event.job : event.saga} ${event.id}`
+    if (event.change === 'step-failed') this.#retrying.set(name, `a step (${event.detail})`)
+    else if (event.change === 'retrying') this.#retrying.set(name, `its function (${event.detail})`)
+    else this.#retrying.delete(name)
   }
 
   /** Waits until nothing is running, due or about to be retried. @throws after `SETTLE_US_MAX` */
   async settle(): Promise<void> {
-    const busy = await this.#waitUntilIdle(SETTLE_US_MAX, { awaitsRetries: true })
+    const busy = await this.#waitUntilIdle(SETTLE_US_MAX, { isSettling: true })
     if (busy.length === 0) return
     throw new Error(
       `the system did not settle within ${SETTLE_US_MAX / SECOND_US} s: ${busy.join('; ')}. If the test expects this, use \`advance\` instead`,
@@ -87,6 +93,7 @@ export class BackgroundWork {
       const toUs = canSkip ? this.#findSkipEnd(targetUs, slots) : 0
       if (toUs > scheduler.nowUs) {
         carryAllHeartbeats(cluster.servers.values(), toUs - scheduler.nowUs)
+        this.#timers.carryJobLeases(toUs - scheduler.nowUs)
         scheduler.skipTo(toUs)
       }
       await sleep(Math.min(LEAD_US + POLL_US, targetUs - scheduler.nowUs))
@@ -95,15 +102,12 @@ export class BackgroundWork {
   }
 
   /** Returns the work that is unfinished when the wait ends. */
-  async #waitUntilIdle(
-    withinUs: number,
-    { awaitsRetries = false } = {},
-  ): Promise<readonly string[]> {
+  async #waitUntilIdle(withinUs: number, { isSettling = false } = {}): Promise<readonly string[]> {
     const { scheduler, sleep, hasFailed } = this.#context
     const untilUs = scheduler.nowUs + withinUs
     let busy: readonly string[] = ['a transaction is open']
     while (!hasFailed()) {
-      busy = this.#describeBusy(awaitsRetries) ?? busy
+      busy = this.#describeBusy(isSettling) ?? busy
       if (busy.length === 0 || scheduler.nowUs >= untilUs) return busy
       await sleep(POLL_US)
     }
@@ -111,7 +115,7 @@ export class BackgroundWork {
   }
 
   /** Returns `undefined` while a transaction is open, because the tables cannot be read then. */
-  #describeBusy(awaitsRetries: boolean): readonly string[] | undefined {
+  #describeBusy(isSettling: boolean): readonly string[] | undefined {
     const { cluster, network, scheduler } = this.#context
     // A service learns of its commit, and reports its effects, only when the response arrives.
     const hasConnection = ({ alive }: Process): boolean =>
@@ -120,9 +124,10 @@ export class BackgroundWork {
     if (cluster.services.some(hasConnection)) return undefined
     const work = findUnfinishedWork(cluster, network.describeInFlight(), [])
     if (work === undefined) return undefined
-    const timers = this.#timers.list().flatMap(({ name, atUs }) => {
-      if (awaitsRetries && this.#retryingSagas.has(name) && atUs < Infinity)
-        return `${name} is retrying a step (${this.#retryingSagas.get(name)})`
+    const timers = this.#timers.list().flatMap(({ name, atUs, isRunning }) => {
+      if (isSettling && isRunning) return `${name} is running`
+      if (isSettling && this.#retrying.has(name) && atUs < Infinity)
+        return `${name} is retrying ${this.#retrying.get(name)}`
       return atUs <= scheduler.nowUs ? `${name} is unfinished` : []
     })
     return [...work.pending, ...timers]

@@ -10,6 +10,7 @@ import {
   type System,
 } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
+import type { RunningJobs } from '../../features/jobs/running-jobs.ts'
 
 /** A group of timers that are stored in a database. */
 export interface DurableTimer {
@@ -25,12 +26,19 @@ export interface DurableTimer {
   readonly isRecurring: boolean
   /** For recurring work, the slot as milliseconds on the database's clock. */
   readonly slotMs: number
+  /** True for a job whose attempt is alive. `atUs` is then the attempt's next timer. */
+  readonly isRunning: boolean
+  /** See `DueWork.query` for these three. */
+  readonly isFallback: boolean
+  readonly isEndless: boolean
+  readonly parent: string | undefined
 }
 
 /** Reads the durable timers of one run. Call its methods only while no transaction is open. */
 export class DurableTimers {
   readonly #servers: ReadonlyMap<string, DatabaseServer>
   readonly #system: System
+  readonly #jobs: RunningJobs
   readonly #allSources: readonly DueWork[]
   readonly #sources = new Map<DatabaseServer, readonly DueWork[]>()
 
@@ -38,7 +46,9 @@ export class DurableTimers {
     servers: ReadonlyMap<string, DatabaseServer>,
     removed: readonly EventRoute[],
     system: System,
+    jobs: RunningJobs,
   ) {
+    this.#jobs = jobs
     this.#servers = servers
     this.#system = system
     this.#allSources = [
@@ -50,8 +60,20 @@ export class DurableTimers {
   /** Returns the timers of all databases, earliest first. */
   list(): readonly DurableTimer[] {
     return [...this.#servers.values()]
-      .flatMap((server) => this.#sourcesOf(server).flatMap((each) => this.#read(server, each)))
+      .flatMap((server) =>
+        inheritEndless(this.#sourcesOf(server).flatMap((each) => this.#read(server, each))),
+      )
       .toSorted((one, other) => (one.atUs === other.atUs ? 0 : one.atUs - other.atUs))
+  }
+
+  /** True if an attempt of a job is alive. It can be read during a transaction. */
+  get hasRunningJobs(): boolean {
+    return this.#jobs.listDueTimes().size > 0
+  }
+
+  /** Extends the leases that running jobs would have renewed during a skip. */
+  carryJobLeases(skippedUs: number): void {
+    this.#jobs.extendLeases((service) => this.#findDatabases(service), skippedUs)
   }
 
   /** Prevents all recurring work from becoming due again. */
@@ -61,19 +83,34 @@ export class DurableTimers {
         if (recurring !== undefined) server.write(recurring.stop)
   }
 
+  #findDatabases(service: string): readonly DatabaseServer[] {
+    return [...this.#servers.values()].filter(({ name }) => name.split('/')[0] === service)
+  }
+
   #read(server: DatabaseServer, { query, recurring }: DueWork): readonly DurableTimer[] {
+    const [service = ''] = server.name.split('/')
+    const database = { service, shards: this.#findDatabases(service).length }
     const rows = server.peekCommitted(`
       select name, (extract(epoch from due_at) * 1000)::float8 as due_ms, timers::int, detail::text,
-        (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms
-      from (${query(this.#system.services)}) as source order by name, due_at`)
-    return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail }) => ({
+        (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms, optional.*
+      from (${query(this.#system.services, database)}) as source, jsonb_to_record(to_jsonb(source))
+        as optional(running_job text, is_fallback boolean, is_endless boolean, parent text)
+      order by name, due_at`)
+    const running = this.#jobs.listDueTimes()
+    return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail, parent, ...row }) => ({
       database: server.name,
       name: String(name),
-      atUs: dueMs === null ? Infinity : server.toSimulatedUs(Number(dueMs)),
+      atUs:
+        running.get(String(row['running_job'])) ??
+        (dueMs === null ? Infinity : server.toSimulatedUs(Number(dueMs))),
       count: Number(timers),
       detail: typeof detail === 'string' ? detail : undefined,
       isRecurring: recurring !== undefined,
       slotMs: Number(slotMs),
+      isRunning: running.has(String(row['running_job'])),
+      isFallback: row['is_fallback'] === true,
+      isEndless: row['is_endless'] === true,
+      parent: typeof parent === 'string' ? parent : undefined,
     }))
   }
 
@@ -83,4 +120,14 @@ export class DurableTimers {
     this.#sources.set(server, sources)
     return sources
   }
+}
+
+/** Marks the descendants of endless work as endless, unless they have an error. */
+function inheritEndless(timers: readonly DurableTimer[]): readonly DurableTimer[] {
+  const byName = new Map(timers.map((each) => [each.name, each]))
+  const isEndless = (timer: DurableTimer | undefined): boolean =>
+    timer !== undefined &&
+    timer.detail === undefined &&
+    (timer.isEndless || (timer.parent !== undefined && isEndless(byName.get(timer.parent))))
+  return timers.map((each) => ({ ...each, isEndless: isEndless(each) }))
 }

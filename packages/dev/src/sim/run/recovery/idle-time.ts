@@ -9,7 +9,8 @@
  *   I1. Time is skipped only while faults are healed, no work is due and nothing is in flight.
  *   I2. A skip never passes a one-shot timer, whether it is stored in a database or was set by the
  *       workload, a stub or a program. These fire on time and in order.
- *   I3. The system is simulated in full for `SETTLE_US` before a skip and `LEAD_US` after it.
+ *   I3. The system is simulated in full for `SETTLE_US` before a skip and `LEAD_US` after it. The
+ *       exception is a job's short sleep, of which one attempt can have thousands.
  *
  * The rejected alternatives are in ADR 0041.
  */
@@ -41,6 +42,9 @@ const SKIP_US_MIN = 10_000_000
  * asked for, such as a leader's hourly round.
  */
 const POLL_US_MAX = 1_800_000_000
+
+/** A job's sleep of at most this length contains too few polls to be worth a skip. */
+const JOB_SLEEP_US_MIN = 1_500_000
 
 const ELECTION_US_MAX = 600_000_000
 
@@ -107,14 +111,17 @@ export class IdleTime {
     const waitUs = timer.atUs - nowUs
     const recurring = this.#listOnTime(durable, events, waitUs)
     const wakeup = earliest([timer, ...recurring]) ?? timer
-    const toUs = wakeup.atUs - LEAD_US
-    if (!this.#hasSettled(toUs, waitUs)) return undefined
+    const isShortSleep =
+      waitUs <= LONG_WAIT_US && durable.some((each) => each === wakeup && each.isRunning)
+    const toUs = wakeup.atUs - (isShortSleep ? 0 : LEAD_US)
+    const isReady = isShortSleep ? nowUs >= this.#watchHeartbeats() : this.#hasSettled(toUs, waitUs)
+    if (!isReady) return undefined
     const obstacles = events.filter(({ atUs, event }) => event.recurs === undefined && atUs < toUs)
     const userTimer = obstacles.find(({ event }) => event.label.endsWith('timer'))
     this.#obstacle = userTimer?.event.actor?.name
     if (obstacles.length > 0) return undefined
     const earlierUs = toUs - findElectionUs(this.#servers.values(), nowUs)
-    if (earlierUs - nowUs < SKIP_US_MIN) return undefined
+    if (earlierUs - nowUs < (isShortSleep ? JOB_SLEEP_US_MIN : SKIP_US_MIN)) return undefined
     const lastUs = oneShot
       .filter(({ atUs }) => atUs <= wakeup.atUs + LONG_WAIT_US)
       .reduce((latest, { atUs }) => Math.max(latest, atUs), wakeup.atUs)
@@ -131,6 +138,7 @@ export class IdleTime {
   skip({ toUs, wakeup }: Skip): void {
     const skippedUs = toUs - this.#scheduler.nowUs
     this.#carryHeartbeats?.(skippedUs)
+    this.#timers.carryJobLeases(skippedUs)
     this.#settling = undefined
     this.#scheduler.note('*', 'skip', `${formatSpan(skippedUs)} of idle time, until ${wakeup.name}`)
     this.#scheduler.skipTo(toUs)
@@ -143,15 +151,20 @@ export class IdleTime {
     if (!isWorthwhile || nowUs >= (this.#settling?.untilUs ?? Infinity)) this.#settling = undefined
     if (this.#settling === undefined) {
       if (!isWorthwhile || waitUs <= LONG_WAIT_US) return false
-      if (this.#carryHeartbeats === undefined) {
-        this.#carryHeartbeats = watchHeartbeats(this.#servers.values())
-        this.#heartbeatsSeenAtUs = nowUs + HEARTBEAT_US_MAX
-      }
-      const readyAtUs = Math.max(nowUs + SETTLE_US, this.#heartbeatsSeenAtUs)
+      const readyAtUs = Math.max(nowUs + SETTLE_US, this.#watchHeartbeats())
       this.#settling = { readyAtUs, untilUs: toUs }
     }
     this.#settling.untilUs = toUs
     return nowUs >= this.#settling.readyAtUs
+  }
+
+  /** Returns the time from which every live heartbeat has been observed. */
+  #watchHeartbeats(): number {
+    if (this.#carryHeartbeats === undefined) {
+      this.#carryHeartbeats = watchHeartbeats(this.#servers.values())
+      this.#heartbeatsSeenAtUs = this.#scheduler.nowUs + HEARTBEAT_US_MAX
+    }
+    return this.#heartbeatsSeenAtUs
   }
 
   /** Returns the recurring work that runs on time during a wait of `waitUs`. */

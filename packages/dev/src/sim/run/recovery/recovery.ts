@@ -4,7 +4,7 @@
  *
  * Invariants:
  *   R1. Waiting for a timer does not use up `recoveryTimeout`, which counts from when the system
- *       last had nothing else to do.
+ *       last had nothing else to do. Neither does a running job, which has its own `timeout`.
  *   R2. Recovery is bounded. All recovery phases of a run share one event budget, and after the workload
  *       has finished, at most `maxTimerWaits` waits may fail to reduce the number of durable timers.
  */
@@ -68,6 +68,8 @@ export class Recovery {
   /** The earliest durable timer and the number of timers at the last wait that was counted. */
   #lastWait = { atUs: -Infinity, count: Infinity }
   #waits = 0
+  /** The running jobs that were waited for. All sleeps of one count as one wait. */
+  readonly #awaitedJobs = new Set<string>()
 
   constructor(context: RecoveryContext) {
     const { scheduler, servers, timers, options } = context
@@ -117,7 +119,7 @@ export class Recovery {
 
   /** Describes the timers that have not fired, and why. Call it while no transaction is open. */
   describeTimers(): readonly string[] {
-    const timers = this.#listOneShot()
+    const timers = this.#listOneShot().filter(({ isEndless }) => !isEndless)
     const { nowUs } = this.#context.scheduler
     const listed = timers.slice(0, LISTED_MAX).map((each) => describeTimer(each, nowUs))
     const more = timers.slice(LISTED_MAX).reduce((sum, { count }) => sum + count, 0)
@@ -166,6 +168,7 @@ export class Recovery {
     const afterMs =
       blockedCount === 0 ? jitteredMs : Math.min(retry * 2 ** (blockedCount - 1), interval + retry)
     const run = async (): Promise<void> => {
+      if (this.#context.timers.hasRunningJobs) this.#deadlineUs = scheduler.nowUs + this.#timeoutUs
       const remaining = this.#context.findUnfinishedWork()
       if (remaining?.pending.length === 0) await this.#onNothingPending()
       if (!this.#isQuiescent && this.#skip === undefined)
@@ -180,11 +183,15 @@ export class Recovery {
     if (workload === 'running') return
     const timers = this.#listOneShot().filter(({ atUs }) => atUs < Infinity)
     const [first] = timers
-    if (first === undefined && workload === 'finished') {
+    if (timers.every(({ isFallback }) => isFallback) && workload === 'finished') {
       this.#isQuiescent = await checkEventually()
       return
     }
     if (first !== undefined && first.atUs <= scheduler.nowUs) return
+    if (workload === 'finished' && timers.every((each) => each.isEndless || each.isFallback)) {
+      this.#isQuiescent = await checkEventually()
+      if (this.#isQuiescent) return
+    }
     this.#deadlineUs = scheduler.nowUs + this.#timeoutUs
     const skip = options.skipIdleTime === false ? undefined : this.#idleTime.plan()
     // Short timers are free at first, because they are part of ordinary recovery.
@@ -193,7 +200,9 @@ export class Recovery {
     if (!this.#isExhausted) this.#skip = skip
   }
 
-  #countWait({ atUs }: DurableTimer, timers: readonly DurableTimer[]): void {
+  #countWait({ name, atUs, isRunning }: DurableTimer, timers: readonly DurableTimer[]): void {
+    if (isRunning && this.#awaitedJobs.has(name)) return
+    if (isRunning) this.#awaitedJobs.add(name)
     const last = this.#lastWait
     // The wait for one timer is counted once, even if schedules interrupt it.
     if (this.#context.scheduler.nowUs < last.atUs && atUs >= last.atUs) return

@@ -1,0 +1,99 @@
+/**
+ * A service with jobs and sagas that take a long time. Each one records a row when it has finished.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { command, contract, job, saga, service, sql, type SqlExecutor, system } from 'holdfast'
+import { z } from 'zod'
+
+const Naps = z.object({ count: z.int(), ms: z.int() })
+const State = z.object({ id: z.string() })
+
+export const work = contract('work', {
+  nap: command({ input: Naps }),
+  send: command({ input: z.object({ to: z.array(z.string()) }) }),
+  start: command({ input: z.object({ id: z.enum(['billing', 'batch']) }) }),
+})
+
+const database = sql({ migrations: new URL('./audit/migrations/', import.meta.url) })
+
+async function record(tx: Pick<SqlExecutor, 'query'>, id: string, cents = 1): Promise<void> {
+  await tx.query('insert into seen (id, cents) values ($1, $2)', [id, cents])
+}
+
+const nap = job(work, database, {
+  name: 'nap',
+  input: Naps,
+  checkpoint: z.int(),
+  timeout: '2h',
+  concurrency: { max: 1 },
+  run: async ({ id, input, checkpoint = 0, saveCheckpoint, signal, complete }) => {
+    if (input.count < 0) throw new TypeError('negative count')
+    for (let done = checkpoint; done < input.count; done += 1) {
+      await sleep(input.ms, undefined, { signal })
+      await saveCheckpoint(done + 1)
+    }
+    return complete(({ tx }) => record(tx, id))
+  },
+})
+
+const send = job(work, database, {
+  name: 'send',
+  input: z.string(),
+  key: (to) => to,
+  rate: { max: 3, maxPerKey: 2, per: '1h' },
+  run: ({ id, complete }) => complete(({ tx }) => record(tx, id)),
+})
+
+const billing = saga(work, database, {
+  name: 'billing',
+  state: State,
+  id: ({ id }) => id,
+  repeatWhile: () => true,
+  timeout: '40d',
+  steps: (steps) =>
+    steps
+      .runPivot('charge', ({ idempotencyKey, complete }) =>
+        complete(({ tx }) => record(tx, idempotencyKey)),
+      )
+      .sleep('month', '30d'),
+})
+
+const item = saga(work, database, {
+  name: 'item',
+  state: State,
+  id: ({ id }) => id,
+  steps: (steps) =>
+    steps
+      .local('book', ({ tx, id }) => record(tx, id), {
+        compensate: ({ tx, id }) => record(tx, `undo ${id}`, -1),
+      })
+      .run('confirm', () => undefined, { compensate: () => undefined }),
+})
+
+const batch = saga(work, database, {
+  name: 'batch',
+  state: State,
+  id: ({ id }) => id,
+  steps: (steps) =>
+    steps
+      .fanOut('items', item, {
+        concurrency: 2,
+        items: ({ after }) => (after ? [] : [{ id: 'a' }, { id: 'b' }]),
+      })
+      .run('decline', ({ abort }) => abort('declined')),
+})
+
+const workService = service(work, database, {
+  jobs: [nap, send],
+  sagas: [billing, item, batch],
+  handlers: {
+    nap: async ({ jobs, input }) => void (await jobs.enqueue(nap, input)),
+    send: async ({ jobs, input }) => {
+      for (const to of input.to) await jobs.enqueue(send, to, { delay: '1h' })
+    },
+    start: async ({ sagas, input }) =>
+      void (await sagas.start({ billing, batch }[input.id], input)),
+  },
+})
+
+export const jobSystem = system('jobs', { services: [workService] })
