@@ -5,6 +5,7 @@ import type { Bug } from './bug.ts'
 import { edgeBugs } from './edge-bugs.ts'
 import { exampleBugs } from './example-bugs.ts'
 import { frameworkBugs } from './framework-bugs.ts'
+import { jobBugs } from './job-bugs.ts'
 import { programBugs } from './program-bugs.ts'
 import { distributedBugs } from './distributed-bugs.ts'
 import { databaseBugs } from './database-bugs.ts'
@@ -16,4 +17,5 @@ export const bugs: readonly Bug[] = [
   ...edgeBugs,
   ...databaseBugs,
   ...programBugs,
+  ...jobBugs,
 ]

@@ -12,6 +12,7 @@ interface Place {
   readonly affected?: RegExp
 }
 
+const IMPORT_JOB = { bug: /^imports#load$|^imports\/system\.ts:/, affected: /^imports$/ }
 const TILL_EVENTS = { bug: /^till>audit$|^audit<till\.deposited$/ }
 const TILL_COMMANDS = { bug: /^till\.|^client>till\b/ }
 const TRIP_EDGES = { bug: /^(?:client>trips|trips>(?:purse|seats))\b/ }
@@ -80,6 +81,9 @@ const PLACES: Readonly<Record<string, Place>> = {
   'write-skew': { bug: /^rota\/rota\.ts:/, affected: /^rota$/ },
   'cursor-skips-rows': { bug: /^feed\/feed\.ts:/, affected: /^feed$/ },
   'lock-order-deadlock': { bug: /^transfers\/bank\.ts:/, affected: /^bank$/ },
+  'checkpoint-after-commit': IMPORT_JOB,
+  'write-before-completion': IMPORT_JOB,
+  'job-without-fencing': IMPORT_JOB,
   'in-memory-counter': { bug: /^office\.buy$/ },
 }
 

@@ -138,6 +138,7 @@ export {
   type HandlerExecutor,
   type SqlExecutor,
   stalenessBoundMs,
+  stepJobName,
   subscribe,
   type Subscription,
   system,

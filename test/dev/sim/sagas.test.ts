@@ -10,9 +10,9 @@ import {
   simulate,
   type WorkloadContext,
 } from 'holdfast-dev/sim'
-import { foldSagaPolling } from '../../../packages/dev/src/cli/sim/fold-polling.ts'
+import { foldPolling } from '../../../packages/dev/src/cli/sim/fold-polling.ts'
 import { parseReplayArgument } from '../../../packages/dev/src/cli/sim/replay.ts'
-import { formatSagaCoverage } from '../../../packages/dev/src/cli/sim/saga-coverage.ts'
+import { formatSagaCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'
 import {
   type Bug,
   createCheckout,
@@ -130,7 +130,7 @@ test('a refused key stays refused when it is retried, and a key that was sent is
   const { trace = [] } = again
   assert.equal(trace.filter((line) => line.endsWith(' forced')).length, 2)
   assert.ok(trace.some((line) => line.includes('with due as')))
-  const folded = foldSagaPolling(trace).join('\n')
+  const folded = foldPolling(trace).join('\n')
   assert.doesNotMatch(folded, /with due as|with recursive keys/)
   assert.match(folded, /change=step-compensated step=reserve/)
 
@@ -161,5 +161,5 @@ test('a printed trace hides the purge of expired sagas', async () => {
   })
 
   assert.match(trace.join('\n'), /with expired as/)
-  assert.doesNotMatch(foldSagaPolling(trace).join('\n'), /with expired as/)
+  assert.doesNotMatch(foldPolling(trace).join('\n'), /with expired as/)
 })

@@ -26,6 +26,8 @@ export { exitIfKeptAlive, onFatalStall, withWatchdog } from './node/patch/watchd
 export type { CustomServer, CustomServerContext } from './cluster/external-stub.ts'
 export type { Program } from './cluster/program.ts'
 export { renderReport } from './explain/report/space-time-diagram.ts'
+export type { CaseCoverage } from './features/case-coverage.ts'
+export { COMMIT_ROWS_MAX, type JobCase, type JobCommitCoverage } from './features/jobs/coverage.ts'
 export type { SagaCase, SagaCaseCoverage, SagaStepCoverage } from './features/sagas/coverage.ts'
 export {
   appendCodeHash,

@@ -1,14 +1,14 @@
 /**
- * Hides the saga worker's polling in a printed trace, where it would bury the steps.
+ * Hides the polling of saga and job workers in a printed trace, where it would bury the steps.
  */
 
 /** Matches the statements that the trace labels as polls, unless they failed. */
-const POLLING = /^\s*\S+\s+db:\S+\s+sql\s+\[saga poll\] .* -> \d/
+const POLLING = /^\s*\S+\s+db:\S+\s+sql\s+\[(?:saga|job) poll\] .* -> \d/
 const STATEMENT_EVENT = /\sevent\s+(?:statement|commit|reply) (\S+#\d+)$/
 const CONNECTED_EVENT = /\sevent\s+connected \S+$/
 
 /** Removes the polling statements with their events, and appends a line that counts them. */
-export function foldSagaPolling(lines: readonly string[]): readonly string[] {
+export function foldPolling(lines: readonly string[]): readonly string[] {
   const idAt = (index: number): string | undefined => STATEMENT_EVENT.exec(lines[index] ?? '')?.[1]
   const polls = new Set(lines.flatMap((line, index) => (POLLING.test(line) ? [index] : [])))
   if (polls.size === 0) return lines
@@ -20,5 +20,5 @@ export function foldSagaPolling(lines: readonly string[]): readonly string[] {
       !belongsToPoll(index) &&
       !(CONNECTED_EVENT.test(line) && belongsToPoll(index + 1)),
   )
-  return [...kept, `${polls.size} polling statements of saga workers are hidden; --json has all`]
+  return [...kept, `${polls.size} polling statements of workers are hidden; --json has all`]
 }

@@ -6,7 +6,7 @@ import { onFatalStall, parseReproToken, simulate } from '../../sim/index.ts'
 import { useCache } from './cache.ts'
 import { printEngineLimits } from './engine-limits.ts'
 import { hashSources } from './source-hash.ts'
-import { foldSagaPolling } from './fold-polling.ts'
+import { foldPolling } from './fold-polling.ts'
 import { loadTarget } from './load-target.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
 import { withVersion } from '../project/revision.ts'
@@ -45,7 +45,7 @@ async function runReplay(
   if (result.unconfirmed.length > 0) process.exitCode = 3
   if (result.violations.length > 0) process.exitCode = 1
   if (options.json) return printJson(result)
-  for (const line of foldSagaPolling(result.trace ?? [])) print(line)
+  for (const line of foldPolling(result.trace ?? [])) print(line)
   for (const each of result.violations) print(`${paint('red', '✗')} ${each.check}  ${each.detail}`)
   printEngineLimits(result)
   if (result.violations.length > 0) print(paint('red', 'violation found'))

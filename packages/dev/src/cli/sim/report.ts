@@ -11,7 +11,7 @@ import {
 import { unshrunkToken } from './confirm.ts'
 import { formatReplayCommand, type FailureReport, type SimTarget } from './failure-report.ts'
 import { listSeeds, printEngineLimits } from './engine-limits.ts'
-import { formatSagaCoverage } from './saga-coverage.ts'
+import { formatJobCoverage, formatSagaCoverage } from './case-coverage.ts'
 
 /** The maximum number of targets listed as not covered. */
 const UNCOVERED_MAX = 6
@@ -121,7 +121,7 @@ function printCoverageGaps({ coverage, faultsFired }: SimulationResult): void {
   )
 }
 
-function printCoverage({ coverage, faultsFired, outcomes, sagas }: SimulationResult): void {
+function printCoverage({ coverage, faultsFired, outcomes, sagas, jobs }: SimulationResult): void {
   printOutcomes(outcomes)
   print(
     `${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`,
@@ -132,7 +132,7 @@ function printCoverage({ coverage, faultsFired, outcomes, sagas }: SimulationRes
   const omitted = uncovered.length - UNCOVERED_MAX
   if (omitted > 0)
     print(`${paint('dim', 'not covered')}  and ${omitted} more (use --json to list all)`)
-  for (const line of formatSagaCoverage(sagas)) print(line)
+  for (const line of [...formatSagaCoverage(sagas), ...formatJobCoverage(jobs)]) print(line)
 }
 
 function printUnreached({ unreached, unreachedReasons }: SimulationResult): void {

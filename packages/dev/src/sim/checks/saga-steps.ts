@@ -4,10 +4,12 @@
 import {
   type CallStep,
   flattenSteps,
+  type Job,
   type LocalStep,
   ON_COMPENSATED,
   REPEAT_WHILE,
   type Saga,
+  stepJobName,
   type System,
 } from 'holdfast/internal'
 
@@ -44,6 +46,21 @@ export function listSagaHandlers({ services }: System): readonly string[] {
         ...(repeatWhile ? [REPEAT_WHILE] : []),
       ].map((step) => `${service}:${name}/${step}`),
     )
+}
+
+/** True if a saga can wait for this child when it cannot compensate, so a cancellation would leave it stuck. */
+export function mustComplete(system: System, child: Saga | Job): boolean {
+  const { sagas = [] } = system.services.find(({ name }) => name === child.service) ?? {}
+  return sagas.some((saga) =>
+    flattenSteps(saga.steps).some((step) => {
+      if (child.name === stepJobName(saga.name, step.name, true)) return true
+      const isParent =
+        'child' in step
+          ? step.child === child
+          : child.name === stepJobName(saga.name, step.name, false)
+      return isParent && (step.phase !== 'before-pivot' || mustComplete(system, saga))
+    }),
+  )
 }
 
 /** Removes the loop indexes from the path of a step, such as `reserve[2]`. */

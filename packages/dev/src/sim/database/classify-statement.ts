@@ -224,7 +224,8 @@ function classify(original: string): StatementInfo {
 
 function summarize(original: string): string {
   const text = original.replace(LEADING_COMMENTS, '').replaceAll(TAGS, '').replaceAll(/\s+/g, ' ')
-  const label = hasTag(original, 'saga-poll') ? '[saga poll] ' : ''
+  const worker = (['saga', 'job'] as const).find((each) => hasTag(original, `${each}-poll`))
+  const label = worker === undefined ? '' : `[${worker} poll] `
   return label + text.trim().slice(0, SUMMARY_LENGTH_MAX)
 }
 

@@ -4,6 +4,7 @@
 import type { Outcomes } from '../checks/verdict/outcomes.ts'
 import type { Violation } from '../checks/violation.ts'
 import type { EngineLimit } from '../database/engine-limit.ts'
+import type { JobCommitCoverage } from '../features/jobs/coverage.ts'
 import type { SagaStepCoverage } from '../features/sagas/coverage.ts'
 import type { FaultTargets, FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { TraceStep } from '../kernel/trace.ts'
@@ -40,6 +41,8 @@ export interface SeedResult extends Pick<SimulationResult, 'unconfirmed' | 'engi
   readonly outcomes: Outcomes
   /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
   readonly clients: number
+  /** What happened at each commit of a job. */
+  readonly jobs: readonly JobCommitCoverage[]
   /** What happened to each saga step. */
   readonly sagas: readonly SagaStepCoverage[]
 }
@@ -67,6 +70,8 @@ export interface SimulationResult {
   readonly outcomes: Outcomes
   /** The number of faults of each kind injected into each target, including zeros. */
   readonly coverage: readonly FaultCoverage[]
+  /** The cases that were observed at the commits of each declared job. */
+  readonly jobs: readonly JobCommitCoverage[]
   /** The cases that were observed at each call and local step of each declared saga. */
   readonly sagas: readonly SagaStepCoverage[]
   /** The names of the `sometimes` checks that were not true in any seed. */

@@ -23,6 +23,7 @@ import { SimulatedBroker } from '../network/broker.ts'
 import type { CheckFailure } from '../checks/invariants/invariants.ts'
 import { collectFaultTargets } from './fault-targets.ts'
 import { EngineLimits } from '../database/engine-limit.ts'
+import type { DatabaseServer } from '../database/server.ts'
 import { DatabaseContext } from '../database/server-clock.ts'
 import { type Standby, createStandbys } from '../database/standby.ts'
 import { Faults } from '../kernel/faults/fault.ts'
@@ -64,6 +65,7 @@ import {
   findRemovedSubscriptions,
   findUnfinishedWork,
 } from '../checks/invariants/liveness.ts'
+import { JobTester } from '../features/jobs/job-tester.ts'
 import { RunningJobs } from '../features/jobs/running-jobs.ts'
 import { ReadReplicas } from '../features/replicas/read-replicas.ts'
 import type { SagaTests } from '../features/sagas/cases.ts'
@@ -112,6 +114,7 @@ export class Run {
   readonly #limiter: OperationLimiter
   readonly #failures: HandlerFailures
   readonly #sagas: SagaTester
+  readonly #jobs: JobTester
   readonly #runningJobs: RunningJobs
   readonly #recorder: WorkloadRecorder
   readonly #pendingTasks = new PendingTasks()
@@ -164,6 +167,7 @@ export class Run {
     this.#failures = this.#createHandlerFailures()
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     this.#sagas = this.#createSagaTester(options.sagaTests)
+    this.#jobs = this.#createJobTester()
     this.#runningJobs = new RunningJobs(scheduler)
     this.#features = this.#createFeatures()
     this.#stubs = new RunningStubs(system, options.stubs, (name, hashState) => {
@@ -252,7 +256,23 @@ export class Run {
           if (this.#violations.length === 0) this.#reportMonitorViolation(violation)
         },
       }),
+      this.#jobs,
     ]
+  }
+
+  #findDatabases(service: string): readonly DatabaseServer[] {
+    return [...this.#cluster.servers.values()].filter(({ name }) => name.split('/')[0] === service)
+  }
+
+  #createJobTester(): JobTester {
+    return new JobTester({
+      seed: this.#seed,
+      system: this.#system,
+      scheduler: this.#scheduler,
+      faults: this.#faults,
+      allowed: allowedFaultKinds(this.#options),
+      findDatabases: (service) => this.#findDatabases(service),
+    })
   }
 
   #createSagaTester(tests: SagaTests = { steps: new Map(), cases: new Map() }): SagaTester {
@@ -263,8 +283,7 @@ export class Run {
       tests,
       scheduler: this.#scheduler,
       faults: this.#faults,
-      findDatabases: (service) =>
-        [...this.#cluster.servers.values()].filter(({ name }) => name.split('/')[0] === service),
+      findDatabases: (service) => this.#findDatabases(service),
       violate: (check, detail) => {
         if (this.#violations.length === 0) this.#reportViolation('saga', check, detail)
       },
@@ -344,6 +363,7 @@ export class Run {
       outcomes: this.#recorder.outcomes,
       clients: this.#clients,
       sagas: this.#sagas.coverage,
+      jobs: this.#jobs.coverage,
     }
   }
 

@@ -31,6 +31,7 @@ function createResult(seed: number): SeedResult {
     injectionPoints: [],
     operations: 1,
     sagas: [],
+    jobs: [],
     clients: 0,
   }
 }

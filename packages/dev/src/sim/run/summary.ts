@@ -10,6 +10,7 @@ import { computeCoverage, kindOf, type FaultCoverage } from '../kernel/faults/co
 import type { SimulateOptions } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
 import { allowedFaultKinds } from '../cluster/rolling-deploy.ts'
+import { sumJobCoverage } from '../features/jobs/coverage.ts'
 import { sumSagaCoverage } from '../features/sagas/coverage.ts'
 import { sumOutcomes } from '../checks/verdict/outcomes.ts'
 
@@ -82,6 +83,7 @@ export function summarize(
       operationsFaulted: results.flatMap((result) => result.operationsFaulted),
       allowed: allowedFaultKinds(options),
     }),
+    jobs: sumJobCoverage(results.flatMap((result) => result.jobs)),
     sagas: sumSagaCoverage(results.flatMap((result) => result.sagas)),
     unreached,
     unreachedReasons: findLatestReasons(
@@ -111,6 +113,7 @@ export function mergeSummaries(
     faultsFired: sumCounts(first.faultsFired, second.faultsFired),
     outcomes: sumOutcomes([first.outcomes, second.outcomes]),
     coverage: sumCoverage([...first.coverage, ...second.coverage]),
+    jobs: sumJobCoverage([...first.jobs, ...second.jobs]),
     sagas: sumSagaCoverage([...first.sagas, ...second.sagas]),
     unreached,
     unreachedReasons: findLatestReasons(unreached, first.unreachedReasons, second.unreachedReasons),

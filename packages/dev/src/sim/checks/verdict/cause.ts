@@ -47,6 +47,9 @@ export function isEnvironmental(chain: readonly unknown[], run: RunState): boole
   // counts as a bug in the caller, unless a fault may have altered the response.
   if (chain.some((error) => isInvalidExternalResponse(error, run)))
     return ALTERS_RESPONSE.some((kind) => run.fired.includes(kind))
+  // Without a fault, the job has exceeded its timeout or ignored its signal by itself.
+  if (chain.some((error) => isHoldfastError(error, 'HF_JOB_INTERRUPTED')))
+    return run.fired.some((kind) => kind !== 'clock-skew')
   return chain.some((error) => isHoldfastError(error) && !isBug(error, chain))
 }
 

@@ -8,6 +8,7 @@ import { formatSpan } from '../../kernel/format-span.ts'
 import { diagnose } from './root-cause.ts'
 import { NO_DETAIL } from '../../checks/invariants/invariants.ts'
 import { kindOf } from '../../kernel/faults/coverage.ts'
+import { describeJobFault } from '../../features/jobs/describe.ts'
 import { describeSagaFault } from '../../features/sagas/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
@@ -145,7 +146,12 @@ const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> =
 /** Describes a fault, for example as `a response from payments to orders was lost`. */
 function describeFault(fault: string): string {
   const [, target = ''] = /:(.+?)(?:#\d+)?$/.exec(fault) ?? []
-  return FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ?? describeSagaFault(fault) ?? fault
+  return (
+    FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ??
+    describeSagaFault(fault) ??
+    describeJobFault(fault) ??
+    fault
+  )
 }
 
 function pluralize(count: number, noun: string): string {

@@ -53,6 +53,8 @@ const LARGE_FAULT_COUNT = 10
 const LIKELY_FAULT_KINDS: readonly string[] = [
   'saga-refusal',
   'saga-cancel',
+  'job-crash',
+  'job-cancel',
   'shard-move',
   'response-loss',
   'crash',

@@ -11,7 +11,7 @@ import type { FaultKind } from '../../kernel/faults/fault.ts'
 import type { AllowOptions } from '../../checks/verdict/allow.ts'
 import { allowedFaultKinds } from '../../cluster/rolling-deploy.ts'
 import { SAGA_CASES, type SagaCase } from './coverage.ts'
-import { type DeclaredStep, listDeclaredSteps } from '../../checks/saga-steps.ts'
+import { type DeclaredStep, listDeclaredSteps, mustComplete } from '../../checks/saga-steps.ts'
 import { buildRefusals } from './refusals.ts'
 
 /** A fault at a step. `detail` follows the step in the fault's name. */
@@ -91,7 +91,7 @@ export async function prepareSagaTests(system: System, options: CaseOptions): Pr
       const refusals = step.kind === 'call' ? await buildRefusals(step) : new Map()
       const exclusions = SAGA_CASES.flatMap((name) => {
         const reason =
-          explainInapplicable(name, declared) ??
+          explainInapplicable(name, declared, system) ??
           explainDisabled(name, { ...declared, refusals }, options)
         return reason === undefined ? [] : [[name, reason] as const]
       })
@@ -109,7 +109,13 @@ export async function prepareSagaTests(system: System, options: CaseOptions): Pr
     cases: new Map(
       [...bySaga].map(([name, own]) => [
         name,
-        [...listCases(own), ...listCancellations(own, options)],
+        [
+          ...listCases(own),
+          ...listCancellations(
+            own.filter(({ saga }) => !mustComplete(system, saga)),
+            options,
+          ),
+        ],
       ]),
     ),
   }
@@ -165,8 +171,13 @@ function needsRequest(name: SagaCase): boolean {
   return /business-error|lost-response|overtaking/.test(name)
 }
 
-function explainInapplicable(name: SagaCase, { saga, step }: DeclaredStep): string | undefined {
+function explainInapplicable(
+  name: SagaCase,
+  { saga, step }: DeclaredStep,
+  system: System,
+): string | undefined {
   if (name.includes('compensation')) {
+    if (mustComplete(system, saga)) return 'its parent would need an operator'
     if (step.phase === 'pivot') return 'the step is the pivot'
     if (step.phase === 'after-pivot') return 'the step is after the pivot'
     if (step.compensation === undefined) return 'the step has no compensation'

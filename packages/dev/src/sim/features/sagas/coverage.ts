@@ -6,6 +6,7 @@
  *   V2. Every call and local step of every declared saga is listed, even if no run reached it.
  */
 import type { DeclaredStep } from '../../checks/saga-steps.ts'
+import { addRows, type CaseCoverage, rateCase } from '../case-coverage.ts'
 
 /** The cases, in the order in which they are reported. */
 export const SAGA_CASES = [
@@ -24,18 +25,7 @@ export const SAGA_CASES = [
 export type SagaCase = (typeof SAGA_CASES)[number]
 
 /** How one case of one step was tested. */
-export interface SagaCaseCoverage {
-  readonly case: SagaCase
-  /**
-   * `not-reached` means that no saga started the step. `not-covered` means that one did, but the
-   * case never happened, usually because there were too few seeds.
-   */
-  readonly status: 'covered' | 'not-covered' | 'not-reached' | 'not-applicable'
-  /** How often the case was observed. */
-  readonly count: number
-  /** Why the case is not forced. */
-  readonly reason?: string
-}
+export type SagaCaseCoverage = CaseCoverage<SagaCase>
 
 /** How one call or local step of a saga was tested. */
 export interface SagaStepCoverage {
@@ -74,22 +64,4 @@ export class SagaCoverageCounter {
 export function sumSagaCoverage(rows: readonly SagaStepCoverage[]): readonly SagaStepCoverage[] {
   const byStep = Map.groupBy(rows, ({ saga, step }) => `${saga}/${step}`)
   return [...byStep.values()].map((own) => own.reduce(addRows))
-}
-
-function addRows(one: SagaStepCoverage, other: SagaStepCoverage): SagaStepCoverage {
-  const attempts = one.attempts + other.attempts
-  const cases = one.cases.map(({ case: name, count, reason }, index) =>
-    rateCase(name, { attempts, count: count + (other.cases[index]?.count ?? 0), reason }),
-  )
-  return { ...one, attempts, cases }
-}
-
-function rateCase(
-  name: SagaCase,
-  { attempts, count, reason }: { attempts: number; count: number; reason: string | undefined },
-): SagaCaseCoverage {
-  const common = { case: name, count, ...(reason === undefined ? {} : { reason }) }
-  if (count > 0) return { ...common, status: 'covered' }
-  if (reason !== undefined) return { ...common, status: 'not-applicable' }
-  return { ...common, status: attempts === 0 ? 'not-reached' : 'not-covered' }
 }

@@ -49,20 +49,20 @@ export class SagaTester implements SimulatedFeature {
   readonly #counts = new Map<string, number>()
   readonly #keys = new Map<string, KeyState>()
   readonly #attempts = new WeakMap<SagaAttempt, CallAttempt>()
-  /** The sagas whose histories cannot be checked against the current declaration. */
-  readonly #changedSagas: ReadonlySet<string>
+  /** The sagas whose histories cannot be checked. */
+  readonly #uncheckedSagas: ReadonlySet<string>
   #hasLostCommits = false
   #isFinished = false
 
   constructor(options: SagaTesterOptions) {
     this.#options = options
-    this.#changedSagas = findChangedSagas(options.system, options.previousVersion)
+    this.#uncheckedSagas = findUncheckedSagas(options.system, options.previousVersion)
     this.#context = {
       ...options,
       coverage: new SagaCoverageCounter(),
       canInject: () => !this.#isFinished,
       report: (saga, problem) => {
-        const isReliable = !this.#hasLostCommits && !this.#changedSagas.has(saga.identity.name)
+        const isReliable = !this.#hasLostCommits && !this.#uncheckedSagas.has(saga.identity.name)
         if (isReliable) this.#report(saga, problem)
       },
     }
@@ -157,6 +157,8 @@ export class SagaTester implements SimulatedFeature {
     // A step that has no attempts left is not reported as failed.
     if (change === 'compensating')
       for (const each of saga.lostResponses.keys()) saga.onAttemptFailed(each)
+    // A parent can compensate a child that has completed.
+    if (change === 'compensating') saga.isFinished = false
     if (change === 'completed' || change === 'compensated') saga.isFinished = true
     if (change === 'compensating' || change === 'compensation-started' || change === 'compensated')
       saga.check(saga.history.onCompensating())
@@ -207,11 +209,17 @@ function onLocalStep(
   }
 }
 
-/** Returns the sagas in which the two versions of a rolling deploy have different steps. */
-function findChangedSagas(system: System, previous: System = system): ReadonlySet<string> {
+/**
+ * Returns the sagas in which the two versions of a rolling deploy have different steps, and those
+ * that repeat. A crash can hide the end of a cycle, after which its steps are rightly not compensated.
+ */
+function findUncheckedSagas(system: System, previous: System = system): ReadonlySet<string> {
   const [now, before] = [listDeclaredSteps(system), listDeclaredSteps(previous)]
-  const changed = now.filter((step, index) => outline(step) !== outline(before[index]))
-  return new Set(changed.map(({ sagaName }) => sagaName))
+  const unchecked = now.filter(
+    (step, index) =>
+      step.saga.repeatWhile !== undefined || outline(step) !== outline(before[index]),
+  )
+  return new Set(unchecked.map(({ sagaName }) => sagaName))
 }
 
 function outline(declared: DeclaredStep | undefined): string {

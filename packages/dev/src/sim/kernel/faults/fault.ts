@@ -10,7 +10,7 @@
  *       fault with `only` does not change any other.
  *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
  *       whole run. `resume` opens another window after skipped time. Faults that are directed at a
- *       saga's step are injected whenever the saga reaches it.
+ *       saga's step or a job's commit are injected whenever it is reached.
  *   F3. The names of a window's faults do not depend on how much happened before it, so shrinking can
  *       remove earlier faults without moving later ones.
  *
@@ -58,6 +58,9 @@ export const FAULT_KINDS = [
   'saga-late-call',
   'shard-move',
   'shard-revert',
+  'job-crash',
+  'job-pause',
+  'job-cancel',
 ] as const
 
 /**
@@ -74,6 +77,7 @@ export const FAULT_KINDS = [
  * - Read replicas: `replica-lag`, `replica-pause`, `replica-disconnect`, `replica-crash`.
  * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`.
  * - Saga steps: `saga-refusal`, `saga-response-loss`, `saga-crash`, `saga-cancel`, `saga-late-call`.
+ * - Jobs: `job-crash`, `job-pause`, `job-cancel`.
  * - Sharded services: `shard-move`, `shard-revert`.
  */
 export type FaultKind = (typeof FAULT_KINDS)[number]
@@ -120,6 +124,10 @@ const PROBABILITY_MAX: Readonly<Record<FaultKind, number>> = {
   'saga-crash': 0,
   'saga-cancel': 0,
   'saga-late-call': 0,
+  // These are chosen for each job (`features/jobs/job-tester.ts`).
+  'job-crash': 0,
+  'job-pause': 0,
+  'job-cancel': 0,
 }
 
 /** The probability that a seed enables a given kind, when several kinds are allowed. */
@@ -266,7 +274,7 @@ export class Faults {
   }
 
   /**
-   * Decides whether to inject a fault that is directed at a saga's step, in any phase, and records
+   * Decides whether to inject a fault that is directed at a saga or a job, in any phase, and records
    * it if so. A plan takes the place of `isChosen`.
    */
   injectDirected(name: string, isChosen: boolean): boolean {

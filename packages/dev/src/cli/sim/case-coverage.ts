@@ -1,9 +1,16 @@
 /**
- * Formats saga coverage as one table per saga, with a row for each step.
+ * Formats coverage as one table per saga or job, with a row for each step or commit.
  */
-import type { SagaCase, SagaCaseCoverage, SagaStepCoverage } from '../../sim/index.ts'
+import {
+  type CaseCoverage,
+  COMMIT_ROWS_MAX,
+  type JobCase,
+  type JobCommitCoverage,
+  type SagaCase,
+  type SagaStepCoverage,
+} from '../../sim/index.ts'
 
-const HEADINGS: Readonly<Record<SagaCase, readonly [string, string]>> = {
+const HEADINGS: Readonly<Record<SagaCase | JobCase, readonly [string, string]>> = {
   'business-error': ['business', 'error'],
   'lost-response': ['lost', 'response'],
   'crash-before': ['crash', 'before'],
@@ -13,21 +20,41 @@ const HEADINGS: Readonly<Record<SagaCase, readonly [string, string]>> = {
   'compensation-lost-response': ['undo lost', 'response'],
   'compensation-crash-before': ['crash', 'before undo'],
   'compensation-crash-after': ['crash', 'after undo'],
+  pause: ['', 'paused'],
+  cancel: ['', 'canceled'],
 }
 
-/** Returns the lines of all tables. */
+interface Row {
+  readonly step: string
+  readonly cases: readonly CaseCoverage<SagaCase | JobCase>[]
+}
+
+/** Returns the lines of the sagas' tables. */
 export function formatSagaCoverage(rows: readonly SagaStepCoverage[]): readonly string[] {
-  return [...Map.groupBy(rows, ({ saga }) => saga)].flatMap(([saga, own]) => formatSaga(saga, own))
+  return [...Map.groupBy(rows, ({ saga }) => saga)].flatMap(([saga, own]) =>
+    formatTable(`saga ${saga}`, own),
+  )
 }
 
-function formatSaga(saga: string, rows: readonly SagaStepCoverage[]): readonly string[] {
+/** Returns the lines of the jobs' tables. */
+export function formatJobCoverage(rows: readonly JobCommitCoverage[]): readonly string[] {
+  return [...Map.groupBy(rows, ({ job }) => job)].flatMap(([job, own]) =>
+    formatTable(`job ${job}`, own.map(toRow)),
+  )
+}
+
+function toRow({ commit, cases }: JobCommitCoverage): Row {
+  return { step: `commit ${commit}${commit === COMMIT_ROWS_MAX ? '+' : ''}`, cases }
+}
+
+function formatTable(title: string, rows: readonly Row[]): readonly string[] {
   const all = rows.flatMap(({ cases }) => cases)
   const applicable = all.filter(({ status }) => status !== 'not-applicable')
   const covered = applicable.filter(({ status }) => status === 'covered')
   const reasons = [
     ...new Set(all.filter((each) => !applicable.includes(each)).map(({ reason }) => reason)),
   ]
-  const formatCell = ({ status, count, reason }: SagaCaseCoverage): string => {
+  const formatCell = ({ status, count, reason }: CaseCoverage<string>): string => {
     if (status === 'not-applicable') return `n/a ${reasons.indexOf(reason) + 1}`
     return status === 'covered' ? `${count}×` : status.replace('-', ' ')
   }
@@ -40,7 +67,7 @@ function formatSaga(saga: string, rows: readonly SagaStepCoverage[]): readonly s
   const widthOf = (column: number): number =>
     Math.max(...table.map((row) => row[column]?.length ?? 0))
   return [
-    `saga ${saga}  ${covered.length} of ${applicable.length} cases covered`,
+    `${title}  ${covered.length} of ${applicable.length} cases covered`,
     ...table.map((row) =>
       `  ${row.map((cell, column) => cell.padEnd(widthOf(column))).join('  ')}`.trimEnd(),
     ),

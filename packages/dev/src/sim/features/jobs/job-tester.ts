@@ -1,0 +1,252 @@
+/**
+ * Tests the jobs of one run: crashes, pauses and cancels them at their commits, and counts the coverage.
+ *
+ * A job is about to commit when it asks for a connection. Its reads therefore get the same faults.
+ *
+ * Invariants:
+ *   T1. The nth job of a name gets at most one fault, which depends only on the seed and n.
+ *   T2. As for sagas, these faults are also injected after the fault phase, and each ends by itself.
+ *   T3. A run without jobs is not changed.
+ */
+import {
+  type ConnectionPool,
+  currentContext,
+  type Job,
+  JOB_SIMULATOR_SQL,
+  jobOperation,
+  openDatabase,
+  PARKED_BY_CRASHES,
+  sleep,
+  type System,
+  type TelemetryEvent,
+} from 'holdfast/internal'
+import { mustComplete } from '../../checks/saga-steps.ts'
+import type { ServiceParts } from '../../cluster/cluster-feature.ts'
+import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
+import { currentExecutionContext } from '../../kernel/current-process.ts'
+import type { FaultKind, Faults } from '../../kernel/faults/fault.ts'
+import { randomFor } from '../../kernel/prng.ts'
+import { Incarnation } from '../../kernel/process.ts'
+import type { Scheduler } from '../../kernel/scheduler.ts'
+import { rateCase } from '../case-coverage.ts'
+import type { SimulatedFeature } from '../simulated-feature.ts'
+import { COMMIT_ROWS_MAX, JOB_CASES, type JobCase, type JobCommitCoverage } from './coverage.ts'
+
+const KINDS: Readonly<Record<JobCase, FaultKind>> = {
+  'crash-before': 'job-crash',
+  'crash-after': 'job-crash',
+  pause: 'job-pause',
+  cancel: 'job-cancel',
+}
+
+/** Only this many jobs of a name get a fault. */
+const JOBS_MAX = 16
+
+/** Bounds the position of a fault in its job. A third are at the first, and half at the first five. */
+const POSITION_MAX = 1_024
+
+const DOWN_MS = 200
+
+/** A pause outlasts the lease. The run then continues for a while, to see what the old attempt does. */
+const PAUSE_MS = { paused: 20_000, observed: 22_000 }
+
+/** How often the operator checks whether a database is between transactions. */
+const POLL_US = 1_000
+
+/** The parts of a run that the tester uses. */
+export interface JobTesterOptions {
+  readonly seed: number
+  readonly system: System
+  readonly scheduler: Scheduler
+  readonly faults: Faults
+  readonly allowed: readonly FaultKind[]
+  /** Returns the database of a service, or all its shards. */
+  readonly findDatabases: (service: string) => readonly DatabaseServer[]
+}
+
+/** One job of a run. Its counts include all attempts. */
+interface ObservedJob {
+  readonly job: Job
+  readonly id: string
+  readonly ordinal: number
+  readonly chosen: { readonly case: JobCase | undefined; readonly position: number }
+  accesses: number
+  commits: number
+}
+
+/** Tests the jobs of one run. */
+export class JobTester implements SimulatedFeature {
+  readonly #options: JobTesterOptions
+  readonly #declared: readonly Job[]
+  readonly #byId = new Map<string, ObservedJob>()
+  /** The jobs of the running attempts, by trace. */
+  readonly #byTrace = new Map<string, ObservedJob>()
+  readonly #ordinals = new Map<Job, number>()
+  readonly #counts = new Map<string, number>()
+  readonly #retried = new Set<string>()
+  #busyUntilUs = 0
+  #isFinished = false
+
+  constructor(options: JobTesterOptions) {
+    this.#options = options
+    this.#declared = options.system.services.flatMap(({ jobs }) => jobs)
+  }
+
+  get coverage(): readonly JobCommitCoverage[] {
+    return this.#declared
+      .flatMap((job) =>
+        Array.from({ length: COMMIT_ROWS_MAX }, (_, index) => this.#rate(job, index + 1)),
+      )
+      .filter(({ commit, attempts }) => commit === 1 || attempts > 0)
+  }
+
+  get pendingWork(): readonly string[] {
+    return this.#options.scheduler.nowUs < this.#busyUntilUs ? ['a job is paused'] : []
+  }
+
+  finish(): void {
+    this.#isFinished = true
+  }
+
+  equip(parts: ServiceParts, worker: Incarnation): ServiceParts {
+    if (parts.service.jobs.length === 0) return parts
+    const watch = (pool: ConnectionPool): ConnectionPool => ({
+      ...pool,
+      acquire: async (...args) => {
+        const observed = this.#byTrace.get(currentContext()?.trace.traceId ?? '')
+        if (observed !== undefined && currentContext()?.background?.kind === 'jobs')
+          await this.#beforeAccess(observed, worker)
+        return pool.acquire(...args)
+      },
+    })
+    const shards =
+      parts.shards && new Map([...parts.shards].map(([name, pool]) => [name, watch(pool)]))
+    return { ...parts, connections: watch(parts.connections), ...(shards && { shards }) }
+  }
+
+  onTelemetry(event: TelemetryEvent): void {
+    if (event.type !== 'job') return
+    const { service, id, change, detail, traceId } = event
+    if (detail === PARKED_BY_CRASHES) this.#retryAfterCrashes(service, id)
+    const job = this.#declared.find((each) => each.service === service && each.name === event.job)
+    if (job === undefined || traceId === undefined) return
+    if (change === 'started') return void this.#byTrace.set(traceId, this.#observe(job, id))
+    const observed = this.#byTrace.get(traceId)
+    // An attempt can also enqueue and cancel other jobs.
+    if (observed?.id !== id) return
+    const continues = change === 'committed' || change === 'checkpointed'
+    if (continues || change === 'completed') this.#afterCommit(observed)
+    if (!continues) this.#byTrace.delete(traceId)
+  }
+
+  #observe(job: Job, id: string): ObservedJob {
+    const known = this.#byId.get(id)
+    if (known !== undefined) return known
+    const ordinal = this.#ordinals.get(job) ?? 0
+    this.#ordinals.set(job, ordinal + 1)
+    const draw = (what: string): number =>
+      randomFor(this.#options.seed, `${what} of ${jobOperation(job)}`, ordinal)
+    const cases = JOB_CASES.filter(
+      (each) => ordinal < JOBS_MAX && this.#explainExclusion(job, each) === undefined,
+    )
+    const chosen = {
+      case: cases[Math.floor(draw('case') * cases.length)],
+      position: Math.floor(POSITION_MAX ** (draw('position') ** 2)),
+    }
+    const observed = { job, id, ordinal, chosen, accesses: 0, commits: 0 }
+    this.#byId.set(id, observed)
+    return observed
+  }
+
+  async #beforeAccess(observed: ObservedJob, worker: Incarnation): Promise<void> {
+    observed.accesses += 1
+    this.#record(observed, 'attempt')
+    if (this.#tryInject(observed, 'crash-before')) this.#crash(observed, worker, 'crash-before')
+    if (this.#tryInject(observed, 'cancel')) await this.#cancel(observed, worker)
+    if (!this.#tryInject(observed, 'pause')) return
+    this.#record(observed, 'pause')
+    this.#busyUntilUs = this.#options.scheduler.nowUs + PAUSE_MS.observed * 1_000
+    worker.process.pause(PAUSE_MS.paused)
+    await sleep(worker.world.timers, 1)
+  }
+
+  #afterCommit(observed: ObservedJob): void {
+    const worker = currentExecutionContext()
+    if (worker instanceof Incarnation && this.#tryInject(observed, 'crash-after'))
+      this.#crash(observed, worker, 'crash-after')
+    observed.commits += 1
+  }
+
+  #tryInject({ job, ordinal, chosen, accesses, commits }: ObservedJob, name: JobCase): boolean {
+    if (this.#isFinished) return false
+    const [side, position] = name === 'crash-after' ? ['after', commits + 1] : ['before', accesses]
+    return this.#options.faults.injectDirected(
+      `${KINDS[name]}:${jobOperation(job)} ${side} ${position}#${ordinal}`,
+      chosen.case === name && chosen.position === position,
+    )
+  }
+
+  /** Crashes the process as soon as its current event ends. */
+  #crash(observed: ObservedJob, worker: Incarnation, covered: JobCase): void {
+    const name = jobOperation(observed.job)
+    const run = (): void => {
+      if (worker.isDead) return
+      worker.process.crash(`killed at ${name}`)
+      worker.process.start(DOWN_MS)
+    }
+    this.#record(observed, covered)
+    this.#options.scheduler.at({ afterUs: 0, label: `crash at ${name}`, run })
+  }
+
+  /** Another fault can make the statement fail. The job then continues, and the case is not covered. */
+  async #cancel(observed: ObservedJob, worker: Incarnation): Promise<void> {
+    await Promise.allSettled(
+      this.#options.findDatabases(observed.job.service).map(async (server) => {
+        const database = openDatabase(createConnectionPool(server, worker), worker.world)
+        const { rows } = await database.query(JOB_SIMULATOR_SQL.cancel, [observed.id])
+        if (rows.length > 0) this.#record(observed, 'cancel')
+      }),
+    )
+  }
+
+  /** Retries as an operator would. The second time, or without faults, the job itself is the cause. */
+  #retryAfterCrashes(service: string, id: string): void {
+    const { scheduler, faults, findDatabases } = this.#options
+    if (this.#retried.has(id) || faults.fired.length === 0) return
+    this.#retried.add(id)
+    for (const server of findDatabases(service)) {
+      const label = `retry a job on ${server.name}`
+      const run = (): void => {
+        if (server.isIdle && !server.hasUncommittedWrites)
+          server.write(JOB_SIMULATOR_SQL.retry, [id])
+        else scheduler.at({ afterUs: POLL_US, label, run })
+      }
+      scheduler.at({ afterUs: 0, label, run })
+    }
+  }
+
+  #explainExclusion(job: Job, name: JobCase): string | undefined {
+    const { system, allowed } = this.#options
+    if (name === 'cancel' && mustComplete(system, job)) return 'its saga would need an operator'
+    return allowed.includes(KINDS[name]) ? undefined : `\`faults\` does not include ${KINDS[name]}`
+  }
+
+  #record({ job, commits }: ObservedJob, what: JobCase | 'attempt'): void {
+    const key = `${jobOperation(job)} ${Math.min(commits + 1, COMMIT_ROWS_MAX)} ${what}`
+    this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
+  }
+
+  #rate(declared: Job, commit: number): JobCommitCoverage {
+    const job = jobOperation(declared)
+    const countOf = (what: string): number => this.#counts.get(`${job} ${commit} ${what}`) ?? 0
+    const attempts = countOf('attempt')
+    const cases = JOB_CASES.map((each) =>
+      rateCase(each, {
+        attempts,
+        count: countOf(each),
+        reason: this.#explainExclusion(declared, each),
+      }),
+    )
+    return { job, commit, attempts, cases }
+  }
+}
