@@ -4,9 +4,12 @@
 import {
   type CallStep,
   flattenSteps,
+  type Job,
   type LocalStep,
   ON_COMPENSATED,
+  REPEAT_WHILE,
   type Saga,
+  stepJobName,
   type System,
 } from 'holdfast/internal'
 
@@ -36,11 +39,28 @@ export function listDeclaredSteps({ services }: System): readonly DeclaredStep[]
 export function listSagaHandlers({ services }: System): readonly string[] {
   return services
     .flatMap(({ sagas }) => sagas)
-    .flatMap(({ service, name, steps }) =>
-      [...flattenSteps(steps).map((step) => step.name), ON_COMPENSATED].map(
-        (step) => `${service}:${name}/${step}`,
-      ),
+    .flatMap(({ service, name, steps, repeatWhile }) =>
+      [
+        ...flattenSteps(steps).map((step) => step.name),
+        ON_COMPENSATED,
+        ...(repeatWhile ? [REPEAT_WHILE] : []),
+      ].map((step) => `${service}:${name}/${step}`),
     )
+}
+
+/** True if a saga can wait for this child when it cannot compensate, so a cancellation would leave it stuck. */
+export function mustComplete(system: System, child: Saga | Job): boolean {
+  const { sagas = [] } = system.services.find(({ name }) => name === child.service) ?? {}
+  return sagas.some((saga) =>
+    flattenSteps(saga.steps).some((step) => {
+      if (child.name === stepJobName(saga.name, step.name, true)) return true
+      const isParent =
+        'child' in step
+          ? step.child === child
+          : child.name === stepJobName(saga.name, step.name, false)
+      return isParent && (step.phase !== 'before-pivot' || mustComplete(system, saga))
+    }),
+  )
 }
 
 /** Removes the loop indexes from the path of a step, such as `reserve[2]`. */
