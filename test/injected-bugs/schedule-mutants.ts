@@ -32,7 +32,7 @@ export const scheduleMutants: readonly Mutant[] = [
   {
     number: 'M61',
     description: 'a failure is recorded without checking the claim',
-    patches: [patch('store.ts', 'and claim = $13', 'and (claim = $13 or $7::text is not null)')],
+    patches: [patch('store.ts', 'and claim = $14', 'and (claim = $14 or $7::text is not null)')],
     killedBy: {
       file: SCHEDULER,
       test: 'R2: an attempt that fails after it has lost its claim does not bring its slot back',

@@ -234,6 +234,7 @@ export {
   type JobOptions,
   type JobProgress,
   type JobReader,
+  type JobScheduleOptions,
   type JobSnapshot,
   type JobStatus,
   type JobWriter,

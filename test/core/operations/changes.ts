@@ -46,6 +46,36 @@ const onProjection =
     parameters: { name, version: 1 },
   })
 
+const PERIOD = { from: '2020-01-01T00:00Z', to: '2021-06-01T00:00Z' }
+
+// Each shard gets the same ID, which must not fail the moves that follow.
+const INSERT_SCHEDULE = `insert into hf.job_schedule (name, tenant, id, cron, time_zone, input, slot_at, next_at, bucket)
+   select 'remind', '', 'ada', '@yearly', 'UTC', '"a"', '2200-01-01', '2200-01-01', coalesce(min(bucket), -1)
+   from hf.shard_bucket where state = 'owned' on conflict do nothing`
+
+function onSchedule(
+  group: 'schedules' | 'jobSchedules',
+  verb: 'pause' | 'resume' | 'backfill' | 'trigger',
+): Change {
+  const isOfJob = group === 'jobSchedules'
+  const name = isOfJob ? 'remind' : 'yearly'
+  const action = verb === 'trigger' ? 'run' : verb
+  const options = { ...(isOfJob && { id: 'ada' }), ...(verb === 'backfill' && PERIOD) }
+  const flags = Object.entries(options).map(([option, value]) => `--${option}=${value}`)
+  return {
+    operation: `${group}.${verb}`,
+    entry: { kind: 'schedule', subject: isOfJob ? 'remind ada' : name, action },
+    ...(isOfJob && { arrange: (databases) => databases.onEachShard(INSERT_SCHEDULE) }),
+    async request(office) {
+      await eventually(async () => {
+        const [declared] = await office.admin('schedules.list')
+        assert.ok(Date.parse(declared?.slot ?? '') > Date.now(), 'no slot is pending')
+      })
+      return { command: ['schedules', action, name, ...flags], parameters: { name, ...options } }
+    },
+  }
+}
+
 async function waitForDeadLetters(office: Office): Promise<string> {
   await eventually(async () => assert.equal((await office.admin('deadLetters.preview')).count, 2))
   return (await office.admin('deadLetters.preview')).letters[0]?.id ?? assert.fail()
@@ -131,11 +161,10 @@ export const CHANGES: readonly Change[] = [
       parameters: { edge: 'desk>gone' },
     }),
   },
-  {
-    operation: 'schedules.trigger',
-    entry: { kind: 'schedule', subject: 'yearly', action: 'run' },
-    request: () => ({ command: ['schedules', 'run', 'yearly'], parameters: { name: 'yearly' } }),
-  },
+  ...(['pause', 'resume', 'backfill', 'trigger'] as const).flatMap((verb) => [
+    onSchedule('jobSchedules', verb),
+    onSchedule('schedules', verb),
+  ]),
   {
     operation: 'reconciliations.compare',
     entry: { kind: 'reconciliation', subject: 'sales', action: 'compare' },

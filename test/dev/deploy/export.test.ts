@@ -282,3 +282,35 @@ test('the command overwrites nothing without --force, and --check writes nothing
   ])
   assert.deepEqual([same.code, otherImage.code], [0, 1])
 })
+
+test('workers get their roles and reach the callees, but receive no requests', () => {
+  const settings = { services: { orders: { workers: { rest: { replicas: 5 } } } } }
+  const all = manifestsOf(market, settings)
+  const roleOf = (name: string) =>
+    templateOf(all, name).spec.containers[0].env.find((each) => each.name === 'HOLDFAST_ROLE')
+      ?.value
+  assert.deepEqual(['orders', 'orders-rest', 'inventory'].map(roleOf), [
+    'requests',
+    'background',
+    undefined,
+  ])
+  assert.ok(
+    !ofKind(all, 'Service').some(({ spec }) =>
+      selects(spec.selector, templateOf(all, 'orders-rest')),
+    ),
+  )
+  const policies = describePolicies(all)
+  assert.deepEqual(policies['orders-rest'], { in: [], out: policies['orders']?.out })
+  assert.ok(policies['inventory']?.in.includes('orders-rest:4001'))
+  assert.match(
+    generateCompose(market, settings, '.').files['compose.yaml'] ?? '',
+    /orders-rest:[^]*HOLDFAST_ROLE: .?background/,
+  )
+  const budgetOf = (given: object) =>
+    generateKubernetes(market, given, '.').notes.filter((each) => each.includes('connections'))
+  assert.deepEqual(budgetOf(settings), budgetOf({ services: { orders: { replicas: 7 } } }))
+  assert.throws(
+    () => manifestsOf(market, { services: { orders: { workers: { a: { jobs: ['b'] } } } } }),
+    /unknown job/,
+  )
+})

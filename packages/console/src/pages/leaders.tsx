@@ -124,7 +124,7 @@ function Cron({ schedule: { cron, timeZone, attempts, lastError } }: { schedule:
 }
 
 function Trigger({ schedule: { service, name, status } }: { schedule: Schedule }) {
-  if (status === 'undeclared') return null
+  if (status === 'undeclared' || status === 'paused') return null
   return (
     <ConfirmButton
       label="Run now"

@@ -747,7 +747,7 @@ export interface Leader {
 export interface Schedule {
   readonly service: string
   readonly name: string
-  readonly status: 'new' | 'waiting' | 'running' | 'failing' | 'overdue' | 'undeclared'
+  readonly status: 'new' | 'waiting' | 'running' | 'paused' | 'failing' | 'overdue' | 'undeclared'
   readonly cron: string
   readonly timeZone: string
   readonly nextAtMs: number | null

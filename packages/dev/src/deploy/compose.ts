@@ -1,10 +1,11 @@
 /**
  * Generates a Compose file that runs a system on one machine, with PostgreSQL and one container per
- * service (docs/operate/containers.md).
+ * service and worker (docs/operate/containers.md).
  */
 import { type System, toEnvName } from 'holdfast/internal'
 import { countConnections, POOL_SIZE_DEFAULT } from './connection-budget.ts'
 import { escapeDollars, type GeneratedFiles, headerFor, toYaml } from './generated-files.ts'
+import { listProcessGroups } from './processes.ts'
 import type { DeploySettings } from './settings.ts'
 import {
   assertUniqueNames,
@@ -54,14 +55,18 @@ export function generateCompose(
   const published = workloads.filter(({ routes }) => routes.length > 0)
   // A migration can run while the previous release is still up.
   const connections = workloads.reduce(
-    (sum, each) => sum + countConnections(each, poolSizeOf(each), 2),
+    (sum, each) =>
+      sum + countConnections(each, poolSizeOf(each), listProcessGroups(each).length + 1),
     SPARE_CONNECTIONS,
   )
   const containers = [
     ['postgres', createPostgres(connections)] as const,
     ...workloads.flatMap((each) => [
       [`${each.name}-migrate`, createMigration(each, folder)] as const,
-      [each.name, createService(each, published.indexOf(each))] as const,
+      ...listProcessGroups(each).map((group) => {
+        const position = group.isWorker ? -1 : published.indexOf(each)
+        return [group.name, createService(group.workload, position)] as const
+      }),
     ]),
   ]
   assertUniqueNames(containers.map(([each]) => each))

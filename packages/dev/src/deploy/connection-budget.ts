@@ -6,6 +6,7 @@
  * migration runs before the rollout, and needs no more connections than one instance.
  */
 import { connectionsPerInstance } from 'holdfast/internal'
+import { listProcessGroups } from './processes.ts'
 import { invalidSettings } from './settings.ts'
 import type { Workload } from './workloads.ts'
 
@@ -50,7 +51,7 @@ export function planConnections(workloads: readonly Workload[]): ConnectionBudge
   const notes = [...servers.values()].map((sharing) => {
     const max = sharing[0]?.settings.database?.maxConnections
     const total = (size: number): number =>
-      sharing.reduce((sum, each) => {
+      sharing.flatMap(listProcessGroups).reduce((sum, { workload: each }) => {
         const { poolSize = size, replicas = REPLICAS_DEFAULT } = each.settings
         return sum + countConnections(each, poolSize, 2 * replicas)
       }, 0)

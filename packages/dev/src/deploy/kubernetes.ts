@@ -7,8 +7,9 @@ import type { System } from 'holdfast/internal'
 import { createCertificates, type Resource } from './certificates.ts'
 import { planConnections, POOL_SIZE_DEFAULT, REPLICAS_DEFAULT } from './connection-budget.ts'
 import { type GeneratedFiles, headerFor, toYaml } from './generated-files.ts'
-import { createPolicies, type Policies, selectorOf } from './network-policies.ts'
+import { createPolicies, labelsOf, type Policies, selectorOf } from './network-policies.ts'
 import { migrationPod, migrationSecretOf, type Release, secretOf, servicePod } from './pods.ts'
+import { listProcessGroups, type ProcessGroup } from './processes.ts'
 import type { DeploySettings } from './settings.ts'
 import {
   assertUniqueNames,
@@ -77,7 +78,9 @@ export function generateKubernetes(
       '4-services.yaml': format(
         planned.flatMap((each) => [
           ...createServices(system, each),
-          ...createDeployment(release, each),
+          ...listProcessGroups(each.workload).flatMap((group) =>
+            createDeployment(release, group, each.poolSize),
+          ),
         ]),
       ),
     },
@@ -107,11 +110,12 @@ function createNamespace(name: string): object {
   return { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } }
 }
 
-function createAccess({ workload: { name }, policies }: Planned): readonly Resource[] {
+function createAccess({ workload: { name, settings }, policies }: Planned): readonly Resource[] {
   const policy = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' }
   return [
     { apiVersion: 'v1', kind: 'ServiceAccount', name, automountServiceAccountToken: false },
     { ...policy, name, spec: policies.service },
+    ...(settings.workers ? [{ ...policy, name: `${name}-workers`, spec: policies.worker }] : []),
     { ...policy, name: `${name}-migrate`, spec: policies.migration },
   ]
 }
@@ -156,16 +160,21 @@ function createServices(system: System, { workload }: Planned): readonly Resourc
   ]
 }
 
-function createDeployment(release: Release, { workload, poolSize }: Planned): readonly Resource[] {
-  const { name, settings, callers } = workload
-  const selector = { matchLabels: selectorOf(release.system, name, 'service') }
+function createDeployment(
+  release: Release,
+  group: ProcessGroup,
+  poolSize: number,
+): readonly Resource[] {
+  const { name, isWorker } = group
+  const { settings, callers } = group.workload
+  const selector = { matchLabels: labelsOf(release.system, group) }
   const spec = {
     replicas: settings.replicas ?? REPLICAS_DEFAULT,
     selector,
     strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } },
     // Callers must know the address of a new pod before an old one stops.
-    minReadySeconds: callers.length > 0 ? DNS_CACHE_SECONDS : 0,
-    template: servicePod(release, workload, poolSize),
+    minReadySeconds: callers.length > 0 && !isWorker ? DNS_CACHE_SECONDS : 0,
+    template: servicePod(release, group, poolSize),
   }
   const budget = { selector, maxUnavailable: 1, unhealthyPodEvictionPolicy: 'AlwaysAllow' }
   return [

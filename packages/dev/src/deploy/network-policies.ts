@@ -7,10 +7,12 @@
  *   N3. A migration reaches only DNS and its database, and nothing reaches it.
  */
 import { type System, toEnvName } from 'holdfast/internal'
+import type { ProcessGroup } from './processes.ts'
 import type { DeploySettings, Peer } from './settings.ts'
 import { PORTS, toDnsLabel, urlVariable, type Workload } from './workloads.ts'
 
 type Labels = Readonly<Record<string, string>>
+type Component = 'service' | 'worker' | 'migration'
 
 /** What one rule allows. `setting` names the setting that can narrow it to a location. */
 interface Rule {
@@ -26,12 +28,8 @@ const CLUSTER_DNS: Peer = { namespace: 'kube-system', podLabels: { 'k8s-app': 'k
 const DNS_PORTS = ['UDP', 'TCP'].map((protocol) => ({ protocol, port: 53 }))
 const DEFAULT_PORTS = { postgres: 5_432, nats: 4_222, redis: 6_379, https: 443, http: 80 } as const
 
-/** Returns the labels that select the pods of a service or of its migration. */
-export function selectorOf(
-  system: System,
-  name: string,
-  component: 'service' | 'migration',
-): Labels {
+/** Returns the labels that select the pods of a service, of its workers or of its migration. */
+export function selectorOf(system: System, name: string, component: Component): Labels {
   return {
     'app.kubernetes.io/name': name,
     'app.kubernetes.io/part-of': toDnsLabel(system.name),
@@ -39,9 +37,17 @@ export function selectorOf(
   }
 }
 
-/** The specs of a workload's two policies, and the settings whose rules allow any address. */
+/** Returns the labels of one Deployment's pods. No Service selects those of a worker. */
+export function labelsOf(system: System, { name, isWorker, workload }: ProcessGroup): Labels {
+  return isWorker
+    ? { ...selectorOf(system, workload.name, 'worker'), 'app.kubernetes.io/instance': name }
+    : selectorOf(system, name, 'service')
+}
+
+/** The specs of a workload's policies, and the settings whose rules allow any address. */
 export interface Policies {
   readonly service: object
+  readonly worker: object
   readonly migration: object
   readonly unrestricted: readonly string[]
 }
@@ -55,11 +61,7 @@ export function createPolicies(
   const { database } = workload.settings
   const databaseRule = { peer: database, port: DEFAULT_PORTS.postgres, setting: 'database' }
   const dns = { to: toPeers(settings.dns ?? CLUSTER_DNS), ports: DNS_PORTS }
-  const spec = (
-    component: 'service' | 'migration',
-    from: readonly Rule[],
-    to: readonly Rule[],
-  ): object => ({
+  const spec = (component: Component, from: readonly Rule[], to: readonly Rule[]): object => ({
     podSelector: { matchLabels: selectorOf(system, workload.name, component) },
     policyTypes: ['Ingress', 'Egress'],
     ingress: from.map((rule) => ({ from: toPeers(rule.peer), ports: toPorts(rule) })),
@@ -69,6 +71,7 @@ export function createPolicies(
   const egress = [databaseRule, ...listEgress(system, settings, workload)]
   return {
     service: spec('service', ingress, egress),
+    worker: spec('worker', listOperatorIngress(settings, workload), egress),
     migration: spec('migration', [], [databaseRule]),
     unrestricted: [...ingress, ...egress].flatMap(({ peer, setting }) =>
       toPeers(peer) === undefined ? (setting ?? []) : [],
@@ -81,7 +84,7 @@ function listIngress(
   settings: DeploySettings,
   workload: Workload,
 ): readonly Rule[] {
-  const { ingress, metrics, clients } = settings
+  const { ingress, clients, services } = settings
   const callerOf = (name: string): Peer => {
     const label = toDnsLabel(name)
     if (system.services.some((each) => each.name === name))
@@ -93,9 +96,21 @@ function listIngress(
   }
   return [
     ...workload.callers.map((name) => ({ peer: callerOf(name), port: PORTS.internal })),
+    ...workload.callers
+      .filter((name) => services?.[name]?.workers !== undefined)
+      .map((name) => ({
+        peer: { podLabels: selectorOf(system, toDnsLabel(name), 'worker') },
+        port: PORTS.internal,
+      })),
     ...(workload.routes.length > 0
       ? [{ peer: ingress, port: PORTS.public, setting: 'ingress' }]
       : []),
+    ...listOperatorIngress(settings, workload),
+  ]
+}
+
+function listOperatorIngress({ metrics }: DeploySettings, workload: Workload): readonly Rule[] {
+  return [
     ...(metrics === undefined ? [] : [{ peer: metrics, port: PORTS.metrics, setting: 'metrics' }]),
     ...extraRules(workload.settings.extraIngress),
   ]

@@ -1,7 +1,8 @@
 /** Generates the pod templates of a service and of its migration, for the `restricted` level. */
 import type { System } from 'holdfast/internal'
 import { escapeDollars } from './generated-files.ts'
-import { selectorOf } from './network-policies.ts'
+import { labelsOf, selectorOf } from './network-policies.ts'
+import type { ProcessGroup } from './processes.ts'
 import {
   baseEnvironment,
   migrationCommand,
@@ -38,10 +39,11 @@ export function migrationSecretOf(workload: Workload): string {
   return isSeparate ? `${workload.name}-migration` : secretOf(workload)
 }
 
-/** Creates the template of a service's pods. */
-export function servicePod(release: Release, workload: Workload, poolSize: number): object {
+/** Creates the template of the pods of a service or of a worker. */
+export function servicePod(release: Release, group: ProcessGroup, poolSize: number): object {
+  const { workload } = group
   const { name, databaseVariables, secrets, optionalSecrets, shutdownSeconds } = workload
-  const labels = selectorOf(release.system, name, 'service')
+  const labels = labelsOf(release.system, group)
   const environment = {
     ...baseEnvironment(workload, poolSize),
     ...networkEnvironment(

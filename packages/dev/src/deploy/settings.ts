@@ -33,6 +33,13 @@ export interface ServiceSettings {
   readonly database?: DatabaseSettings
   readonly extraEgress?: readonly Peer[]
   readonly extraIngress?: readonly Peer[]
+  /** Only for one service. */
+  readonly workers?: Readonly<Record<string, WorkerSettings>>
+}
+
+/** Processes that run the named jobs, or without `jobs` all background work. */
+interface WorkerSettings extends Pick<ServiceSettings, 'replicas' | 'cpu' | 'memory'> {
+  readonly jobs?: readonly string[]
 }
 
 /** The validated contents of the file. */
@@ -146,6 +153,18 @@ const SERVICE = {
   extraIngress: list(object(PEER, ['port'])),
 }
 
+const WORKER = object({
+  jobs: list(text('the name of a job', /^[^,]+$/)),
+  replicas: SERVICE.replicas,
+  cpu: SERVICE.cpu,
+  memory: SERVICE.memory,
+})
+
+const WORKERS = record((name) => (value, path) => [
+  ...DNS_LABEL(name, path),
+  ...WORKER(value, path),
+])
+
 function schemaFor({ services, external, clients }: System): Check {
   const byName = (named: readonly { readonly name: string }[], check: Check): Check =>
     object(Object.fromEntries(named.map(({ name }) => [name, check])))
@@ -169,7 +188,7 @@ function schemaFor({ services, external, clients }: System): Check {
     metrics: object(LOCATION),
     external: byName(external, object(PEER)),
     clients: byName([...clients, ...external], object(LOCATION)),
-    services: byName(services, object(SERVICE)),
+    services: byName(services, object({ ...SERVICE, workers: WORKERS })),
   })
 }
 

@@ -57,7 +57,7 @@ const NAME_CHARS_MAX = 44
 
 /** The variables that the generated files set or rely on. */
 const RESERVED =
-  /^(?:NODE_ENV|HOST|PORT|DATABASE_URL.*|HOLDFAST_(?:SERVICES|DB_POOL_SIZE|IDENTITY|REGISTRY_URL|ALLOW_PLAINTEXT|(?:NATS|REDIS)_URL.*|(?:HEALTH|METRICS)_PORT|(?:INTERNAL|TLS|MESH)_.*))$/
+  /^(?:NODE_ENV|HOST|PORT|DATABASE_URL.*|HOLDFAST_(?:SERVICES|ROLE|DB_POOL_SIZE|IDENTITY|REGISTRY_URL|ALLOW_PLAINTEXT|(?:NATS|REDIS)_URL.*|(?:HEALTH|METRICS)_PORT|(?:INTERNAL|TLS|MESH)_.*))$/
 
 /** The variables that can be validated without the secrets. */
 const VALIDATED = /^HOLDFAST_(?:.*_MS$|SHARDS_|URL_|ETCD_|TRUSTED_PROXIES$|ACCESS$)/
@@ -179,8 +179,8 @@ function shutdownSeconds(system: System, service: Service, config: Config): numb
     .flatMap(({ uses }) => uses.flatMap(edgeOperations))
     .filter(({ target }) => target === service.name)
     .map(({ policy }) => policy.deadlineMs)
-  const { sagas, schedules, leaders, followers, projections, dependencies } = service
-  const hasWorkers = [sagas, schedules, leaders, followers, projections].some(
+  const { jobs, sagas, schedules, leaders, followers, projections, dependencies } = service
+  const hasWorkers = [jobs, sagas, schedules, leaders, followers, projections].some(
     ({ length }) => length > 0,
   )
   const totalMs =

@@ -81,7 +81,7 @@ function addOperationalCommands(cli: Command): void {
     .action(async (folder, options) => (await import('./restored.ts')).runRestored(folder, options))
   addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
-  addScheduleCommands(cli.command('schedules').description('inspect and run cron schedules'))
+  addScheduleCommands(cli.command('schedules').description('inspect, pause and run cron schedules'))
   addProjectionCommands(
     cli.command('projections').description('inspect, retry and rebuild projections'),
   )

@@ -67,6 +67,7 @@ export { queryByIndex, queryWithRelaySettings } from './planner-settings.ts'
 export { readLinearizably, verifyLinearizable } from './quorum/linearizable.ts'
 export {
   BUCKET_COLUMN,
+  CURRENT_BUCKET,
   IS_MOVING_SQL,
   JOIN_MOVE_LOCK,
   SERVICE_BUCKET,

@@ -10,7 +10,7 @@ import {
   type StreamResults,
   streamsFeature,
 } from './event-sourcing/index.ts'
-import { jobsFeature } from './jobs/index.ts'
+import { type JobScheduleResults, jobsFeature } from './jobs/index.ts'
 import { type LeaderResults, leadersFeature } from './leaders/index.ts'
 import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
 import { replicasFeature } from './replicas/index.ts'
@@ -38,6 +38,7 @@ export type OperationResults = CoreResults &
   StreamResults &
   ProjectionResults &
   ScheduleResults &
+  JobScheduleResults &
   LeaderResults &
   ReconciliationResults &
   ShardResults

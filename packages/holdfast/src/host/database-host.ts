@@ -3,7 +3,11 @@
  * service has one database per shard.
  */
 import { verifyTenancy } from '../execution/auth/index.ts'
-import type { ServiceContext, ServiceHooks } from '../execution/context/index.ts'
+import {
+  runsBackground,
+  type ServiceContext,
+  type ServiceHooks,
+} from '../execution/context/index.ts'
 import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
 import { expireAllLeases } from '../db/leases/index.ts'
 import {
@@ -19,7 +23,7 @@ import {
   verifyLinearizable,
 } from '../db/index.ts'
 import { type Broker, createRelay, type Relay } from '../events/index.ts'
-import { assert } from '../base/errors/index.ts'
+import { assert, HoldfastError } from '../base/errors/index.ts'
 import { type DatabaseSnapshot, Inspector, measureDatabase } from './metrics/index.ts'
 import { activateSubscriptions } from '../execution/outbox/index.ts'
 import { type CallFactory, verifyKeyScopes } from '../rpc/index.ts'
@@ -87,6 +91,7 @@ export class RunningDatabase implements DatabaseHost {
       environment: options.environment,
       public: options.public,
       access: options.access,
+      role: options.role,
       hooks,
       onTelemetry,
       onEmitted: options.onEmitted,
@@ -118,6 +123,7 @@ export class RunningDatabase implements DatabaseHost {
   async migrate(): Promise<MigrateResult> {
     const { service, database } = this.context
     return this.#explained(async () => {
+      verifyRole(this.context)
       verifyLinearizable(service, database)
       await verifyDurability(database, service.db, this.#options.nodeEnv)
       await claimSchema(database, service.name)
@@ -151,7 +157,7 @@ export class RunningDatabase implements DatabaseHost {
   start(): void {
     this.#relay?.start()
     if (this.#isStopping) return
-    for (const worker of this.#workers) worker.start()
+    for (const worker of this.#workers) this.#startWorker(worker)
     if (this.#awaited.length > 0 && this.context.database.isServer === true)
       this.#tableWatcher.start(WATCH_TABLES_MS)
   }
@@ -182,6 +188,10 @@ export class RunningDatabase implements DatabaseHost {
     return [...workers, ...once]
   }
 
+  #startWorker(worker: BackgroundWorker): void {
+    if (worker.startsInEveryRole === true || runsBackground(this.context.role)) worker.start()
+  }
+
   #poolUsage(): PoolUsage | undefined {
     const usage = this.#options.connections.usage?.()
     const { waiting = 0 } = this.context.database.share ?? {}
@@ -193,8 +203,9 @@ export class RunningDatabase implements DatabaseHost {
     if (this.#isStopping || this.#calls === undefined) return 'done'
     for (const name of this.#awaited.filter((each) => names.has(each))) {
       const worker = this.#instances.get(name)?.createWorker?.(this.#calls)
-      if (worker !== undefined) this.#workers = [...this.#workers, worker]
-      worker?.start()
+      if (worker === undefined) continue
+      this.#workers = [...this.#workers, worker]
+      this.#startWorker(worker)
     }
     this.#awaited = this.#awaited.filter((name) => !names.has(name))
     return this.#awaited.length === 0 ? 'done' : WATCH_TABLES_MS
@@ -217,4 +228,12 @@ export class RunningDatabase implements DatabaseHost {
       throw await explainStandbyWait(this.context.database, error)
     }
   }
+}
+
+function verifyRole({ role = 'all', service, database }: ServiceContext): void {
+  if (role === 'all' || !database.exclusive) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `HOLDFAST_ROLE leaves work to other processes, but they cannot open the embedded database of '${service.name}'`,
+    fix: 'Unset HOLDFAST_ROLE, or set DATABASE_URL to a PostgreSQL server.',
+  })
 }

@@ -36,7 +36,7 @@ export interface Feature {
   /** Runs when an operator announces a restore, if the feature's tables exist. */
   readonly afterRestoreSql?: string
   /** Tells the simulator when the work in its tables is due. */
-  readonly dueWork?: DueWork
+  readonly dueWork?: DueWork | readonly DueWork[]
   /** The timestamp that the simulator has to renew when it skips time. */
   readonly heartbeat?: Heartbeat
   /** Its operator actions by name, such as `sagas.retry` (`admin/registry.ts`). */

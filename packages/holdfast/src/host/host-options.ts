@@ -47,6 +47,8 @@ export interface HostOptions extends DependencySources {
   readonly public?: PublicOptions | undefined
   /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
+  /** The work that this host does, as with `HOLDFAST_ROLE`. @defaultValue 'all' */
+  readonly role?: ServiceContext['role']
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: EtcdOptions | undefined
   /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */

@@ -42,6 +42,16 @@ export class Parameters {
     throw invalid(`the parameter '${name}' must be text of at most ${TEXT_CHARS_MAX} characters`)
   }
 
+  /** Reads a time in ISO 8601 with an offset, and returns it in milliseconds since the Unix epoch. */
+  time(name: string): number {
+    const text = this.text(name)
+    const ms = Date.parse(text)
+    if (/^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(text) && ms > 0) return ms
+    throw invalid(
+      `the parameter '${name}' must be a time with an offset, such as 2027-01-31T00:00Z`,
+    )
+  }
+
   flag(name: string): boolean | undefined {
     const value = this.raw(name)
     if (value === undefined || typeof value === 'boolean') return value

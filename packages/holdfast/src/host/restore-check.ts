@@ -26,6 +26,7 @@ interface State {
 
 /** Watches one database on a PostgreSQL server. Other databases are never restored from a dump. */
 export class RestoreCheck implements BackgroundWorker {
+  readonly startsInEveryRole = true
   readonly #context: ServiceContext
   readonly #loop: BackgroundLoop
   /** The latest restore that this instance has reported, or that was repaired before it started. */

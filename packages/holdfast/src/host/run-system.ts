@@ -15,10 +15,12 @@
  *       callees, so accepted requests finish.
  *   Y4. The configurations of all services are checked together, before anything is started.
  *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
+ *   Y6. A process that serves no requests has no public routes and is not announced. Its internal ports
+ *       stay open, because its own services reach each other through them.
  */
 import type { BrokerFactory } from '../events/index.ts'
 import { type Lookup, ServiceDiscovery } from '../rpc/discovery/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
+import { servesRequests, type ServiceContext } from '../execution/context/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
 import { type Service, type System } from '../model/index.ts'
@@ -151,7 +153,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     })
     publicListener ??= await listenPublic(options, publicHandler)
     for (const host of hosts.values()) options.onHostStarted?.(host)
-    for (const [name, found] of origins)
+    for (const [name, found] of servesRequests(config.role) ? origins : [])
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
     return {
@@ -166,8 +168,9 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   }
 }
 
-async function listenPublic(options: SystemOptions, handler: WireHandler): Promise<Listener> {
-  const { host, port } = options.config
+async function listenPublic(options: SystemOptions, gateway: WireHandler): Promise<Listener> {
+  const { host, port, role } = options.config
+  const handler = servesRequests(role) ? gateway : onlyHealthChecks(gateway)
   const address = { host, port, isPublic: true }
   return options.listenPublic?.(handler) ?? options.world.network.listen(address, handler)
 }
@@ -269,6 +272,7 @@ async function startAll(
       credentials: config.credentials,
       public: config.public,
       access: config.access,
+      role: config.role,
       etcd: config.etcd,
       onTelemetry,
       tracer: instruments?.tracerFor(service.name),

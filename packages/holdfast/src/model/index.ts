@@ -372,6 +372,7 @@ export {
   type JobProgress,
   type JobReader,
   type JobReference,
+  type JobScheduleOptions,
   type JobSnapshot,
   type JobStatus,
   type JobWriter,

@@ -8,6 +8,7 @@ import {
   edge,
   event,
   HoldfastError,
+  job,
   projection,
   reconcile,
   recordsQuery,
@@ -62,6 +63,12 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
         throw new Error('out of ink')
       }),
   })
+  const remind = job(desk, database, {
+    name: 'remind',
+    input: z.string(),
+    ...ifSharded(({ input }: { input: string }) => input),
+    run() {},
+  })
   const counter = stream('counter', {
     events: [desk.counted],
     initial: () => 0,
@@ -72,6 +79,7 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
     uses: [toBooks],
     authorize: { open: 'anyone' },
     ...ifSharded({ open: ({ input }: { input: { key: string } }) => input.key }),
+    jobs: [remind],
     sagas: [file],
     streams: [counter],
     projections: [projection('totals', { streams: [counter], tables: ['total'], apply() {} })],

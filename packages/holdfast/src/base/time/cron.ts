@@ -17,6 +17,8 @@ import { assert, HoldfastError } from '../errors/index.ts'
 import { toDate } from '../world/index.ts'
 import { TimeZone } from './time-zone.ts'
 
+const BACKFILL_SLOTS_MAX = 1_000
+
 /** The slots of a cron expression. All times are in milliseconds since the Unix epoch. */
 export class CronSlots {
   readonly #cron: Cron
@@ -66,6 +68,27 @@ export class CronSlots {
       else highMs = middleMs
     }
     return this.nextAfter(lowMs)
+  }
+
+  /**
+   * Returns the slots of a period, including both of its ends, that are not after `untilMs`.
+   *
+   * @throws HF_USAGE (effect none) if there are none, or too many.
+   */
+  toBackfill(
+    { fromMs, toMs }: { readonly fromMs: number; readonly toMs: number },
+    untilMs: number,
+  ): readonly number[] {
+    const slots: number[] = []
+    let slotMs = this.nextAfter(fromMs - 1)
+    while (slotMs <= Math.min(toMs, untilMs) && slots.length <= BACKFILL_SLOTS_MAX) {
+      slots.push(slotMs)
+      slotMs = this.nextAfter(slotMs)
+    }
+    if (slots.length > 0 && slots.length <= BACKFILL_SLOTS_MAX) return slots
+    throw new HoldfastError('HF_USAGE', {
+      detail: `a backfill needs 1 to ${BACKFILL_SLOTS_MAX} past slots, but this period has ${slots.length === 0 ? 'none' : 'more'}`,
+    })
   }
 
   #nextMatch(timeMs: number): number {

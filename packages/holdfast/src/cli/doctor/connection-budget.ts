@@ -43,10 +43,12 @@ export function readLimits(database: Database): Promise<ConnectionLimits> {
 
 /**
  * The most connections that one instance opens: its pool, one for notifications, one to detect a
- * failover, one for the leases of leaders and one to inspect the quorum.
+ * failover, one for the leases of leaders and one to inspect the quorum. A job worker adds one for its
+ * heartbeats and one for its notifications. Other instances can have any role, so all count alike.
  */
-export function connectionsPerInstance({ leaders, db }: Service, poolSize: number): number {
-  return poolSize + 2 + Number(leaders.length > 0) + Number(db.durability === 'quorum')
+export function connectionsPerInstance({ jobs, leaders, db }: Service, poolSize: number): number {
+  const forJobs = jobs.length > 0 ? 2 : 0
+  return poolSize + 2 + forJobs + Number(leaders.length > 0) + Number(db.durability === 'quorum')
 }
 
 /** `all` has the demands of every service, including this one. */

@@ -12,15 +12,39 @@ export function addScheduleCommands(parent: Command): void {
     .command('list')
     .description('list schedules and their progress; exit with 1 if one is failing or overdue')
     .argument(...FOLDER_ARGUMENT)
+    .option('--job <name>', 'list the schedules that were created at run time for this job')
+    .option('--tenant <tenant>', 'with --job: only those of this tenant')
+    .option('--after <cursor>', 'with --job: continue after the previous page')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await schedules()).runList(folder, options))
-  parent
-    .command('run')
-    .description('make a schedule run once now, on a running instance')
-    .argument('<name>', "the schedule, such as 'expire' or 'orders@expire'")
+  addChange(parent, 'run', 'make a schedule run once now, on a running instance').action(
+    async (name, folder, options) => (await schedules()).runTrigger(name, folder, options),
+  )
+  addChange(parent, 'pause', 'stop a schedule from starting runs').action(
+    async (name, folder, options) => (await schedules()).runControl('pause', name, folder, options),
+  )
+  addChange(
+    parent,
+    'resume',
+    'continue a paused schedule; the slots in between count as missed',
+  ).action(async (name, folder, options) =>
+    (await schedules()).runControl('resume', name, folder, options),
+  )
+  addChange(parent, 'backfill', 'run the past slots of a period, even those that have already run')
+    .requiredOption('--from <time>', 'the start of the period, such as 2027-01-01T00:00Z')
+    .requiredOption('--to <time>', 'the end of the period, which is included')
+    .action(async (name, folder, options) => (await schedules()).runBackfill(name, folder, options))
+}
+
+function addChange(parent: Command, name: string, description: string): Command {
+  return parent
+    .command(name)
+    .description(description)
+    .argument('<name>', "the schedule, such as 'expire' or 'orders@expire'; with --id, the job")
     .argument(...FOLDER_ARGUMENT)
+    .option('--id <id>', 'the ID of a schedule that was created at run time')
+    .option('--tenant <tenant>', 'with --id: the tenant that has the schedule')
     .option(...REASON_OPTION)
     .option(...BY_OPTION)
     .option(...JSON_OPTION)
-    .action(async (name, folder, options) => (await schedules()).runTrigger(name, folder, options))
 }

@@ -1,8 +1,10 @@
 /**
- * The `holdfast schedules` commands, which list schedules and request a run.
+ * The `holdfast schedules` commands, for declared schedules and those that were created at run time.
  */
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { scheduleOperation, type Service, type System } from '../../model/index.ts'
+import { jobOperation, scheduleOperation, type Service, type System } from '../../model/index.ts'
+import type { OperationResults } from '../../features/index.ts'
+import type { JobScheduleStatus } from '../../features/jobs/index.ts'
 import type { ScheduleStatus, Trigger } from '../../features/schedules/index.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
@@ -10,12 +12,26 @@ import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
 import { loadSystem } from '../project/load-system.ts'
 
-interface OutputOptions {
+interface ListOptions {
   readonly json?: boolean
+  readonly job?: string
+  readonly tenant?: string
+  readonly after?: string
 }
 
-/** Prints every schedule. Exits with 1 if one is failing or overdue. */
-export async function runList(folder: string, options: OutputOptions): Promise<void> {
+interface ChangeOptions extends AuthorOptions {
+  readonly json?: boolean
+  readonly id?: string
+  readonly tenant?: string
+  readonly from?: string
+  readonly to?: string
+}
+
+/** Prints the declared schedules, or those of a job. Exits with 1 if one is failing or overdue. */
+export async function runList(folder: string, options: ListOptions): Promise<void> {
+  if (options.job !== undefined) return listOfJob(await loadSystem(folder), options.job, options)
+  if ((options.tenant ?? options.after) !== undefined)
+    throw new HoldfastError('HF_USAGE', { detail: '--tenant and --after need --job' })
   const found = await runOnEachService(await loadSystem(folder), 'schedules.list')
   const schedules = found.flatMap(({ result }) => result)
   if (schedules.some(needsAttention)) process.exitCode = 1
@@ -24,21 +40,79 @@ export async function runList(folder: string, options: OutputOptions): Promise<v
   if (schedules.length === 0) print('no schedules')
 }
 
+async function listOfJob(system: System, job: string, options: ListOptions): Promise<void> {
+  const { tenant, after } = options
+  const { service, name } = findByName(system, 'job', job)
+  const page = await runOnService(system, service, 'jobSchedules.list', { name, tenant, after })
+  if (page.schedules.some(needsAttention)) process.exitCode = 1
+  if (options.json) return printJson(page)
+  for (const each of page.schedules) printJobSchedule(each)
+  if (page.schedules.length === 0) print('no schedules')
+  if (page.next !== null) print(`For the next page, add: --after ${page.next}`)
+}
+
 /** Requests one run of a schedule. Exits with 1 if it is running, because nothing is changed. */
 export async function runTrigger(
   given: string,
   folder: string,
-  options: OutputOptions & AuthorOptions,
+  options: ChangeOptions,
 ): Promise<void> {
-  const system = await loadSystem(folder)
-  const { service, name, operation } = findSchedule(system, given)
-  const trigger = await runOnService(system, service, 'schedules.trigger', {
+  const { outcome } = await runChange('trigger', { given, folder, ...options }, describeTrigger)
+  if (outcome === 'running') process.exitCode = 1
+}
+
+/** Pauses or resumes a schedule. */
+export async function runControl(
+  action: 'pause' | 'resume',
+  given: string,
+  folder: string,
+  options: ChangeOptions,
+): Promise<void> {
+  const state = action === 'pause' ? 'paused' : 'active'
+  await runChange(
+    action,
+    { given, folder, ...options },
+    ({ isChanged }) => `is ${isChanged ? 'now' : 'already'} ${state}`,
+  )
+}
+
+/** Requests the past slots of a period. */
+export async function runBackfill(
+  given: string,
+  folder: string,
+  options: ChangeOptions,
+): Promise<void> {
+  await runChange(
+    'backfill',
+    { given, folder, ...options },
+    ({ slots }) => `will run ${plural(slots, 'slot')}`,
+  )
+}
+
+type Action = 'trigger' | 'pause' | 'resume' | 'backfill'
+type ResultOf<A extends Action> = OperationResults[`${'schedules' | 'jobSchedules'}.${A}`]
+
+async function runChange<A extends Action>(
+  action: A,
+  options: ChangeOptions & { readonly given: string; readonly folder: string },
+  describe: (result: ResultOf<A>) => string,
+): Promise<ResultOf<A>> {
+  const { given, id, tenant, from, to } = options
+  const isDeclared = id === undefined
+  if (isDeclared && tenant !== undefined)
+    throw new HoldfastError('HF_USAGE', { detail: '--tenant needs --id' })
+  const system = await loadSystem(options.folder)
+  const { service, name, operation } = findByName(system, isDeclared ? 'schedule' : 'job', given)
+  const group = isDeclared ? 'schedules' : 'jobSchedules'
+  const result: ResultOf<A> = await runOnService(system, service, `${group}.${action}` as const, {
     name,
+    ...(!isDeclared && { id, tenant }),
+    ...(action === 'backfill' && { from, to }),
     ...authorOf(options),
   })
-  if (trigger.outcome === 'running') process.exitCode = 1
-  if (options.json) return printJson({ service: service.name, name, ...trigger })
-  print(`${paint('cyan', operation)}  ${describeTrigger(trigger)}`)
+  if (options.json) printJson({ service: service.name, name, id, tenant, ...result })
+  else print(`${paint('cyan', isDeclared ? operation : `${operation} ${id}`)}  ${describe(result)}`)
+  return result
 }
 
 function describeTrigger({ outcome, slot }: Trigger): string {
@@ -47,16 +121,19 @@ function describeTrigger({ outcome, slot }: Trigger): string {
   return `${what} ${slot} is due now. To see the result, run: holdfast schedules list`
 }
 
-function findSchedule(
+function findByName(
   system: System,
+  kind: 'schedule' | 'job',
   given: string,
 ): { readonly service: Service; readonly name: string; readonly operation: string } {
   const all = system.services.flatMap((service) =>
-    service.schedules.map(({ name }) => ({
-      service,
-      name,
-      operation: scheduleOperation(service.name, name),
-    })),
+    kind === 'job'
+      ? service.jobs.map((job) => ({ service, name: job.name, operation: jobOperation(job) }))
+      : service.schedules.map(({ name }) => ({
+          service,
+          name,
+          operation: scheduleOperation(service.name, name),
+        })),
   )
   const matches = all.filter(({ name, operation }) => given === name || given === operation)
   if (matches[0] !== undefined && matches.length === 1) return matches[0]
@@ -64,12 +141,12 @@ function findSchedule(
   throw new HoldfastError('HF_USAGE', {
     detail:
       matches.length === 0
-        ? `unknown schedule '${given}'. Declared schedules: ${list(all) || 'none'}`
-        : `several services have a schedule '${given}'. Use one of: ${list(matches)}`,
+        ? `unknown ${kind} '${given}'. Declared ${kind}s: ${list(all) || 'none'}`
+        : `several services have a ${kind} '${given}'. Use one of: ${list(matches)}`,
   })
 }
 
-function needsAttention({ status }: ScheduleStatus): boolean {
+function needsAttention({ status }: ScheduleStatus | JobScheduleStatus): boolean {
   return status === 'failing' || status === 'overdue'
 }
 
@@ -89,4 +166,15 @@ function printSchedule(schedule: ScheduleStatus): void {
   print(
     `    This release declares '${declared.cron}' ${declared.timeZone}, which takes effect when only its instances are running.`,
   )
+}
+
+function printJobSchedule(schedule: JobScheduleStatus): void {
+  const { tenant, id, status, cron, timeZone, slot, lastSlot, unfinishedJob, error } = schedule
+  const title = paint('cyan', escapeText(tenant === '' ? id : `${id} (tenant ${tenant})`))
+  const state = needsAttention(schedule) ? paint('red', status) : status
+  print(`${title}  ${escapeText(`'${cron}' ${timeZone}`)}  ${state}`)
+  print(`    last enqueued ${lastSlot ?? 'never'}  next slot ${slot}`)
+  if (unfinishedJob !== null)
+    print(`    Slots are skipped until job ${unfinishedJob} has finished.`)
+  if (error !== null) print(`    ${escapeText(error)}`)
 }

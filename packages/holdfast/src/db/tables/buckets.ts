@@ -12,9 +12,12 @@ export const UNASSIGNED_BUCKET = -1
 /** The bucket of a row that a schedule or a leader wrote. It stays on the first shard. */
 export const SERVICE_BUCKET = -2
 
+/** The SQL for the bucket of the transaction's fence. */
+export const CURRENT_BUCKET: string = `coalesce(nullif(current_setting('holdfast.bucket', true), '')::smallint, ${UNASSIGNED_BUCKET})`
+
 /** The definition of the `bucket` column of Holdfast's tables. The fence provides its value. */
 export const BUCKET_COLUMN: string = `bucket smallint not null default
-  coalesce(nullif(current_setting('holdfast.bucket', true), '')::smallint, ${UNASSIGNED_BUCKET})`
+  ${CURRENT_BUCKET}`
 
 /** A SQL condition that this shard is the source or the target of an unfinished move. */
 export const IS_MOVING_SQL = 'hf.is_moving()'

@@ -22,7 +22,7 @@ import { createHash } from 'node:crypto'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import { uuid, type WireHandler, type WireResponse, withDeadline } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { servesRequests, type ServiceContext } from '../../execution/context/index.ts'
 import type { Broker, BrokerReceiver } from './broker.ts'
 import { decodeConsumerAck } from './consumer-ack.ts'
 import {
@@ -89,7 +89,7 @@ class QueuedBroker implements Broker {
       const response = decodeConsumerAck(body)
       if (response !== undefined) this.#pendingReplies.get(correlationId)?.(response)
     })
-    consumerLoop.start()
+    if (servesRequests(this.#serviceContext.role)) consumerLoop.start()
   }
 
   /** Sends one broker message per partition. */

@@ -11,6 +11,7 @@ import type { ExternalLeases } from '../../db/leases/index.ts'
 import type { World } from '../../base/world/index.ts'
 import type { HandlerHooks } from './handler-hooks.ts'
 import type { ReplicaRouter } from './replicas.ts'
+import type { Role } from './role.ts'
 import type { ShardRouter } from './shards.ts'
 
 /** Holds the declarations and runtime dependencies of one running service. */
@@ -42,6 +43,8 @@ export interface ServiceContext {
   readonly environment?: Environment | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** @defaultValue 'all' */
+  readonly role?: Role | undefined
   /** @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
   /** What the features add to handlers. @defaultValue none */

@@ -11,7 +11,7 @@
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { durationMs } from '../../base/time/index.ts'
-import { TimedSignal } from '../../base/world/index.ts'
+import { TimedSignal, toDate } from '../../base/world/index.ts'
 import { assertOutsideTransaction, findDatabaseError } from '../../db/index.ts'
 import {
   type BackgroundOperation,
@@ -269,6 +269,7 @@ export class Attempt {
       id,
       input,
       checkpoint,
+      slot: claimed.context.slotMs === undefined ? undefined : toDate(claimed.context.slotMs),
       // `createPrepareContext` sets it.
       principal: undefined,
       idempotencyKey: id,

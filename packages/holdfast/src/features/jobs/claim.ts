@@ -56,7 +56,11 @@ export interface ClaimedJob extends Keyed {
   readonly version: number
   readonly input: string | null
   readonly checkpoint: string | null
-  readonly context: { readonly traceparent?: string; readonly principal?: Principal }
+  readonly context: {
+    readonly traceparent?: string
+    readonly principal?: Principal
+    readonly slotMs?: number
+  }
   readonly parent: JobParent | null
   readonly failures: number
   readonly commits: number

@@ -14,6 +14,7 @@ import {
 } from '../../model/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { enqueueJobs, type JobAccess } from './enqueue.ts'
+import { scheduleJob, unscheduleJob } from './schedules.ts'
 import { CANCEL_SQL } from './transitions.ts'
 import { decodeValue, jobValues } from './values.ts'
 
@@ -26,6 +27,8 @@ export function createJobWriter(withJob: WithJob): JobWriter {
     get: (job, id) => withJob(job, (access) => getJob(access, id)),
     list: (job, options = {}) => withJob(job, (access) => listJobs(access, options)),
     cancel: (job, id) => withJob(job, (access) => cancelJob(access, id)),
+    schedule: (job, id, options) => withJob(job, (access) => scheduleJob(access, id, options)),
+    unschedule: (job, id) => withJob(job, (access) => unscheduleJob(access, id)),
     enqueueMany: (job, entries) => withJob(job, (access) => enqueueJobs(access, entries)),
     enqueue: (job, input, options) =>
       withJob(job, async (access) => {

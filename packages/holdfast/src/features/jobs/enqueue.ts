@@ -96,7 +96,8 @@ export async function enqueueJobs(
   return enqueued
 }
 
-async function toRow(
+/** Validates an entry. @throws HF_JOB_INVALID (effect none) */
+export async function toRow(
   { job, world, principal, place }: JobAccess,
   entry: JobEntry,
   position: number,

@@ -1,8 +1,13 @@
 /**
  * Attaches jobs to the core.
  */
+import { combineWorkers } from '../../execution/background/index.ts'
+import { runsJob } from '../../execution/context/index.ts'
 import type { Feature } from '../../host/index.ts'
 import { jobRuntimeOf } from './runtime.ts'
+import { JOB_SCHEDULE_OPERATIONS } from './schedule-operations.ts'
+import { JOB_SCHEDULE_DUE_WORK } from './schedule-store.ts'
+import { JobScheduler } from './scheduler.ts'
 import { JOB_DUE_WORK, JOB_HEARTBEAT } from './simulator-sql.ts'
 import { JOB_MIGRATIONS } from './tables.ts'
 import { JobWorker } from './worker.ts'
@@ -12,15 +17,20 @@ export const jobsFeature: Feature = {
   name: 'jobs',
   isUsedBy: ({ service }) => service.jobs.length > 0,
   migrations: JOB_MIGRATIONS,
-  dueWork: JOB_DUE_WORK,
+  dueWork: [JOB_DUE_WORK, JOB_SCHEDULE_DUE_WORK],
   heartbeat: JOB_HEARTBEAT,
+  operations: JOB_SCHEDULE_OPERATIONS,
   attach(context) {
-    const { jobs } = context.service
+    const jobs = context.service.jobs.filter(({ name }) => runsJob(context.role, name))
     const runtime = jobRuntimeOf(context)
     return {
       hooks: runtime.hooks,
-      createWorker: (calls) =>
-        jobs.length === 0 ? undefined : new JobWorker(context, calls, runtime, jobs),
+      createWorker(calls) {
+        if (jobs.length === 0) return undefined
+        const worker = new JobWorker(context, calls, runtime, jobs)
+        const scheduler = new JobScheduler(context, runtime, jobs)
+        return { ...combineWorkers([worker, scheduler]), startsInEveryRole: true }
+      },
     }
   },
 }

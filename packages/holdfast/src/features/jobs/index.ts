@@ -7,6 +7,7 @@
 export { createJobWriter } from './client.ts'
 export { jobsFeature } from './feature.ts'
 export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'
+export type { JobScheduleResults, JobScheduleStatus } from './schedule-operations.ts'
 export { decodeValue, jobValues } from './values.ts'
 export type { AnyJobContext } from './attempt.ts'
 export { cancelJobs, findEndedJobs, readJobValues, retryJobs } from './children.ts'

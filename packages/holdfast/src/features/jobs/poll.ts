@@ -35,6 +35,14 @@ export const BATCH_ROWS = 1_000
 /** If more jobs than this have become ready, a sweep is cheaper than reading them. */
 const UNSEEN_MAX = 20_000
 
+/** An old snapshot makes sweeps slow. They then take this part of the time, up to the longest interval. */
+const SWEEP = { timeRatio: 0.02, intervalMsMin: 1_000, intervalMsMax: 30_000 }
+
+/** Returns the time from the start of a sweep until the next one. */
+export function sweepIntervalMs(durationMs: number): number {
+  return Math.min(Math.max(durationMs / SWEEP.timeRatio, SWEEP.intervalMsMin), SWEEP.intervalMsMax)
+}
+
 const IS_OWNED = isOwnedSql()
 
 async function select<Row>(database: Database, text: string, ...params: unknown[]): Promise<Row[]> {

@@ -50,7 +50,7 @@ comment on column hf.job.tenant         is 'Tenant of the principal, or empty';
 comment on column hf.job.status         is 'scheduled, ready, running, parked, completed, failed or canceled';
 comment on column hf.job.key            is 'Key of the limits, within the tenant';
 comment on column hf.job.unique_key     is 'Hash of the unique key and its scope. Null once the key is free';
-comment on column hf.job.context        is 'Trace context and principal of the transaction that enqueued the job';
+comment on column hf.job.context        is 'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
 comment on column hf.job.parent         is 'The step of a saga that waits for the job';
 comment on column hf.job.crashes        is 'Counts the leases that have expired since the job last made progress';
 comment on column hf.job.commits        is 'Counts transactions, so that an attempt notices if a failover has lost one';
@@ -74,6 +74,31 @@ create index job_start_scope  on hf.job_start (scope, expires_at);
 create index job_start_expiry on hf.job_start (expires_at) where count > 0;
 comment on table  hf.job_start       is 'The recent starts of jobs that have a rate limit';
 comment on column hf.job_start.scope is 'The name of the job, followed by the tenant and the key for a limit per key';
+
+create table hf.job_schedule (
+  name         text collate "C" not null,
+  tenant       text collate "C" not null,
+  id           text collate "C" not null,
+  cron         text not null,
+  time_zone    text not null,
+  key          text not null default '',
+  version      int not null default 1,
+  input        json,
+  context      jsonb not null default '{}',
+  slot_at      timestamptz not null check (isfinite(slot_at)),
+  next_at      timestamptz,
+  last_slot_at timestamptz,
+  last_job     uuid,
+  error        text,
+  ${BUCKET_COLUMN},
+  primary key (name, tenant, id, bucket)
+) with (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
+create index job_schedule_due on hf.job_schedule (name, next_at, tenant, id) where next_at is not null;
+comment on table  hf.job_schedule          is 'The schedules that were created at run time. Each slot copies key, version, input and context to a job';
+comment on column hf.job_schedule.slot_at  is 'Oldest slot that has been neither enqueued nor skipped';
+comment on column hf.job_schedule.next_at  is 'When the scheduler next looks at the row. Null while it is paused';
+comment on column hf.job_schedule.last_job is 'The job of last_slot_at. Slots are skipped until it has finished';
+comment on column hf.job_schedule.bucket   is 'Part of the primary key, so that an ID that is used on two shards cannot fail a move';
 
 create function hf.assert_job_held(is_held boolean) returns void language plpgsql as $$
 begin

@@ -21,6 +21,7 @@ import {
   poll,
   purge,
   selectNextWork,
+  sweepIntervalMs,
 } from './poll.ts'
 import { JobQueue } from './queue.ts'
 import { JOBS_CHANNEL, type JobRuntime, NOTIFY_MS } from './runtime.ts'
@@ -30,9 +31,6 @@ const PURGE_MS = 60_000
 
 /** Timers that are due at nearly the same time share a poll. */
 const POLL_MS_MIN = 20
-
-/** An old snapshot makes sweeps slow. They then take this part of the time, up to the longest interval. */
-const SWEEP = { timeRatio: 0.02, intervalMsMax: 30_000 }
 
 /** At shutdown, attempts have `graceMs` to finish. They are then handed over. */
 const SHUTDOWN = { graceMs: 3_000, abandonMs: 8_000 }
@@ -146,8 +144,7 @@ export class JobWorker implements BackgroundWorker {
         await queue.list()
       }
     } finally {
-      const intervalMs = Math.min((this.#nowMs - startedMs) / SWEEP.timeRatio, SWEEP.intervalMsMax)
-      if (isSweep) due.sweep = startedMs + Math.max(intervalMs, POLL_MS)
+      if (isSweep) due.sweep = startedMs + sweepIntervalMs(this.#nowMs - startedMs)
     }
   }
 

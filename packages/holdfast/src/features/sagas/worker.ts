@@ -12,7 +12,7 @@
  */
 import type { MigrateResult } from '../../db/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { runsBackground, type ServiceContext } from '../../execution/context/index.ts'
 import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
 import type { Call, Saga } from '../../model/index.ts'
 import type { CallFactory } from '../../rpc/index.ts'
@@ -84,6 +84,8 @@ function isSlotWanted({ hasKeys, slots, isFull, mayHaveReady, hadReady }: Queue)
 
 /** Without sagas, the worker only checks that the database holds no unfinished ones. */
 export class SagaWorker implements BackgroundWorker {
+  /** Every role can start sagas, so it has to keep its release live. */
+  readonly startsInEveryRole = true
   readonly #serviceContext: ServiceContext
   readonly #calls: CallFactory
   readonly #runtime: SagaRuntime
@@ -166,7 +168,7 @@ export class SagaWorker implements BackgroundWorker {
   start(): void {
     this.#hasStarted = true
     this.#monitor.start()
-    if (this.#queues.size === 0) return
+    if (this.#queues.size === 0 || !runsBackground(this.#serviceContext.role)) return
     const { random, clock } = this.#serviceContext.world
     this.#owner = uuid(random, clock.wallMs())
     this.#runtime.onReady = (name, id) => this.#onReady(this.#queues.get(name), id)

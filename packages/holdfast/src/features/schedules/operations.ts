@@ -1,13 +1,14 @@
 /**
- * What an operator can do with schedules: list them, and request a run. The results are JSON data,
- * with times in ISO 8601.
+ * What an operator can do with schedules: list, pause, run and backfill them. The results are JSON
+ * data, with times in ISO 8601.
  */
 import { auditStatement, type Database, type Operator } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Schedule, Service } from '../../model/index.ts'
+import { CronSlots } from '../../base/time/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { changeSchedule, readSchedules, type Stored } from './store.ts'
-import { isInEffect, isRunning, requestRun } from './transitions.ts'
+import { isInEffect, isRunning, requestRun, startBackfill } from './transitions.ts'
 
 /** A schedule that is declared, stored, or both. */
 export interface ScheduleStatus {
@@ -17,7 +18,7 @@ export interface ScheduleStatus {
    * `new`: no instance has started with it. `overdue`: it was due over a minute ago and no instance
    * has started it. `undeclared`: it is stored, but this release does not declare it.
    */
-  readonly status: 'new' | 'waiting' | 'running' | 'failing' | 'overdue' | 'undeclared'
+  readonly status: 'new' | 'waiting' | 'running' | 'paused' | 'failing' | 'overdue' | 'undeclared'
   /** The expression in effect. */
   readonly cron: string
   readonly timeZone: string
@@ -44,6 +45,9 @@ export interface Trigger {
 }
 
 const OVERDUE_MS = 60_000
+
+/** Longer than a run with the default timeout, which locks the row. */
+const PAUSE_TIMEOUT_MS = 45_000
 
 /** Lists the schedules of a service by name. */
 export async function listSchedules(
@@ -75,13 +79,14 @@ export async function listSchedules(
  * Requests one run of a schedule, and records who did. A running instance starts it within about a
  * second.
  *
- * @throws HF_USAGE (effect none) if no instance has ever started with the schedule.
+ * @throws HF_USAGE (effect none) if no instance has ever started with the schedule, or it is paused.
  */
 export async function triggerSchedule(
   database: Database,
   name: string,
   operator: Operator = { actor: 'unknown' },
 ): Promise<Trigger> {
+  await assertNotPaused(database, name)
   const changed = await changeSchedule(
     database,
     name,
@@ -93,9 +98,58 @@ export async function triggerSchedule(
     const outcome = state.slotMs === previous.slotMs ? 'pending' : 'added'
     return { outcome, slot: formatTimestamp(state.slotMs) }
   }
+  const { state } = await readSchedule(database, name)
+  return { outcome: 'running', slot: formatTimestamp(state.slotMs) }
+}
+
+/** Pauses or resumes a schedule. It waits for a run's transaction. @throws HF_USAGE, HF_DB_* */
+export async function setPaused(
+  database: Database,
+  name: string,
+  isPaused: boolean,
+  operator: Operator,
+): Promise<{ readonly isChanged: boolean }> {
+  await readSchedule(database, name)
+  return database.transaction({ timeoutMs: PAUSE_TIMEOUT_MS }, async (tx) => {
+    const text = 'update hf.schedule set is_paused = $2 where name = $1 and is_paused <> $2'
+    const isChanged = (await tx.query(text, [name, isPaused])).rowCount === 1
+    const action = isPaused ? 'pause' : 'resume'
+    if (isChanged) tx.beforeCommit(auditStatement(operator, { kind: 'schedule', name, action }))
+    return { isChanged }
+  })
+}
+
+/** Makes a schedule run the past slots of a period, in order. @throws HF_USAGE (effect none) */
+export async function backfillSchedule(
+  database: Database,
+  name: string,
+  period: { readonly fromMs: number; readonly toMs: number },
+  operator: Operator,
+): Promise<{ readonly slots: number }> {
+  await assertNotPaused(database, name)
+  const { state, nowMs } = await readSchedule(database, name)
+  const slots = new CronSlots(name, state.cron, state.timeZone).toBackfill(period, nowMs)
+  const changed = await changeSchedule(
+    database,
+    name,
+    (locked) => startBackfill(locked.state, slots, locked.nowMs),
+    auditStatement(operator, { kind: 'schedule', name, action: 'backfill' }),
+  )
+  if (changed !== undefined) return { slots: slots.length }
+  throw new HoldfastError('HF_USAGE', {
+    detail: `the schedule '${name}' has a slot that is due, running or failing`,
+    fix: 'Run this again when that slot has committed.',
+  })
+}
+
+async function assertNotPaused(database: Database, name: string): Promise<void> {
+  if ((await readSchedule(database, name)).state.isPaused)
+    throw new HoldfastError('HF_USAGE', { detail: 'the schedule is paused. Resume it first' })
+}
+
+async function readSchedule(database: Database, name: string): Promise<Stored> {
   const stored = (await readSchedules(database)).find(({ state }) => state.name === name)
-  if (stored !== undefined)
-    return { outcome: 'running', slot: formatTimestamp(stored.state.slotMs) }
+  if (stored !== undefined) return stored
   throw new HoldfastError('HF_USAGE', {
     detail: `no instance has started with the schedule '${name}' yet`,
     fix: 'Start a release that declares it, and run this again.',
@@ -126,6 +180,7 @@ function statusOf(
   { state, nowMs }: Stored,
 ): ScheduleStatus['status'] {
   if (declared === undefined) return 'undeclared'
+  if (state.isPaused) return 'paused'
   if (state.lastError !== null) return 'failing'
   if (isRunning(state, nowMs)) return 'running'
   return nowMs - state.nextMs > OVERDUE_MS ? 'overdue' : 'waiting'

@@ -11,6 +11,6 @@ export const SCHEDULE_DUE_WORK: DueWork = {
   table: 'hf.schedule',
   query: () => `
     select concat('schedule ', name) as name, next_at as due_at, 1 as timers, null as detail, slot_at
-    from hf.schedule where isfinite(next_at) and attempts <= ${ATTEMPTS_MAX}`,
+    from hf.schedule where isfinite(next_at) and not is_paused and attempts <= ${ATTEMPTS_MAX}`,
   recurring: { stop: `update hf.schedule set next_at = '2200-01-01'` },
 }

@@ -35,7 +35,7 @@ export function selectNextStep(
   const columns = (['name', 'cron', 'timeZone'] as const).map(
     (key) => `${bind(declared.map((each) => each[key]))}::text[]`,
   )
-  return `(select min(case when next_at is null or challenged_at is not null then now() else next_at end)
+  return `(select min(case when next_at is null or challenged_at is not null then now() when not is_paused then next_at end)
     from unnest(${columns.join(', ')}) as declared(name, cron, time_zone)
       left join hf.schedule using (name, cron, time_zone))`
 }
@@ -81,7 +81,7 @@ export async function saveIfClaimed(
   state: ScheduleState,
   claim: string | null,
 ): Promise<boolean> {
-  const { rowCount } = await executor.query(`${UPDATE} and claim = $13`, [
+  const { rowCount } = await executor.query(`${UPDATE} and claim = $14`, [
     ...toParams(state),
     claim,
   ])
@@ -92,7 +92,8 @@ function toParams(state: ScheduleState): readonly unknown[] {
   const { name, cron, timeZone, isManual, attempts, claim, lastError } = state
   const times = [state.slotMs, state.nextMs, state.lastSlotMs, state.challengedMs]
   const timestamps = times.map((each) => (each === null ? null : formatTimestamp(each)))
-  return [name, cron, timeZone, isManual, attempts, claim, lastError, ...timestamps, state.crashes]
+  const rest = [...timestamps, state.crashes, state.backfill && JSON.stringify(state.backfill)]
+  return [name, cron, timeZone, isManual, attempts, claim, lastError, ...rest]
 }
 
 const toMs = (time: string): string => `floor(extract(epoch from ${time}) * 1000)::float8`
@@ -100,16 +101,17 @@ const toMs = (time: string): string => `floor(extract(epoch from ${time}) * 1000
 const NOW = `${toMs('clock_timestamp()')} as "nowMs"`
 
 const SELECT = `
-  select name, cron, time_zone as "timeZone", is_manual as "isManual", attempts, crashes, claim,
+  select name, cron, time_zone as "timeZone", is_manual as "isManual", attempts, crashes, claim, is_paused as "isPaused", backfill,
     last_error as "lastError", ${toMs('slot_at')} as "slotMs", ${toMs('next_at')} as "nextMs",
     ${toMs('last_slot_at')} as "lastSlotMs", ${toMs('challenged_at')} as "challengedMs", ${NOW}
   from hf.schedule`
 
+// It omits `is_paused`, so that an attempt does not undo a pause that came after its claim.
 const COLUMNS = `cron, time_zone, is_manual, attempts, claim, last_error,
-  slot_at, next_at, last_slot_at, challenged_at, crashes`
+  slot_at, next_at, last_slot_at, challenged_at, crashes, backfill`
 
 const VALUES = `$2, $3, $4, $5, $6, $7,
-  $8::text::timestamptz, $9::text::timestamptz, $10::text::timestamptz, $11::text::timestamptz, $12`
+  $8::text::timestamptz, $9::text::timestamptz, $10::text::timestamptz, $11::text::timestamptz, $12, $13::text::jsonb`
 
 // `on conflict` alone would wait for a run that has updated the row.
 const INSERT = `

@@ -31,7 +31,14 @@ comment on column hf.schedule.last_error    is 'Error of the most recent failed 
 comment on column hf.schedule.challenged_at is 'When an instance with another expression or zone asked to replace them. Cleared by instances that still declare them';
 `
 
+const CONTROLS = `
+alter table hf.schedule add column is_paused boolean not null default false, add column backfill jsonb;
+comment on column hf.schedule.is_paused is 'True if an operator has paused the schedule. No attempt starts';
+comment on column hf.schedule.backfill  is 'Set while slot_at belongs to a backfill: its last slot, and the time of the request';
+`
+
 /** See `Feature.migrations` for the rules. */
 export const SCHEDULE_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'schedules', sql: INITIAL },
+  { number: 2, name: 'pause_and_backfill', sql: CONTROLS },
 ]

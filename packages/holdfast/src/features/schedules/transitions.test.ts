@@ -15,6 +15,7 @@ import {
   requestRun,
   type ScheduleState,
   startAttempt,
+  startBackfill,
 } from './transitions.ts'
 
 const MINUTE = 60_000
@@ -129,4 +130,30 @@ test('a requested run adds one slot, even if it is requested twice or starts lat
 
   assert.deepEqual(run(declared, [8, 10], requested), [3, 10])
   assert.deepEqual(run(declared, [55], requestRun(initialState(declared, 0), 55 * MINUTE)), [50])
+})
+
+test('a paused schedule starts no attempt', () => {
+  assert.equal(stepAt(declare(), { ...initialState(declare(), 0), isPaused: true }, 15), 'none')
+})
+
+test('a backfill runs each of its slots, and neither loses nor repeats a regular one', () => {
+  const declared = declare({ missed: 'skip' })
+  const waiting = initialState(declared, 95 * MINUTE)
+  const slots = declared.slots.toBackfill({ fromMs: 20 * MINUTE, toMs: 40 * MINUTE }, Infinity)
+  assert.deepEqual(
+    run(declared, [96, 100], startBackfill(waiting, slots, 95 * MINUTE)),
+    [20, 30, 40, 100],
+  )
+  assert.equal(startBackfill(waiting, slots, 100 * MINUTE), undefined)
+})
+
+test('a failing backfill backs off, and then yields to the regular slots', () => {
+  const declared = declare()
+  let state = startBackfill(initialState(declared, 95 * MINUTE), [0], 95 * MINUTE) ?? assert.fail()
+  for (let attempt = 0; attempt < 8; attempt += 1) state = fail(declared, state, 95)
+  assert.equal(stepAt(declared, state, 95), 'none')
+  assert.partialDeepStrictEqual(start(declared, state, 99), {
+    slotMs: 100 * MINUTE,
+    backfill: null,
+  })
 })

@@ -3,7 +3,8 @@
  * declaration and the database's time, in milliseconds since the Unix epoch.
  *
  * Invariants:
- *   R1. The pending slot is later than every slot that has committed, whatever the clock does.
+ *   R1. The pending slot is later than every slot that has committed, whatever the clock does. Only an
+ *       operator's backfill returns to earlier slots.
  *   R2. At most one attempt holds the claim, and only that attempt can commit.
  *   R3. At most `maxCatchUp` slots wait behind the one that is running or failing.
  *   R4. One expression and zone are in effect at a time. They are replaced only when no instance
@@ -29,6 +30,8 @@ export interface ScheduleState {
   readonly lastSlotMs: number | null
   readonly lastError: string | null
   readonly challengedMs: number | null
+  readonly isPaused: boolean
+  readonly backfill: { readonly lastMs: number; readonly requestedMs: number } | null
 }
 
 /** A schedule as this release declares it, with its parsed expression. */
@@ -53,6 +56,9 @@ const CLAIM_MARGIN_MS = 2_000
 
 const CRASHES_MAX = 4
 
+/** A backfill ends if one slot fails this often, because the regular slots wait for it. */
+const BACKFILL_ATTEMPTS_MAX = 8
+
 /** A parked schedule still resumes on its own after a fix, or if it was not the cause. */
 const PARKED_MS = 3_600_000
 
@@ -65,7 +71,8 @@ export function initialState(
   nowMs: number,
 ): ScheduleState {
   const history = { lastSlotMs: null, lastError: null, challengedMs: null, crashes: 0 }
-  return { name, cron, timeZone, ...history, ...pending(slots.nextAfter(nowMs)) }
+  const controls = { isPaused: false, backfill: null }
+  return { name, cron, timeZone, ...history, ...controls, ...pending(slots.nextAfter(nowMs)) }
 }
 
 /** Returns true if an attempt holds a claim that has not expired. */
@@ -87,7 +94,7 @@ export function chooseStep(
   // After the clock has jumped back, the age is negative.
   const challengeAgeMs = state.challengedMs === null ? undefined : nowMs - state.challengedMs
   if (isInEffect(declared, state)) {
-    if (state.nextMs <= nowMs) return 'attempt'
+    if (state.nextMs <= nowMs && !state.isPaused) return 'attempt'
     return (challengeAgeMs ?? 0) >= CONFIRM_AFTER_MS ? 'confirm' : 'none'
   }
   if (isExclusive) return 'replace'
@@ -120,7 +127,9 @@ export function startAttempt(
     const lastError = `parked for an hour, because ${crashes} attempts in a row did not finish. Its handler may crash the process`
     return { ...state, crashes, lastError, claim: null, nextMs: nowMs + PARKED_MS }
   }
-  const slotMs = selectSlot(declared, state, nowMs)
+  if (state.backfill !== null && state.attempts >= BACKFILL_ATTEMPTS_MAX)
+    return endBackfill(declared.slots, state)
+  const slotMs = state.backfill === null ? selectSlot(declared, state, nowMs) : state.slotMs
   const selected = {
     ...state,
     ...(slotMs === state.slotMs ? {} : pending(slotMs)),
@@ -162,7 +171,26 @@ function selectSlot(
 /** Returns the state that commits together with the handler's writes. */
 export function completeAttempt({ slots }: DeclaredSchedule, state: ScheduleState): ScheduleState {
   const history = { lastSlotMs: state.slotMs, lastError: null, challengedMs: null, crashes: 0 }
-  return { ...state, ...history, ...pending(slots.nextAfter(state.slotMs)) }
+  const completed = { ...state, ...history, ...pending(slots.nextAfter(state.slotMs)) }
+  if (state.backfill === null) return completed
+  const next = { ...completed, lastSlotMs: Math.max(state.slotMs, state.lastSlotMs ?? 0) }
+  return next.slotMs <= state.backfill.lastMs ? next : endBackfill(slots, next)
+}
+
+/** Returns to past slots. The result is `undefined` if a slot is due, which would be lost. */
+export function startBackfill(
+  state: ScheduleState,
+  slots: readonly number[],
+  nowMs: number,
+): ScheduleState | undefined {
+  if (state.slotMs <= nowMs || state.attempts > 0 || state.isManual) return undefined
+  const backfill = { lastMs: Math.max(...slots), requestedMs: nowMs }
+  return { ...state, ...pending(Math.min(...slots)), nextMs: nowMs, backfill }
+}
+
+function endBackfill(slots: CronSlots, state: ScheduleState): ScheduleState {
+  const sinceMs = Math.max(state.backfill?.requestedMs ?? 0, state.lastSlotMs ?? 0)
+  return { ...state, ...pending(slots.nextAfter(sinceMs)), backfill: null }
 }
 
 /** Releases the claim of a failed attempt and sets the time of the retry. `jitter` is in [0, 1). */
@@ -174,7 +202,8 @@ export function failAttempt(
   const backoffMs = exponentialBackoffMs(BACKOFF_BASE_MS, state.attempts - 1, BACKOFF_CAP_MS)
   const retryMs = nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
   // A backoff must not delay a slot that replaces the failing one.
-  const nextMs = missed === 'all' ? retryMs : Math.min(retryMs, slots.nextAfter(state.slotMs))
+  const isKept = missed === 'all' || state.backfill !== null
+  const nextMs = isKept ? retryMs : Math.min(retryMs, slots.nextAfter(state.slotMs))
   return { ...state, claim: null, nextMs, lastError: error, challengedMs: null, crashes: 0 }
 }
 

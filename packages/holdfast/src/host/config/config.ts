@@ -7,7 +7,7 @@
  * Invariants:
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
-import type { AccessMode, Credentials, PublicOptions } from '../../execution/context/index.ts'
+import type { AccessMode, Credentials, PublicOptions, Role } from '../../execution/context/index.ts'
 import { describeEtcdProblem, type EtcdOptions } from './etcd-config.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../../model/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -16,6 +16,7 @@ import { type AdminConfig, readAdminConfig } from './admin-config.ts'
 import { readCredentials } from './credentials-config.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
 import { readReplicaConfig, type ReplicaConfig } from './replica-config.ts'
+import { readRole } from './role-config.ts'
 import { readShardConfig, type ShardConfig } from './shard-config.ts'
 import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 
@@ -52,6 +53,8 @@ export interface Config extends ReplicaConfig {
   readonly credentials: Credentials
   /** The services that run in this process. */
   readonly services: readonly string[]
+  /** The part of their work that this process does. */
+  readonly role: Role
   /** The URL of the registry's database, or `undefined` if there is no registry. */
   readonly registryUrl: string | undefined
   /** The host name at which other processes reach this one, in the form used in a URL. */
@@ -82,6 +85,7 @@ export function readConfig(environment: Environment, system: System): Config {
   const problems: string[] = []
   const names = [...system.services, ...system.external].map((each) => each.name)
   const services = readServices(environment, system, problems)
+  const local = system.services.filter(({ name }) => services.includes(name))
   const portLimits = { fallback: 4_000, min: 0, max: 65_535 - names.length }
   const port = readInteger(environment, 'PORT', portLimits, problems)
   const config: Config = {
@@ -120,6 +124,7 @@ export function readConfig(environment: Environment, system: System): Config {
       (name) => readCredentials(environment, toEnvName(name), problems),
     ),
     services,
+    role: readRole(environment['HOLDFAST_ROLE'] || 'all', local, problems),
     registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
     advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),

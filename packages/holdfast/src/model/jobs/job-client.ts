@@ -75,6 +75,16 @@ export interface EnqueueOptions {
   readonly uniqueKey?: string | undefined
 }
 
+/** When a schedule enqueues its job, and with which input. */
+export interface JobScheduleOptions<Input> {
+  /** A cron expression of at most 255 characters, as for `schedule`. */
+  readonly cron: string
+  /** An IANA name. @defaultValue 'UTC' */
+  readonly timeZone?: string | undefined
+  /** At most 16 KiB as JSON. */
+  readonly input: Input
+}
+
 /** The result of enqueuing a job. */
 export interface EnqueuedJob {
   readonly id: string
@@ -133,4 +143,22 @@ export interface JobWriter extends JobReader {
    * `too-late` if it has completed or failed.
    */
   cancel(job: JobReference, id: string): Promise<'canceled' | 'too-late' | 'not-found'>
+  /**
+   * Creates or replaces a schedule. Each slot enqueues the job once, for the current principal. A slot
+   * is skipped while the previous job is unfinished, and of several missed slots only the latest counts.
+   *
+   * @param id - 1 to 255 characters. Each job and tenant has its own IDs.
+   * @throws HF_JOB_INVALID (effect none) if the ID, the expression, the zone or the input is invalid.
+   */
+  schedule<Input>(
+    job: JobReference<Input>,
+    id: string,
+    options: JobScheduleOptions<NoInfer<Input>>,
+  ): Promise<void>
+  /**
+   * Removes a schedule, and returns whether it existed. A job that it has already enqueued still runs.
+   *
+   * @throws HF_JOB_INVALID (effect none) if the ID is invalid.
+   */
+  unschedule(job: JobReference, id: string): Promise<boolean>
 }

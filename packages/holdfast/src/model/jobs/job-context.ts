@@ -64,6 +64,8 @@ export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
   readonly id: string
   /** The input, as parsed by the job's schema. */
   readonly input: Input
+  /** The time for which a schedule has enqueued the job, if one has. */
+  readonly slot: Date | undefined
   /** What an earlier attempt has saved last, if anything. */
   readonly checkpoint: Checkpoint | undefined
   /** Return this to fail the job without further attempts. */

@@ -33,6 +33,7 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'outbox',
   'cancelable_event',
   'job',
+  'job_schedule',
   'job_start',
   'saga',
   'saga_step',

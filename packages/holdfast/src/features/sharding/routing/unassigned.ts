@@ -6,8 +6,8 @@
  * expires there as usual.
  *
  * Invariants:
- *   U1. No move starts while an unfinished saga or job, or an event that is ordered or cancelable, has no
- *       bucket.
+ *   U1. No move starts while an unfinished saga or job, a job's schedule, or an event that is ordered or
+ *       cancelable, has no bucket.
  *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
  *       including what compensations have changed in them.
  */
@@ -70,13 +70,15 @@ const PASSES_MAX = 5
 
 const FIND_UNFINISHED = `
   select from hf.saga where ${IS_UNASSIGNED} and name = any($1::text[])
+  union all select from hf.job_schedule where ${IS_UNASSIGNED}
   union all select from hf.job where ${IS_UNASSIGNED} and expires_at is null limit 1`
 
 async function assignAll(source: Source, mode: AssignMode): Promise<void> {
   // Until a saga or a job has a bucket, what it starts and emits has none either.
   for (let pass = 0; pass < PASSES_MAX; pass += 1) {
     await assignSagas(source, mode)
-    await assignJobs(source, mode)
+    await assignJobs(source, mode, JOB_SCHEDULES)
+    await assignJobs(source, mode, JOBS)
     const names = source.service.sagas.map(({ name }) => name)
     if (
       mode === 'check' ||
@@ -188,23 +190,43 @@ const ASSIGN_JOBS = `
   from json_to_recordset($1::text::json) as given(position text[], bucket int)
   where (name, tenant, id) = (position[1], position[2], position[3]::uuid) and job.${IS_UNASSIGNED}`
 
-async function assignJobs({ service, database }: Source, mode: AssignMode): Promise<void> {
+const JOBS = { select: SELECT_JOBS, assign: ASSIGN_JOBS, what: 'a job', remedy: 'cancel the job' }
+
+const JOB_SCHEDULES = {
+  select: `
+    select array[name, tenant, id] as position, name, version, input::text, context->'principal' as principal,
+      null as "parentBucket", false as "isFinished"
+    from hf.job_schedule where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3)
+    order by name, tenant, id limit ${PAGE_ROWS}`,
+  assign: `
+    update hf.job_schedule as stored set bucket = given.bucket
+    from json_to_recordset($1::text::json) as given(position text[], bucket int)
+    where (name, tenant, id) = (position[1], position[2], position[3]) and stored.${IS_UNASSIGNED}`,
+  what: 'a schedule of the job',
+  remedy: 'remove the schedule',
+}
+
+async function assignJobs(
+  { service, database }: Source,
+  mode: AssignMode,
+  table: typeof JOBS,
+): Promise<void> {
   for (let after: readonly string[] = ['', '', '0'.repeat(32)]; ;) {
-    const { rows } = await database.query<JobRow>(SELECT_JOBS, after, TIMEOUT)
+    const { rows } = await database.query<JobRow>(table.select, after, TIMEOUT)
     const last = rows.at(-1)
     if (last === undefined) return
     const given = await Promise.all(
       rows.map(async (row) => ({
         position: row.position,
-        bucket: await bucketOfJob(service, row),
+        bucket: await bucketOfJob(service, row, table),
       })),
     )
-    if (mode === 'assign') await database.query(ASSIGN_JOBS, [JSON.stringify(given)], TIMEOUT)
+    if (mode === 'assign') await database.query(table.assign, [JSON.stringify(given)], TIMEOUT)
     after = last.position
   }
 }
 
-async function bucketOfJob(service: Service, row: JobRow): Promise<number> {
+async function bucketOfJob(service: Service, row: JobRow, table: typeof JOBS): Promise<number> {
   if (row.parentBucket !== null) return row.parentBucket
   const job = service.jobs.find(({ name }) => name === row.name)
   try {
@@ -212,8 +234,8 @@ async function bucketOfJob(service: Service, row: JobRow): Promise<number> {
     return evaluate(service, job?.shardBy, { input, principal: row.principal ?? undefined })
   } catch (cause) {
     if (row.isFinished) return UNASSIGNED_BUCKET
-    const fix = 'Make its shardBy return a key for the stored input, or cancel the job.'
-    throw unassignedError(service, `a job '${row.name}'`, { fix, cause })
+    const fix = `Make its shardBy return a key for the stored input, or ${table.remedy}.`
+    throw unassignedError(service, `${table.what} '${row.name}'`, { fix, cause })
   }
 }
 

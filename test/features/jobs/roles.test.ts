@@ -1,0 +1,88 @@
+/**
+ * Runs one system in each `HOLDFAST_ROLE`.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { command, contract, job, saga, schedule, service, system } from 'holdfast'
+import { serve } from 'holdfast/node'
+import { z } from 'zod'
+import {
+  assembleHost,
+  httpNetwork,
+  nodeWorld,
+} from '../../../packages/holdfast/src/adapters/index.ts'
+import { readConfig } from '../../../packages/holdfast/src/host/index.ts'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { db } from '../schedules/jobs/system.ts'
+import { eventually } from './rig.ts'
+
+const ran = new Set<string>()
+const Item = z.object({ id: z.string() })
+const studio = contract('studio', {
+  open: command({ input: Item, idempotencyKey: ({ id }) => id, http: { route: 'POST /open' } }),
+})
+const declared = ['encode', 'mail'].map((name) =>
+  job(studio, db, { name, input: Item, run: () => void ran.add(name) }),
+)
+const publish = saga(studio, db, {
+  name: 'publish',
+  state: Item,
+  id: ({ id }) => id,
+  timeout: '1d',
+  steps: (steps) => steps.local('record', () => void ran.add('saga')),
+})
+const studioService = service(studio, db, {
+  authorize: { open: 'anyone' },
+  jobs: declared,
+  sagas: [publish],
+  schedules: [schedule('tick', { cron: '* * * * * *' }, () => void ran.add('schedule'))],
+  handlers: {
+    async open({ input, jobs, sagas }) {
+      for (const each of declared) await jobs.enqueue(each, input)
+      await sagas.start(publish, input)
+    },
+  },
+})
+const app = system('app', { services: [studioService] })
+
+test('each role does only its part of the work, and is ready', async (t) => {
+  const shared = { NODE_ENV: 'test', PORT: '0', DATABASE_URL_STUDIO: await freshPostgresUrl() }
+  const startAndPost = async (role: string): Promise<boolean> => {
+    const running = await serve(app, { environment: { ...shared, HOLDFAST_ROLE: role } })
+    t.after(() => running.drain())
+    await eventually(async () => (await fetch(`${running.origin}/readyz`)).ok)
+    const request = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: '{"id":"a"}',
+    }
+    return (await fetch(`${running.origin}/open`, request)).ok
+  }
+
+  assert.equal(await startAndPost('requests'), true)
+  assert.equal(await startAndPost('jobs:encode'), false)
+  await eventually(async () => ran.has('encode'))
+  assert.deepEqual([...ran], ['encode'])
+  assert.equal(await startAndPost('background'), false)
+  await eventually(async () => ran.size === 4)
+})
+
+test('an unknown role or job is rejected', () => {
+  assert.throws(() => readConfig({ HOLDFAST_ROLE: 'worker' }, app), /must be all, requests/)
+  assert.throws(() => readConfig({ HOLDFAST_ROLE: 'jobs:mail,fax' }, app), /'fax'.*encode, mail/)
+})
+
+test('a role is rejected if no other process can open the database', async () => {
+  const host = assembleHost({
+    service: studioService,
+    system: app,
+    role: 'requests',
+    world: nodeWorld(httpNetwork()),
+    connections: { exclusive: true, acquire: async () => assert.fail(), close: async () => {} },
+    migrations: [],
+    resolve: () => '',
+    onTelemetry() {},
+  })
+  await assert.rejects(host.start(), { code: 'HF_CONFIG_INVALID', message: /embedded database/ })
+  await host.drain()
+})

@@ -1,0 +1,139 @@
+/**
+ * Tests the schedules that are created at run time. The tests move the stored times instead of waiting.
+ */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { job } from 'holdfast'
+import {
+  JOB_SCHEDULE_OPERATIONS,
+  type JobScheduleResults,
+} from '../../../packages/holdfast/src/features/jobs/schedule-operations.ts'
+import { Parameters, serviceContextOf } from '../../../packages/holdfast/src/host/index.ts'
+import { engines } from '../../support/databases.ts'
+import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
+
+const YEAR = new Date().getUTCFullYear()
+const yearly = { cron: '@yearly', input: 'a' }
+
+const remind = job(media, database, {
+  ...defaults,
+  run: ({ input, slot, principal, complete, retryAfter }) =>
+    input === 'slow'
+      ? retryAfter('1h')
+      : complete(({ tx }) => log(tx, `${principal?.tenant} ${input} ${slot?.getUTCFullYear()}`)),
+})
+
+/** Makes several slots of every active schedule due, and waits until they have been handled. */
+async function miss(rig: JobRig): Promise<void> {
+  await rig.db.query(
+    `update hf.job_schedule set slot_at = '2020-01-01Z', next_at = '2020-01-01Z' where next_at is not null`,
+  )
+  await settle(rig)
+}
+
+async function settle({ db }: JobRig): Promise<void> {
+  const pending = `select from hf.job_schedule where next_at <= now() union all select from hf.job where status in ('ready', 'running')`
+  await eventually(async () => (await db.query(pending)).rows.length === 0)
+}
+
+async function operate<Name extends keyof JobScheduleResults>(
+  rig: JobRig,
+  name: Name,
+  given: object,
+): Promise<JobScheduleResults[Name]> {
+  const operation = JOB_SCHEDULE_OPERATIONS[name]
+  return operation.run({
+    ...serviceContextOf(rig.hosts[0] ?? assert.fail()),
+    databases: [rig.db],
+    parameters: new Parameters({ name: remind.name, ...given }, operation.parameters),
+    operator: { actor: 'ann' },
+    canReadPayloads: true,
+  })
+}
+
+for (const engine of engines) {
+  suite(`schedules of jobs on ${engine.name}`, () => {
+    test('S1: each tenant gets the latest missed slot once, whatever another row contains', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] }, 3)
+      for (const tenant of ['bad', 'gone', 'one', 'two'])
+        await rig.outside(tenant).schedule(remind, 'id', yearly)
+      await rig.handle(({ jobs }) => jobs.schedule(remind, 'id', { ...yearly, input: 'b' }), 'two')
+      assert.equal(await rig.outside('gone').unschedule(remind, 'id'), true)
+      await rig.db.query(
+        `update hf.job_schedule set time_zone = 'Mars/Olympus' where tenant = 'bad'`,
+      )
+      await miss(rig)
+      await miss(rig)
+      assert.deepEqual((await rig.lines()).toSorted(), [`one a ${YEAR}`, `two b ${YEAR}`])
+      const { schedules } = await operate(rig, 'jobSchedules.list', {})
+      assert.deepEqual(
+        schedules.map(({ status }) => status),
+        ['failing', 'waiting', 'waiting'],
+      )
+    })
+
+    test('a rollback or an invalid option stores nothing', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] })
+      await assert.rejects(
+        rig.handle(({ jobs }) =>
+          jobs.schedule(remind, 'id', yearly).then(() => assert.fail('rollback')),
+        ),
+        /rollback/,
+      )
+      for (const bad of [
+        { cron: '0 0 30 2 *' },
+        { timeZone: 'Mars' },
+        { input: 'a'.repeat(20_000) },
+      ])
+        await assert.rejects(rig.outside().schedule(remind, 'id', { ...yearly, ...bad }), {
+          code: 'HF_JOB_INVALID',
+        })
+      assert.equal(await rig.outside().unschedule(remind, 'id'), false)
+    })
+
+    test('S2: a slot is skipped while the previous job is unfinished', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] })
+      await rig.outside().schedule(remind, 'id', { ...yearly, input: 'slow' })
+      await miss(rig)
+      await rig.db.query('update hf.job_schedule set last_slot_at = null')
+      await miss(rig)
+      const [first, ...others] = await rig.outside().list(remind)
+      assert.deepEqual(others, [])
+      await rig.outside().cancel(remind, first?.id ?? '')
+      await miss(rig)
+      assert.equal((await rig.outside().list(remind)).length, 2)
+    })
+
+    test('a pause and a due slot survive a replacement, and a backfill runs each past slot', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] })
+      const one = { tenant: 'one', id: 'id' }
+      await rig.outside('one').schedule(remind, 'id', { ...yearly, cron: '0 0 1 1 *' })
+      await operate(rig, 'jobSchedules.pause', one)
+      await rig.db.query(`update hf.job_schedule set slot_at = '2020-01-01Z'`)
+      await rig.outside('one').schedule(remind, 'id', yearly)
+      await assert.rejects(operate(rig, 'jobSchedules.trigger', one), /paused/)
+      await assert.rejects(operate(rig, 'jobSchedules.resume', { id: 'id' }), /no schedule/)
+      await operate(rig, 'jobSchedules.resume', one)
+      await operate(rig, 'jobSchedules.backfill', {
+        ...one,
+        from: '2010-01-01T00:00Z',
+        to: '2011-01-01T00:00Z',
+      })
+      await settle(rig)
+      assert.deepEqual((await rig.lines()).toSorted(), [
+        'one a 2010',
+        'one a 2011',
+        `one a ${YEAR}`,
+      ])
+    })
+
+    test('the list continues after its cursor', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] })
+      await rig.db.query(`insert into hf.job_schedule (name, tenant, id, cron, time_zone, slot_at)
+        select 'encode', '', n, '@yearly', 'UTC', now() from generate_series(100, 200) as n`)
+      const { next: after } = await operate(rig, 'jobSchedules.list', {})
+      const { schedules, next } = await operate(rig, 'jobSchedules.list', { after })
+      assert.deepEqual([schedules.map(({ id }) => id), next], [['200'], null])
+    })
+  })
+}
