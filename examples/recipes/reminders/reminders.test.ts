@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startTestSystem } from 'holdfast-dev/testing'
-import recipe, { reminders } from './system.ts'
+import { recipe, reminders } from './system.ts'
 
 test('each customer is reminded at their own time, until they change or stop it', async () => {
   await using app = await startTestSystem(recipe)

@@ -43,4 +43,4 @@ const remindersService = service(reminders, database, {
   },
 })
 
-export default system('reminders', { services: [remindersService] })
+export const recipe = system('reminders', { services: [remindersService] })

@@ -283,6 +283,9 @@ test('the command overwrites nothing without --force, and --check writes nothing
   assert.deepEqual([same.code, otherImage.code], [0, 1])
 })
 
+const budgetOf = (given: object) =>
+  generateKubernetes(market, given, '.').notes.filter((each) => each.includes('connections'))
+
 test('workers get their roles and reach the callees, but receive no requests', () => {
   const settings = { services: { orders: { workers: { rest: { replicas: 5 } } } } }
   const all = manifestsOf(market, settings)
@@ -306,8 +309,6 @@ test('workers get their roles and reach the callees, but receive no requests', (
     generateCompose(market, settings, '.').files['compose.yaml'] ?? '',
     /orders-rest:[^]*HOLDFAST_ROLE: .?background/,
   )
-  const budgetOf = (given: object) =>
-    generateKubernetes(market, given, '.').notes.filter((each) => each.includes('connections'))
   assert.deepEqual(budgetOf(settings), budgetOf({ services: { orders: { replicas: 7 } } }))
   assert.throws(
     () => manifestsOf(market, { services: { orders: { workers: { a: { jobs: ['b'] } } } } }),

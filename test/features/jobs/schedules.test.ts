@@ -3,12 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { job } from 'holdfast'
+import { job, service, sharded } from 'holdfast'
+import { migrate } from '../../../packages/holdfast/src/db/index.ts'
 import {
   JOB_SCHEDULE_OPERATIONS,
   type JobScheduleResults,
 } from '../../../packages/holdfast/src/features/jobs/schedule-operations.ts'
+import { bucketOf } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
+import { assignBuckets } from '../../../packages/holdfast/src/features/sharding/routing/unassigned.ts'
 import { Parameters, serviceContextOf } from '../../../packages/holdfast/src/host/index.ts'
+import { jobsIn } from '../../../packages/holdfast/src/node.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines } from '../../support/databases.ts'
 import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
 
@@ -125,6 +130,26 @@ for (const engine of engines) {
         'one a 2011',
         `one a ${YEAR}`,
       ])
+    })
+
+    test('a schedule from before sharding is replaced in place, and passes its new bucket to its jobs', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] })
+      const db = sharded(database, { tables: { log: 'line' }, shards: ['a'] })
+      const placed = job(media, db, { ...defaults, shardBy: ({ input }) => input, run() {} })
+      const bucket = bucketOf(db.sharding, 'a')
+      await migrate(rig.db, [], { features: ALL_FEATURES })
+      await rig.outside().schedule(remind, 'id', yearly)
+      await rig.db.query(`insert into hf.shard_bucket values ($1, 'owned', 1)`, [bucket])
+      await rig.db.transaction({ timeoutMs: 50_000 }, async (tx) => {
+        await tx.query('select hf.enter_bucket($1)', [bucket])
+        await jobsIn(tx).schedule(remind, 'id', yearly)
+      })
+      await assignBuckets({
+        service: service(media, db, { jobs: [placed], handlers: {}, shardBy: {} }),
+        database: rig.db,
+      })
+      await miss(rig)
+      assert.deepEqual((await rig.db.query('select bucket from hf.job')).rows, [{ bucket }])
     })
 
     test('the list continues after its cursor', async () => {

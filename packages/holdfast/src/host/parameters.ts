@@ -2,6 +2,7 @@
  * Validates the JSON parameters of an admin request.
  */
 import { HoldfastError } from '../base/errors/index.ts'
+import { parseDateMs } from '../base/world/index.ts'
 
 const TEXT_CHARS_MAX = 4_096
 
@@ -45,7 +46,7 @@ export class Parameters {
   /** Reads a time in ISO 8601 with an offset, and returns it in milliseconds since the Unix epoch. */
   time(name: string): number {
     const text = this.text(name)
-    const ms = Date.parse(text)
+    const ms = parseDateMs(text) ?? 0
     if (/^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(text) && ms > 0) return ms
     throw invalid(
       `the parameter '${name}' must be a time with an offset, such as 2027-01-31T00:00Z`,

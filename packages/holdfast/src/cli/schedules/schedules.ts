@@ -90,7 +90,9 @@ export async function runBackfill(
 }
 
 type Action = 'trigger' | 'pause' | 'resume' | 'backfill'
-type ResultOf<A extends Action> = OperationResults[`${'schedules' | 'jobSchedules'}.${A}`]
+type ResultOf<A extends Action> =
+  | OperationResults[`schedules.${A}`]
+  | OperationResults[`jobSchedules.${A}`]
 
 async function runChange<A extends Action>(
   action: A,
@@ -104,7 +106,7 @@ async function runChange<A extends Action>(
   const system = await loadSystem(options.folder)
   const { service, name, operation } = findByName(system, isDeclared ? 'schedule' : 'job', given)
   const group = isDeclared ? 'schedules' : 'jobSchedules'
-  const result: ResultOf<A> = await runOnService(system, service, `${group}.${action}` as const, {
+  const result = await runOnService(system, service, `${group}.${action}` as const, {
     name,
     ...(!isDeclared && { id, tenant }),
     ...(action === 'backfill' && { from, to }),

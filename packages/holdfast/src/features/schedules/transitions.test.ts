@@ -150,9 +150,10 @@ test('a backfill runs each of its slots, and neither loses nor repeats a regular
 test('a failing backfill backs off, and then yields to the regular slots', () => {
   const declared = declare()
   let state = startBackfill(initialState(declared, 95 * MINUTE), [0], 95 * MINUTE) ?? assert.fail()
-  for (let attempt = 0; attempt < 8; attempt += 1) state = fail(declared, state, 95)
-  assert.equal(stepAt(declared, state, 95), 'none')
-  assert.partialDeepStrictEqual(start(declared, state, 99), {
+  for (let attempt = 0; attempt < 8; attempt += 1)
+    state = fail(declared, state, state.nextMs / MINUTE + 0.01)
+  assert.equal(stepAt(declared, state, 98), 'none')
+  assert.partialDeepStrictEqual(start(declared, state, 100), {
     slotMs: 100 * MINUTE,
     backfill: null,
   })
