@@ -137,7 +137,7 @@ for (const engine of engines) {
       const db = sharded(database, { tables: { log: 'line' }, shards: ['a'] })
       const placed = job(media, db, { ...defaults, shardBy: ({ input }) => input, run() {} })
       const bucket = bucketOf(db.sharding, 'a')
-      await migrate(rig.db, [], { features: ALL_FEATURES })
+      await migrate(rig.db, [], ALL_FEATURES)
       await rig.outside().schedule(remind, 'id', yearly)
       await rig.db.query(`insert into hf.shard_bucket values ($1, 'owned', 1)`, [bucket])
       await rig.db.transaction({ timeoutMs: 50_000 }, async (tx) => {
