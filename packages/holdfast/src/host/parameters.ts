@@ -2,6 +2,7 @@
  * Validates the JSON parameters of an admin request.
  */
 import { HoldfastError } from '../base/errors/index.ts'
+import { parseDateMs } from '../base/world/index.ts'
 
 const TEXT_CHARS_MAX = 4_096
 
@@ -40,6 +41,16 @@ export class Parameters {
     const isText = typeof value === 'string' && value.isWellFormed() && !value.includes('\0')
     if (isText && value.length <= TEXT_CHARS_MAX) return value
     throw invalid(`the parameter '${name}' must be text of at most ${TEXT_CHARS_MAX} characters`)
+  }
+
+  /** Reads a time in ISO 8601 with an offset, and returns it in milliseconds since the Unix epoch. */
+  time(name: string): number {
+    const text = this.text(name)
+    const ms = parseDateMs(text) ?? 0
+    if (/^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(text) && ms > 0) return ms
+    throw invalid(
+      `the parameter '${name}' must be a time with an offset, such as 2027-01-31T00:00Z`,
+    )
   }
 
   flag(name: string): boolean | undefined {
