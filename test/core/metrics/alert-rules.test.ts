@@ -129,18 +129,27 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
   })
 }
 
-test('dead letters and stuck sagas open a ticket, once for all instances', async () => {
+test('dead letters, stuck sagas and waiting or parked jobs open a ticket, once for all instances', async () => {
   const labels = { system: 'notebook', service: 'notes' }
   const dead = select('deadLetters', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
   const stuck = select('sagas', { ...labels, saga: 'review', state: 'stuck' })
+  const age = select('queueAge', { ...labels, job: 'index' })
+  const parked = select('jobs', { ...labels, job: 'index', state: 'parked' })
   const series = ['a', 'b'].flatMap((instance) => [
+    { series: onInstance(age, instance), values: '0 0 901x12 899x5' },
+    { series: onInstance(parked, instance), values: '0 0 1x12 0x5' },
     { series: onInstance(dead, instance), values: '0 0 2x12 0x5' },
     { series: onInstance(stuck, instance), values: '0 0 1x12 0x5' },
   ])
   const expected = {
     '1m': [],
     '2m': ['HoldfastDeadLetters'],
-    '12m': ['HoldfastDeadLetters', 'HoldfastSagasStuck'],
+    '12m': [
+      'HoldfastDeadLetters',
+      'HoldfastJobsParked',
+      'HoldfastJobsWaiting',
+      'HoldfastSagasStuck',
+    ],
     '15m': [],
   }
 

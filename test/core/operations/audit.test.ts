@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
 import { registerOperations } from '../../../packages/holdfast/src/host/admin/index.ts'
+import { eventually } from '../../chaos/console-process.ts'
 import { assertAuditedOnce, byCommand, CHANGES, type Request } from './changes.ts'
 import { startOffice, TOKENS } from './rig.ts'
 
@@ -57,7 +58,10 @@ test('the registry', async (t) => {
     await office.open('secret', 'secret')
     await databases.onEachShard(`update hf.outbox set due_at = 'infinity', last_error = 'x'`)
     const { id } = (await office.admin('deadLetters.list')).dead[0] ?? assert.fail()
+    const [scan] = await office.admin('jobs.list')
     for (const [name, parameters] of [
+      ['jobs.list', {}],
+      ['jobs.show', { name: 'scan', id: scan?.id }],
       ['deadLetters.list', {}],
       ['deadLetters.show', { id }],
     ] as const) {
@@ -140,6 +144,38 @@ test('the registry', async (t) => {
 
     assert.match((await office.cli('schedules', 'list')).errors, /Run `holdfast migrate`/)
   })
+})
+
+test('a change by filter needs --yes, and reaches only what matches, on every shard', async () => {
+  await using started = await startOffice(true)
+  const { office } = started
+  const run = async (command: string) => {
+    const { out, errors } = await office.cli(...command.split(' '))
+    return out + errors
+  }
+  for (const key of 'abcd') await office.open(key, key)
+  const skip = 'dead-letters skip --all --edge=desk>books --reason=x'
+  await eventually(async () => assert.match(await run(skip), /discard 4 dead letters/))
+  await eventually(async () =>
+    assert.match(await run('sagas retry file --all --error=ink'), /retry 4 sagas/),
+  )
+
+  assert.match(await run('jobs cancel scan --all'), /cancel 4 jobs/)
+  assert.equal((await office.send('jobs.cancel', { name: 'scan' })).status, 400)
+  assert.match(await run('jobs cancel scam --all'), /unknown job/)
+  assert.match(await run('sagas cancel file a --tenant=other'), /--tenant needs --all/)
+  for (const filter of ['--error=paper', '--tenant=other'])
+    assert.match(await run(`sagas cancel file --all --yes ${filter}`), /no sagas match/)
+  assert.match(await run(`${skip} --yes --tenant=other`), /0 skipped/)
+  assert.deepEqual(await office.admin('audit.list'), [])
+
+  assert.match(await run(`${skip} --yes`), /4 skipped, 0 remaining/)
+  assert.equal((await run('sagas cancel file --all --yes')).match(/canceled/g)?.length, 4)
+  const id = /--after (\S+)/.exec(await run('jobs list --limit=1'))?.[1]
+  assert.equal((await run(`jobs list --after=${id}`)).match(/desk#scan/g)?.length, 3)
+  assert.match(await run(`jobs cancel desk#scan ${id}`), /1 job canceled/)
+  assert.match(await run(`jobs show scan ${id}`), /cancel.*input/s)
+  assert.match(await run(`jobs retry scan ${id}`), /its status is canceled/)
 })
 
 test('a repair after a restore and a baseline are audited once, with shards', async () => {

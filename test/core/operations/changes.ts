@@ -79,6 +79,19 @@ export const CHANGES: readonly Change[] = [
       return onSaga('retry')()
     },
   },
+  ...(['retry', 'cancel'] as const).map((action): Change => ({
+    operation: `jobs.${action}`,
+    entry: { kind: 'job', subject: 'scan', action, count: 2 },
+    async request(office) {
+      await eventually(async () =>
+        assert.equal((await office.admin('jobs.list', { status: 'scheduled' })).length, 2),
+      )
+      return {
+        command: ['jobs', action, 'scan', '--all', '--yes'],
+        parameters: { name: 'scan', all: true },
+      }
+    },
+  })),
   { operation: 'sagas.pause', entry: { action: 'pause' }, request: onSaga('pause') },
   { operation: 'sagas.resume', entry: { action: 'resume' }, request: onSaga('resume') },
   { operation: 'sagas.cancel', entry: { action: 'cancel' }, request: onSaga('cancel') },

@@ -27,6 +27,7 @@ export async function listViews(market: RunningMarket): Promise<Readonly<Record<
     'activity',
     'streams',
     'consistency',
+    'jobs',
     'sagas',
     'dead-letters',
     'unknown-outcomes',

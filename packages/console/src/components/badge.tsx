@@ -40,6 +40,7 @@ const STATUSES_BY_TONE = {
     'down',
     'failed',
     'stuck',
+    'parked',
     'abandoned',
     'unmatched',
     'open',

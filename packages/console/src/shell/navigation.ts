@@ -10,6 +10,7 @@ import { ConsistencyPage } from '../pages/consistency.tsx'
 import { DeadLettersPage } from '../pages/dead-letters.tsx'
 import { ExplorerPage } from '../pages/explorer.tsx'
 import { InstancesPage } from '../pages/instances.tsx'
+import { JobsPage } from '../pages/jobs.tsx'
 import { LeadersPage } from '../pages/leaders.tsx'
 import { LogsPage } from '../pages/logs.tsx'
 import { MapPage } from '../pages/map.tsx'
@@ -47,6 +48,7 @@ export const PAGES: ReadonlyMap<string, FunctionComponent> = new Map([
   ['streams', StreamsPage],
   ['stream', StreamPage],
   ['consistency', ConsistencyPage],
+  ['jobs', JobsPage],
   ['sagas', SagasPage],
   ['saga', SagaPage],
   ['dead-letters', DeadLettersPage],
@@ -68,6 +70,7 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
     { page: 'activity', label: 'Activity', icon: 'pulse', key: 'v' },
   ],
   Operate: [
+    { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q' },
     { page: 'sagas', label: 'Sagas', icon: 'saga', key: 's', count: 'stuckSagas', detail: 'saga' },
     { page: 'dead-letters', label: 'Dead letters', icon: 'mail', key: 'd', count: 'deadLetters' },
     {

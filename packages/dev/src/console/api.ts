@@ -21,6 +21,11 @@ export interface Routes {
   'GET /api/traces': Route<TraceQuery, Page<TraceSummary>>
   'GET /api/trace': Route<{ traceId: string }, Trace>
   'GET /api/logs': Route<LogQuery, Page<LogLine>>
+  'GET /api/queues': Route<NoParameters, { queues: JobQueue[] } & Gathered>
+  'GET /api/jobs': Route<JobSelection & Paging, Page<JobSummary>>
+  /** A change needs either `id` or `all`. */
+  'POST /api/jobs/retry': Route<JobSelection & { all?: boolean } & Change, ChangeResult>
+  'POST /api/jobs/cancel': Route<JobSelection & { all?: boolean } & Change, ChangeResult>
   'GET /api/sagas': Route<SagaQuery, Page<SagaSummary> & Gathered>
   'GET /api/saga': Route<SagaRef, SagaDetails>
   'POST /api/saga/retry': Route<SagaRef & Change, ChangeResult>
@@ -581,7 +586,7 @@ export interface SagaDetails extends SagaSummary {
 export interface SagaStep {
   /** The name, with loop indexes, such as `reserve[2]`. */
   readonly path: string
-  /** `call`, `local`, `sleep`, `wait`, `parallel`, `group`, `each`, `repeat` or `unknown`. */
+  /** Such as `call`, `run` or `fanOut`. It is `unknown` if this release does not declare the step. */
   readonly kind: string
   readonly status:
     | 'pending'
@@ -594,9 +599,9 @@ export interface SagaStep {
   /** It stays true after the step is compensated. A step that failed can be compensated too. */
   readonly hasSucceeded: boolean
   readonly isPivot: boolean
-  /** The operation that it calls, such as `payments.authorize`. */
+  /** The operation that it calls, such as `payments.authorize`, or its child, such as `job export`. */
   readonly callee: string | null
-  /** The operation that undoes it, or `local`. */
+  /** The operation or child that undoes it, or `local` or `run`. */
   readonly compensation: string | null
   readonly startedAtMs: number | null
   readonly endedAtMs: number | null
@@ -723,6 +728,55 @@ export interface ShardMove {
   readonly error: string | null
   readonly actor: string
   readonly startedAtMs: number | null
+}
+
+// Jobs
+
+/** The jobs with one name. From 1,000 on, a count is a lower bound. */
+export interface JobQueue extends Readonly<
+  Record<'scheduled' | 'ready' | 'running' | 'parked' | 'failed', number>
+> {
+  readonly service: string
+  readonly job: string
+  readonly isDeclared: boolean
+  /** How long the oldest job that is due has waited. */
+  readonly ageMs: number
+}
+
+/** Selects jobs in one queue. */
+export interface JobSelection {
+  readonly service: string
+  readonly name: string
+  readonly id?: string
+  readonly status?: string
+  readonly tenant?: string
+  /** A part of the last error. */
+  readonly error?: string
+}
+
+/** A job, without its payloads. */
+export interface JobSummary {
+  readonly service: string
+  readonly name: string
+  readonly id: string
+  readonly tenant: string
+  readonly status: string
+  readonly isCanceled: boolean
+  readonly failures: number
+  readonly progress: {
+    readonly done: number
+    readonly total?: number | undefined
+    readonly message?: string | undefined
+  } | null
+  readonly error: string | null
+  /** The saga that started it. */
+  readonly parent: { readonly name: string; readonly id: string } | null
+  /** The trace that enqueued it. */
+  readonly traceId: string | null
+  readonly enqueuedAtMs: number
+  readonly dueAtMs: number | null
+  readonly canRetry: boolean
+  readonly canCancel: boolean
 }
 
 // Leaders, schedules, SLOs and unknown outcomes

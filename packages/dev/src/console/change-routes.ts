@@ -12,7 +12,7 @@ import { declaredMapOf } from './declared-map.ts'
 import { parseExplorerRequest, sendRequest } from './explorer.ts'
 import type { FaultInjector } from './faults.ts'
 import { RequestError } from './request-error.ts'
-import { type Handlers, SAGA, SELECTION } from './route.ts'
+import { type Handlers, JOBS, SAGA, SELECTION } from './route.ts'
 import { addEntry } from './store/entries.ts'
 import { HOUR_MS } from './store/tallies.ts'
 import { copyAudit } from './timeline.ts'
@@ -27,6 +27,20 @@ const CANCEL_MESSAGES = {
 
 /** The handlers by route. */
 export const CHANGE_ROUTES: Handlers<'POST'> = {
+  'POST /api/jobs/retry': {
+    parameters: [...JOBS, 'all', 'reason'],
+    run: async (context, given) => {
+      const { count, notes } = await change(context, given, 'jobs.retry')
+      return { message: [`Retried ${plural(count, 'job')}.`, ...notes].join(' ') }
+    },
+  },
+  'POST /api/jobs/cancel': {
+    parameters: [...JOBS, 'all', 'reason'],
+    run: async (context, given) => {
+      const { count, notes } = await change(context, given, 'jobs.cancel')
+      return { message: [`Canceled ${plural(count, 'job')}.`, ...notes].join(' ') }
+    },
+  },
   'POST /api/saga/retry': {
     parameters: [...SAGA, 'reason'],
     run: async (context, given) => {

@@ -14,15 +14,29 @@ import { listOperations } from './explorer.ts'
 import { buildLiveMap, buildSeries, databasesOf } from './live-map.ts'
 import { listSlos, measureOverdueEvents } from './objectives.ts'
 import { RequestError } from './request-error.ts'
-import { type Handlers, isReadOnly, readSaga, readSelection, SAGA, SELECTION } from './route.ts'
+import {
+  type Handlers,
+  isReadOnly,
+  JOBS,
+  readSaga,
+  readSelection,
+  SAGA,
+  SELECTION,
+} from './route.ts'
 import { listSagas, showSaga } from './sagas.ts'
 import { listShardedServices } from './shards.ts'
 import { countUnknownOutcomes, listUnknownOutcomes } from './store/entries.ts'
-import type { Optional } from './store/filter.ts'
+import { type Optional, PAGE_SIZE } from './store/filter.ts'
 import { countLogs, LOG_LEVELS, LOGS_MAX, searchLogs } from './store/logs.ts'
 import { HOUR_MS, MINUTE_MS } from './store/tallies.ts'
 import * as traces from './store/traces.ts'
-import { listDifferences, listReconciliations, listReplicas, listStreams } from './stored-data.ts'
+import {
+  listDifferences,
+  listQueues,
+  listReconciliations,
+  listReplicas,
+  listStreams,
+} from './stored-data.ts'
 import { STREAM_ROUTES } from './stream-routes.ts'
 import { buildTimeline, copyAudit } from './timeline.ts'
 
@@ -108,6 +122,18 @@ export const READ_ROUTES: Handlers<'GET'> = {
         service: given.optionalText('service'),
         traceId: given.optionalText('traceId'),
       }),
+  },
+  'GET /api/queues': { parameters: [], run: listQueues },
+  'GET /api/jobs': {
+    parameters: [...PAGING, ...JOBS],
+    run: async ({ fleet }, given) => {
+      const { cursor: afterId, limit = PAGE_SIZE } = readPaging(given)
+      const service = given.text('service')
+      const filter = Object.fromEntries(JOBS.map((name) => [name, given.raw(name)]))
+      const found = await fleet.read(service, 'jobs.list', { ...filter, afterId, limit: limit + 1 })
+      const items = found.slice(0, limit).map((job) => Object.assign({ service }, job))
+      return { items, next: found.length > limit ? (items.at(-1)?.id ?? null) : null }
+    },
   },
   'GET /api/sagas': {
     parameters: [...PAGING, ...SAGA, 'status'],

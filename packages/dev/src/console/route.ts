@@ -20,6 +20,9 @@ export type Handlers<Method extends string> = {
 /** The parameters that identify a saga. */
 export const SAGA: readonly string[] = ['service', 'name', 'id']
 
+/** The parameters that select jobs. */
+export const JOBS: readonly string[] = ['service', 'name', 'id', 'status', 'tenant', 'error']
+
 /** The parameters that select dead letters. */
 export const SELECTION: readonly string[] = ['service', 'edge', 'event', 'cause', 'id']
 

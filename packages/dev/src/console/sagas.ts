@@ -68,6 +68,8 @@ export async function showSaga(
   const declared = listSteps(node?.steps ?? [])
   const records = progress?.steps ?? []
   const remaining = declared.filter((step) => !records.some((record) => record.name === step.name))
+  // A saga that repeats can still be stopped before its next cycle.
+  const isTooLate = progress?.pivot === 'passed' && progress.cycle === undefined
   const isUnfinished = status === 'running' || status === 'compensating'
   return {
     ...summarize(service, saga),
@@ -85,7 +87,7 @@ export async function showSaga(
         : remaining.map((step) => toStep(step.name, undefined, step))),
     ],
     canRetry: isUnfinished && (saga.failingSteps.length > 0 || saga.stuckReason !== null),
-    canCancel: status === 'running' && progress?.pivot !== 'passed' && saga.cancelReason === null,
+    canCancel: status === 'running' && !isTooLate && saga.cancelReason === null,
     state: progress?.state ?? null,
     // A span has the ID without its tenant.
     traceIds: findSagaTraceIds(storage, service, name, id.replace(/^@[^/]*\//, '')),
@@ -99,16 +101,13 @@ function toStep(
   step: StepNode | undefined,
 ): SagaStep {
   const failures = record?.failures
-  const isLocallyUndone = step?.kind === 'local' && step.isCompensated
-  const undo = step?.kind === 'call' ? step.compensation?.callee : undefined
   return {
     path,
     kind: step?.kind ?? 'unknown',
     status: record?.status ?? 'pending',
-    hasSucceeded: (step?.kind === 'call' ? record?.hasSucceeded : record?.mayHaveEffect) ?? false,
+    hasSucceeded: record !== undefined && hasSucceeded(record, step),
     isPivot: step?.phase === 'pivot',
-    callee: step?.kind === 'call' ? step.call.callee : null,
-    compensation: undo ?? (isLocallyUndone ? 'local' : null),
+    ...targetsOf(step),
     startedAtMs: record?.startedAtMs ?? null,
     endedAtMs: record?.endedAtMs ?? null,
     compensatedAtMs: record?.compensatedAtMs ?? null,
@@ -119,6 +118,24 @@ function toStep(
         : { count: failures.count, error: failures.error, retryAtMs: failures.retryAtMs ?? null },
     note: record?.note ?? null,
   }
+}
+
+function hasSucceeded(record: StepRecord, step: StepNode | undefined): boolean {
+  // The note of a step with jobs or children says why it has failed.
+  if (record.children !== undefined)
+    return (
+      record.assumedOutcome === 'succeeded' ||
+      (record.endedAtMs !== undefined && record.note === undefined)
+    )
+  return (step?.kind === 'call' ? record.hasSucceeded : record.mayHaveEffect) ?? false
+}
+
+function targetsOf(step: StepNode | undefined): Pick<SagaStep, 'callee' | 'compensation'> {
+  if (step?.kind === 'call')
+    return { callee: step.call.callee, compensation: step.compensation?.callee ?? null }
+  if (step === undefined || !('isCompensated' in step)) return { callee: null, compensation: null }
+  const callee = 'child' in step ? step.child : null
+  return { callee, compensation: step.isCompensated ? (callee ?? step.kind) : null }
 }
 
 function explain(saga: StoredSaga, declared: readonly StepNode[]): string {
@@ -141,6 +158,10 @@ function explain(saga: StoredSaga, declared: readonly StepNode[]): string {
   const active = progress?.steps.findLast((record) => record.status === 'running')
   if (active === undefined) return 'It is waiting for a worker.'
   const step = declared.find(({ name }) => name === active.name)
+  if (step !== undefined && 'child' in step && active.children !== undefined) {
+    const { active: started, completed, failed } = active.children
+    return `It is waiting for the ${step.child}: ${started.length} in progress, ${completed} completed, ${failed} failed.`
+  }
   const until = active.dueAtMs === undefined ? '' : ` until ${formatTimestamp(active.dueAtMs)}`
   if (step?.kind === 'wait') return `It is waiting for ${step.events.join(' or ')}${until}.`
   return step?.kind === 'sleep'

@@ -1,5 +1,5 @@
 /**
- * The console's view of replicas, streams, projections and drift, from the instances' snapshots.
+ * The console's view of queues, replicas, streams, projections and drift, from the instances' snapshots.
  */
 import { parseDateMs, type Service, type ServiceSnapshot } from 'holdfast/internal'
 import type { Gathered, Replica, Routes } from './api.ts'
@@ -21,6 +21,12 @@ export async function listStreams(
     followers: collect(({ followers }) => followers),
     unavailable,
   }
+}
+
+/** Returns the queues of all services. One that declares no jobs can still have stored ones. */
+export async function listQueues(sources: Sources): Promise<Routes['GET /api/queues']['response']> {
+  const { collect, unavailable } = await readDatabases(sources, () => true)
+  return { queues: collect(({ jobs }) => jobs), unavailable }
 }
 
 /** Returns the latest result of each reconciliation. */

@@ -152,6 +152,10 @@ export async function copyAudit(
 }
 
 function describeChange({ kind, subject, action, count, reason }: AuditEntry): string {
-  const what = kind === 'dead-letter' ? `${plural(count, 'dead letter')} on` : `the ${kind}`
+  const counted: Readonly<Record<string, string>> = {
+    'dead-letter': `${plural(count, 'dead letter')} on`,
+    job: `${plural(count, 'job')} named`,
+  }
+  const what = counted[kind] ?? `the ${kind}`
   return `Requested '${action}' for ${what} ${subject}${reason === '' ? '.' : `: ${reason}`}`
 }

@@ -1,13 +1,15 @@
 /**
- * The background work of a service as the map sees it: its sagas, schedules, leaders and read models.
+ * The background work of a service as the map sees it: its jobs, sagas, schedules, leaders and read models.
  *
- * Sagas, leaders and followers declare the operations that they call. A schedule does not, so one
- * with a prepare phase is assumed to call every operation that none of them declares.
+ * Sagas, leaders and followers declare the operations that they call. A job or a schedule with a
+ * prepare phase does not, so it is assumed to call every operation that none of them declares.
  */
 import {
   type EdgeOperation,
   edgeOperations,
   flattenSteps,
+  type Job,
+  jobOperation,
   type LeaderEffect,
   leaderOperation,
   type Projection,
@@ -38,6 +40,19 @@ type StepDetails =
       readonly retry: RetryPolicy
     }
   | { readonly kind: 'local'; readonly isCompensated: boolean; readonly retry: RetryPolicy }
+  | {
+      readonly kind: 'run'
+      readonly isCompensated: boolean
+      readonly retry: RetryPolicy
+      readonly timeoutMs: number
+    }
+  | {
+      readonly kind: 'child' | 'fanOut'
+      /** For example, `job export` or `saga refund`. */
+      readonly child: string
+      readonly concurrency: number
+      readonly isCompensated: boolean
+    }
   /** `durationMs` is `undefined` if a function computes it. */
   | { readonly kind: 'sleep'; readonly durationMs: number | undefined }
   | {
@@ -73,6 +88,13 @@ export interface SagaNode extends BackgroundNode {
   readonly declared: Saga
 }
 
+/** A declared job. The job of a `run` step appears as that step instead. */
+export interface JobNode
+  extends BackgroundNode, Pick<Job, 'version' | 'timeoutMs' | 'retry' | 'concurrency' | 'rate'> {
+  /** The names of the call edges that it may use. */
+  readonly calls: readonly string[]
+}
+
 /** A schedule. */
 export interface ScheduleNode
   extends
@@ -104,8 +126,9 @@ export interface FollowerNode extends BackgroundNode {
   readonly events: readonly string[]
 }
 
-/** The sagas, schedules, leaders, projections and followers of a system. */
+/** The jobs, sagas, schedules, leaders, projections and followers of a system. */
 export interface BackgroundWork {
+  readonly jobs: readonly JobNode[]
   readonly sagas: readonly SagaNode[]
   readonly schedules: readonly ScheduleNode[]
   readonly leaders: readonly LeaderNode[]
@@ -113,9 +136,9 @@ export interface BackgroundWork {
   readonly followers: readonly FollowerNode[]
 }
 
-/** A saga, schedule, leader or follower that uses a call edge. */
+/** A job, saga, schedule, leader or follower that uses a call edge. */
 export interface BackgroundCaller {
-  readonly kind: 'saga' | 'schedule' | 'leader' | 'follower'
+  readonly kind: 'job' | 'saga' | 'schedule' | 'leader' | 'follower'
   readonly name: string
   /** True if a saga uses the edge only to compensate a step. */
   readonly isCompensation: boolean
@@ -124,6 +147,7 @@ export interface BackgroundCaller {
 /** Returns the background work of all services. */
 export function buildBackgroundWork(services: readonly Service[]): BackgroundWork {
   return {
+    jobs: services.flatMap(buildJobs),
     sagas: services.flatMap(({ name: service, sagas }) =>
       sagas.map((declared) => {
         const { name } = declared
@@ -167,16 +191,27 @@ export function buildBackgroundWork(services: readonly Service[]): BackgroundWor
   }
 }
 
-/** Returns the background work that declares an operation, or else the schedules that may call it. */
+/** Returns the background work that declares an operation, or else the work that may call it. */
 export function findBackgroundCallers(
   service: Service,
   reference: EdgeOperation,
 ): readonly BackgroundCaller[] {
   const declaring = findDeclaringCallers(service, reference)
   if (declaring.length > 0) return declaring
-  return service.schedules
+  const schedules = service.schedules
     .filter(({ handler }) => handler.prepare !== undefined)
-    .map(({ name }) => ({ kind: 'schedule', name, isCompensation: false }))
+    .map(({ name }): BackgroundCaller => ({ kind: 'schedule', name, isCompensation: false }))
+  const jobs = service.jobs.map(({ name }): BackgroundCaller => ({
+    kind: 'job',
+    name,
+    isCompensation: false,
+  }))
+  return [...schedules, ...jobs]
+}
+
+/** True if the caller does not declare its calls, so that the map only assumes this one. */
+export function isAssumedCaller({ kind }: BackgroundCaller): boolean {
+  return kind === 'schedule' || kind === 'job'
 }
 
 /** Returns the steps and all the steps inside them, in order. */
@@ -215,12 +250,27 @@ function findDeclaringCallers(
 function buildSchedule(owner: Service, declared: Schedule): ScheduleNode {
   const { name, cron, timeZone, missed, maxCatchUp, timeoutMs, handler } = declared
   const service = owner.name
-  const references = handler.prepare === undefined ? [] : owner.uses.flatMap(edgeOperations)
-  const edges = references
-    .filter((each) => findDeclaringCallers(owner, each).length === 0)
-    .map((each) => buildCall(service, each).edge)
-  const [id, calls] = [scheduleOperation(service, name), [...new Set(edges)]]
+  const id = scheduleOperation(service, name)
+  const calls = handler.prepare === undefined ? [] : listAssumedCalls(owner)
   return { id, service, name, cron, timeZone, missed, maxCatchUp, timeoutMs, calls }
+}
+
+function buildJobs(owner: Service): readonly JobNode[] {
+  return owner.jobs
+    .filter(({ saga }) => saga === undefined)
+    .map((declared) => {
+      const { service, name, version, timeoutMs, retry, concurrency, rate } = declared
+      const [id, calls] = [jobOperation(declared), listAssumedCalls(owner)]
+      return { id, service, name, version, timeoutMs, retry, concurrency, rate, calls }
+    })
+}
+
+function listAssumedCalls(owner: Service): readonly string[] {
+  const edges = owner.uses
+    .flatMap(edgeOperations)
+    .filter((each) => findDeclaringCallers(owner, each).length === 0)
+    .map((each) => buildCall(owner.name, each).edge)
+  return [...new Set(edges)]
 }
 
 function buildSteps(service: string, steps: readonly SagaStep[]): readonly StepNode[] {
@@ -240,6 +290,16 @@ function buildDetails(service: string, step: SagaStep): StepDetails {
   }
   if (step.kind === 'local')
     return { kind: 'local', isCompensated: step.compensation !== undefined, retry }
+  if (step.kind === 'run') {
+    const isCompensated = step.compensation !== undefined
+    return { kind: 'run', isCompensated, retry, timeoutMs: step.attemptTimeoutMs }
+  }
+  if ('child' in step) {
+    const isSaga = 'steps' in step.child
+    const child = `${isSaga ? 'saga' : 'job'} ${step.child.name}`
+    const isCompensated = isSaga && step.isCompensated
+    return { kind: step.kind, child, concurrency: step.concurrency, isCompensated }
+  }
   if (step.kind === 'sleep')
     return { kind: 'sleep', durationMs: typeof step.until === 'number' ? step.until : undefined }
   if (step.kind === 'wait') {

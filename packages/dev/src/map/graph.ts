@@ -36,6 +36,7 @@ import {
   buildBackgroundWork,
   findBackgroundCallers,
   findWaitingSagas,
+  isAssumedCaller,
 } from './background.ts'
 import { keyName } from './render/key-name.ts'
 import { type EdgePolicySummary, summarizePolicy } from './edge-policy.ts'
@@ -56,7 +57,7 @@ export interface CallEdge {
   readonly policy: EdgePolicySummary
   /** The same policy object that the edge enforces at run time. */
   readonly resolved: ResolvedPolicy
-  /** The sagas, schedules, leaders and followers that use the edge. */
+  /** The jobs, sagas, schedules, leaders and followers that use the edge. */
   readonly backgroundCallers: readonly BackgroundCaller[]
 }
 
@@ -315,7 +316,7 @@ function assertDeclared(
 
 function buildHandlers(service: Service, calls: readonly CallEdge[]): HandlerNode[] {
   const uses = calls
-    .filter(({ backgroundCallers }) => backgroundCallers.every(({ kind }) => kind === 'schedule'))
+    .filter(({ backgroundCallers }) => backgroundCallers.every(isAssumedCaller))
     .map((edge) => ({ edge, times: 1 }))
   const operations = Object.values(operationsOf(service.contract))
   const events = operations.filter((each) => each.kind === 'event')

@@ -27,7 +27,11 @@ export function generateAlertRules(system: System): string {
       ...recordingRules(system.name, objectives),
       ...objectives.flatMap((objective) => objectiveAlerts(system.name, objective)),
     ],
-    operations: [...operationAlerts(system.name), ...reconciliationAlerts(system)],
+    operations: [
+      ...operationAlerts(system.name),
+      ...jobAlerts(system.name),
+      ...reconciliationAlerts(system),
+    ],
   }
   const lines = Object.entries(groups)
     .filter(([, rules]) => rules.length > 0)
@@ -118,6 +122,38 @@ function burnCondition(rule: BurnRule, labels: Labels): string {
   ].join(' and ')
   if (overdueMax === undefined) return condition
   return `${condition} or ${overdueEvents(labels)} >= ${overdueMax}`
+}
+
+/** A system without jobs has these too, because an earlier release may have left some behind. */
+function jobAlerts(system: string): readonly Rule[] {
+  const byJob = ['system', 'service', 'job'] as const
+  const jobs = `{{ $labels.${prometheusLabel('job')} }} jobs`
+  return [
+    {
+      alert: 'HoldfastJobsWaiting',
+      expr: `${aggregate('max', byJob, select('queueAge', { system }))} > 900`,
+      // A long job that a deploy hands over looks old until the next worker claims it.
+      for: '5m',
+      labels: { severity: 'ticket' },
+      annotations: {
+        summary: `${jobs} have been due for over 15 minutes`,
+        description: 'No process runs them, or they arrive faster than their limits allow.',
+        runbook: runbook('jobs-are-waiting'),
+      },
+    },
+    {
+      alert: 'HoldfastJobsParked',
+      expr: `${aggregate('max', byJob, select('jobs', { system, state: 'parked' }))} > 0`,
+      // During a deploy, the old release parks jobs that the new one can read.
+      for: '10m',
+      labels: { severity: 'ticket' },
+      annotations: {
+        summary: `${jobs} are parked`,
+        description: 'Run `holdfast jobs list --status parked` to see why.',
+        runbook: runbook('jobs-are-parked'),
+      },
+    },
+  ]
 }
 
 function operationAlerts(system: string): readonly Rule[] {

@@ -105,6 +105,14 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
     ]),
     'Background work': [
       ...onlyIf(
+        services.some(({ jobs }) => jobs.length > 0),
+        [
+          gauge('Jobs', 'max', ['jobs'], ['service', 'job', 'state']),
+          { ...gauge('Oldest due job', 'max', ['queueAge'], ['service', 'job']), unit: 's' },
+          rate('Job changes', 'jobChanges', ['service', 'job', 'change']),
+        ],
+      ),
+      ...onlyIf(
         services.some(({ sagas }) => sagas.length > 0),
         [
           gauge('Unfinished sagas', 'max', ['sagas'], ['service', 'saga', 'state']),

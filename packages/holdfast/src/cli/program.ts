@@ -10,6 +10,7 @@ import { addDeadLetterCommands } from './dead-letters/dead-letter-commands.ts'
 import { addDevCommands } from './dev-commands.ts'
 import { addProjectionCommands } from './projections/projection-commands.ts'
 import { addReconcileCommands } from './reconcile/reconcile-commands.ts'
+import { addJobCommands } from './jobs/job-commands.ts'
 import { addSagaCommands } from './sagas/saga-commands.ts'
 import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
@@ -79,6 +80,7 @@ function addOperationalCommands(cli: Command): void {
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./restored.ts')).runRestored(folder, options))
+  addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
   addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
   addScheduleCommands(cli.command('schedules').description('inspect and run cron schedules'))

@@ -29,7 +29,7 @@ export interface AuditedChange {
   /** One of the things with this name. The entry moves with the bucket of the transaction's fence. */
   readonly item?: string | undefined
   readonly action: string
-  /** The number of events that this transaction affects. It is added to the entry's count. */
+  /** The number of events or jobs that this transaction affects. It is added to the entry's count. */
   readonly count?: number
   /** True if the feature deletes the entry itself, because it needs it for longer. */
   readonly isKept?: boolean
@@ -43,7 +43,7 @@ export interface AuditEntry {
   /** The name, followed by the item if there is one. */
   readonly subject: string
   readonly action: string
-  /** The number of events that were redriven or discarded. It is 0 for other actions. */
+  /** The number of events or jobs that were changed. It is 0 for other actions. */
   readonly count: number
   readonly actor: string
   readonly reason: string

@@ -10,7 +10,7 @@ import {
   type StreamResults,
   streamsFeature,
 } from './event-sourcing/index.ts'
-import { jobsFeature } from './jobs/index.ts'
+import { type JobResults, jobsFeature } from './jobs/index.ts'
 import { type LeaderResults, leadersFeature } from './leaders/index.ts'
 import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
 import { replicasFeature } from './replicas/index.ts'
@@ -34,6 +34,7 @@ export const FEATURES: readonly Feature[] = [
 
 /** The result of each operator action, by its name. */
 export type OperationResults = CoreResults &
+  JobResults &
   SagaResults &
   StreamResults &
   ProjectionResults &

@@ -8,6 +8,7 @@ import {
   edge,
   event,
   HoldfastError,
+  job,
   projection,
   reconcile,
   recordsQuery,
@@ -62,6 +63,13 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
         throw new Error('out of ink')
       }),
   })
+  const scan = job(desk, database, {
+    name: 'scan',
+    input: Item,
+    key: ({ key }) => key,
+    ...ifSharded(({ input }: { input: { key: string } }) => input.key),
+    run: ({ retryAfter }) => retryAfter('1d'),
+  })
   const counter = stream('counter', {
     events: [desk.counted],
     initial: () => 0,
@@ -72,6 +80,7 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
     uses: [toBooks],
     authorize: { open: 'anyone' },
     ...ifSharded({ open: ({ input }: { input: { key: string } }) => input.key }),
+    jobs: [scan],
     sagas: [file],
     streams: [counter],
     projections: [projection('totals', { streams: [counter], tables: ['total'], apply() {} })],
@@ -85,8 +94,9 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
       }),
     ],
     handlers: {
-      async open({ input, emit, sagas }) {
+      async open({ input, emit, jobs, sagas }) {
         emit.opened(input)
+        await jobs.enqueue(scan, input)
         await sagas.start(file, input)
       },
     },

@@ -26,7 +26,7 @@ const isCallback = ({ path }: SagaStep) => path === '(onCompensated)'
 function statusOf(step: SagaStep, saga: SagaDetails): string {
   if (step.status === 'pending') return saga.status === 'running' ? 'pending' : 'not-run'
   if (!isUndone(step)) return step.status
-  if (step.hasSucceeded || !['call', 'local'].includes(step.kind))
+  if (step.hasSucceeded || !['call', 'local', 'run', 'child', 'fanOut'].includes(step.kind))
     return step.endedAtMs === null ? 'interrupted' : 'done'
   return step.note === null ? 'interrupted' : 'failed'
 }

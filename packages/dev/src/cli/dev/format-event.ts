@@ -2,7 +2,7 @@
  * Formats a telemetry event as one log line with the time, service, symbol, operation and outcome.
  *
  * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed,
- * `@` schedule, `·` log line and `✗` failure. Color is never the only indication of an outcome.
+ * `@` schedule, `#` job, `·` log line and `✗` failure. Color is never the only indication of an outcome.
  */
 import {
   escapeText,
@@ -88,6 +88,7 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     case 'lifecycle':
       return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
     case 'job':
+      return describeJob(event)
     case 'event.delivered':
     case 'query.routed':
     case 'lease':
@@ -97,12 +98,21 @@ function describeEvent(event: TelemetryEvent): string | undefined {
   }
 }
 
+function describeJob(event: Extract<TelemetryEvent, { readonly type: 'job' }>): string | undefined {
+  const { job, id, change, detail, durationMs } = event
+  if (change === 'committed' || change === 'checkpointed') return undefined
+  const isGood = ['enqueued', 'started', 'completed'].includes(change)
+  const color = change === 'failed' || change === 'parked' ? 'red' : isGood ? 'green' : 'yellow'
+  const time = durationMs === undefined || change === 'started' ? '' : ` ${formatMs(durationMs)}`
+  return `# ${job.padEnd(30)} ${paint(color, change)}${time} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`
+}
+
 function describeSaga(
   event: Extract<TelemetryEvent, { readonly type: 'saga' }>,
 ): string | undefined {
   const { saga, id, change, step, detail } = event
   if (change === 'step-started' || change === 'compensation-started') return undefined
-  const isGood = ['started', 'signaled', 'step-completed', 'completed'].includes(change)
+  const isGood = ['started', 'signaled', 'step-completed', 'repeated', 'completed'].includes(change)
   const color = change === 'stuck' ? 'red' : isGood ? 'green' : 'yellow'
   const subject = step === undefined ? saga : `${saga}/${step}`
   return `◆ ${subject.padEnd(30)} ${paint(color, change)} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`

@@ -10,6 +10,7 @@ import { type LeaderNode, listSteps, type SagaNode, type StepNode } from '../bac
 import {
   describeAction,
   describeCompensation,
+  describeJob,
   describeLeader,
   describeLimits,
   describeSaga,
@@ -37,6 +38,7 @@ export interface Difference {
     | 'event'
     | 'saga'
     | 'step'
+    | 'job'
     | 'schedule'
     | 'leader'
     | 'path'
@@ -72,6 +74,7 @@ const KINDS: readonly Difference['kind'][] = [
   'event',
   'saga',
   'step',
+  'job',
   'schedule',
   'leader',
   'path',
@@ -123,6 +126,10 @@ function collectItems({ graph, calls, paths, findings, broker }: SystemMap): Map
       return { kind: 'event', name: each.name, attributes: { '': describeEvent(each, broker) } }
     }),
     ...graph.sagas.flatMap(toSagaItems),
+    ...graph.jobs.map((each): MapItem => {
+      const attributes = { '': describeJob(each).join('; '), 'input version': String(each.version) }
+      return { kind: 'job', name: each.id, attributes }
+    }),
     ...graph.schedules.map((each): MapItem => {
       const attributes = { runs: `\`${formatCron(each)}\``, '': describeSchedule(each).join('; ') }
       return { kind: 'schedule', name: each.id, attributes }

@@ -1,14 +1,15 @@
 /**
  * JSON renderer for sagas, schedules and leaders. J1 and J2 in `json.ts` apply.
  */
-import type { RetryPolicy } from 'holdfast/internal'
-import type { BackgroundWork, SagaNode, StepNode } from '../background.ts'
+import type { JobLimit, RetryPolicy } from 'holdfast/internal'
+import type { BackgroundWork, JobNode, SagaNode, StepNode } from '../background.ts'
 import { bounded, type Json } from './json-value.ts'
 
 type JsonFields = Readonly<Record<string, Json>>
 
 /** Returns the `sagas`, `schedules` and `leaders` fields of the map. */
 export function backgroundJson({
+  jobs,
   sagas,
   schedules,
   leaders,
@@ -19,6 +20,7 @@ export function backgroundJson({
     sagas: sagas.map(sagaJson),
     schedules: schedules.map((each) => ({ ...each })),
     leaders: leaders.map((each) => ({ ...each })),
+    ...(jobs.length === 0 ? {} : { jobs: jobs.map(jobJson) }),
     ...(projections.length === 0 ? {} : { projections: projections.map((each) => ({ ...each })) }),
     ...(followers.length === 0 ? {} : { followers: followers.map((each) => ({ ...each })) }),
   }
@@ -33,9 +35,23 @@ export function sagaJson({ id, service, name, steps, declared }: SagaNode): Json
     name,
     version,
     timeoutMs,
-    concurrency: { max: concurrency.max ?? null, maxPerKey: concurrency.maxPerKey ?? null },
+    concurrency: limitJson(concurrency),
+    ...(declared.repeatWhile === undefined ? {} : { repeats: true }),
     steps: steps.map(stepJson),
   }
+}
+
+function jobJson({ retry, concurrency, rate, ...job }: JobNode): Json {
+  return {
+    ...job,
+    retry: retryJson(retry),
+    concurrency: { ...concurrency, ...limitJson(concurrency) },
+    rate: rate === undefined ? null : { ...rate, ...limitJson(rate) },
+  }
+}
+
+function limitJson({ max, maxPerKey }: JobLimit): Record<keyof JobLimit, number | null> {
+  return { max: max ?? null, maxPerKey: maxPerKey ?? null }
 }
 
 function stepJson(step: StepNode): Json {
@@ -50,6 +66,14 @@ function detailsJson(step: StepNode): JsonFields {
   }
   if (step.kind === 'local')
     return { compensated: step.isCompensated, retry: retryJson(step.retry) }
+  if (step.kind === 'run')
+    return {
+      compensated: step.isCompensated,
+      retry: retryJson(step.retry),
+      timeoutMs: step.timeoutMs,
+    }
+  if ('child' in step)
+    return { child: step.child, concurrency: step.concurrency, compensated: step.isCompensated }
   if (step.kind === 'sleep') return { durationMs: step.durationMs ?? null }
   if (step.kind === 'wait')
     return { events: step.events, timeoutMs: step.timeoutMs, handlesTimeout: step.handlesTimeout }

@@ -5,6 +5,7 @@ import { formatDuration, type LeaderEffect, plural, type RetryPolicy } from 'hol
 import type {
   BackgroundCaller,
   FollowerNode,
+  JobNode,
   LeaderNode,
   ProjectionNode,
   SagaNode,
@@ -33,8 +34,25 @@ export function describeSaga({ steps, declared }: SagaNode): readonly string[] {
   const end = steps.some(({ phase }) => phase === 'pivot') ? 'reaches its pivot' : 'completes'
   return [
     `compensated unless it ${end} within ${formatLongDuration(declared.timeoutMs)}`,
+    ...(declared.repeatWhile === undefined ? [] : ['repeats, with that limit for each cycle']),
     ...(max === undefined ? [] : [`at most ${max} at a time`]),
     ...(maxPerKey === undefined ? [] : [`at most ${maxPerKey} per key`]),
+  ]
+}
+
+/** Describes the limits of a job. */
+export function describeJob({ concurrency, rate, retry, timeoutMs }: JobNode): readonly string[] {
+  const per = `per ${formatLongDuration(rate?.perMs ?? 0)}`
+  const limits = [
+    [concurrency.perInstance, 'at a time per instance'],
+    [concurrency.max, 'at a time'],
+    [concurrency.maxPerKey, 'at a time per key'],
+    [rate?.max, per],
+    [rate?.maxPerKey, `${per} per key`],
+  ] as const
+  return [
+    ...limits.flatMap(([max, scope]) => (max === undefined ? [] : `${max} ${scope}`)),
+    `${plural(retry.maxAttempts, 'attempt')} of up to ${formatLongDuration(timeoutMs)}`,
   ]
 }
 
@@ -42,6 +60,9 @@ export function describeSaga({ steps, declared }: SagaNode): readonly string[] {
 export function describeAction(step: StepNode): string {
   if (step.kind === 'call') return `call ${step.call.callee}`
   if (step.kind === 'local') return 'local transaction'
+  if (step.kind === 'run') return 'function, as a job'
+  if (step.kind === 'child') return `child ${step.child}`
+  if (step.kind === 'fanOut') return `${step.child} for each item, ${step.concurrency} at a time`
   if (step.kind === 'wait') return `wait for ${step.events.join(' or ')}`
   if (step.kind === 'sleep') {
     const { durationMs } = step
@@ -55,7 +76,8 @@ export function describeAction(step: StepNode): string {
 /** Says what undoes a step, or returns `undefined` if nothing does. */
 export function describeCompensation(step: StepNode): string | undefined {
   if (step.kind === 'call') return step.compensation?.callee
-  return step.kind === 'local' && step.isCompensated ? 'local transaction' : undefined
+  if (!('isCompensated' in step) || !step.isCompensated) return undefined
+  return 'child' in step ? `undo ${step.child}` : describeAction(step)
 }
 
 /** Returns a step's name with its marks: `charge (PIVOT)`, `review (conditional)`. */
@@ -70,16 +92,17 @@ export function describeLimits(step: StepNode, saga: SagaNode): readonly string[
     const then = step.handlesTimeout ? 'runs onTimeout' : 'compensates'
     return [`after ${formatLongDuration(step.timeoutMs)}, ${then}`]
   }
-  if (step.kind !== 'call' && step.kind !== 'local') return []
+  if (!('retry' in step)) return []
   const durable = describeDurableRetry(step.retry, saga, step.phase === 'before-pivot')
+  if (step.kind === 'run') return [`timeout ${formatLongDuration(step.timeoutMs)}`, durable]
   return step.kind === 'call' ? [describeEdgeRetry(step.call), durable] : [durable]
 }
 
 /** Describes each layer that retries the compensation of a step. */
 export function describeCompensationLimits(step: StepNode, saga: SagaNode): readonly string[] {
-  if (step.kind !== 'call' && step.kind !== 'local') return []
+  if (!('retry' in step)) return []
   const durable = describeDurableRetry(step.retry, saga, false)
-  if (step.kind === 'local') return step.isCompensated ? [durable] : []
+  if (step.kind !== 'call') return step.isCompensated ? [durable] : []
   return step.compensation === undefined ? [] : [describeEdgeRetry(step.compensation), durable]
 }
 

@@ -7,6 +7,7 @@ import type { BackgroundWork, SagaNode, StepNode } from '../background.ts'
 import {
   describeAction,
   describeCompensation,
+  describeJob,
   describeLimits,
   effectName,
   formatCron,
@@ -18,6 +19,7 @@ import {
 
 /** Returns the lines that attach the background work to the services of a flowchart. */
 export function backgroundLines({
+  jobs,
   sagas,
   schedules,
   leaders,
@@ -29,6 +31,10 @@ export function backgroundLines({
       ...sagaLines(saga, `g_${index}`),
       `s_${saga.service} --- g_${index}`,
     ]),
+    ...jobs.map((each, index) => {
+      const text = label([`job ${each.name}`, ...describeJob(each)])
+      return `j_${index}[[${text}]] --- s_${each.service}`
+    }),
     ...schedules.map((each, index) => {
       const text = label([`schedule ${each.name}`, formatCron(each)])
       return `c_${index}>${text}] --- s_${each.service}`
@@ -54,7 +60,8 @@ export function renderSagaMermaid(saga: SagaNode): string {
 }
 
 function sagaLines(saga: SagaNode, id: string): readonly string[] {
-  return subgraph(id, `saga ${saga.name}`, sequenceLines(saga.steps, id, saga))
+  const mark = saga.declared.repeatWhile === undefined ? '' : ' (repeats)'
+  return subgraph(id, `saga ${saga.name}${mark}`, sequenceLines(saga.steps, id, saga))
 }
 
 function sequenceLines(steps: readonly StepNode[], id: string, saga: SagaNode): readonly string[] {

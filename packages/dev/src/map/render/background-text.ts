@@ -3,6 +3,7 @@
  */
 import type {
   FollowerNode,
+  JobNode,
   LeaderNode,
   ProjectionNode,
   SagaNode,
@@ -13,6 +14,7 @@ import {
   describeAction,
   describeCompensation,
   describeCompensationLimits,
+  describeJob,
   describeLeader,
   describeLimits,
   describeSaga,
@@ -31,6 +33,11 @@ export function renderSagaText(saga: SagaNode, paint: Paint = plain): readonly s
   const rows = stepRows(saga.steps, '', { saga, paint })
   const heading = `${saga.id}  ${paint('faint', describeSaga(saga).join('; '))}`
   return [heading, ...table(rows).map((line) => `  ${line}`)]
+}
+
+/** Renders one line for each job. */
+export function renderJobs(all: readonly JobNode[], paint: Paint): readonly string[] {
+  return table(all.map((each) => [{ text: each.id }, ...faintCell(describeJob(each), paint)]))
 }
 
 /** Renders one line for each schedule. */

@@ -33,7 +33,7 @@ export function describeBackgroundUses(
   })
   const others = findBackgroundCallers(service, reference).flatMap(({ kind, name }) => {
     if (kind === 'saga') return []
-    if (kind === 'schedule') return [`may be called by schedule ${name}`]
+    if (kind === 'schedule' || kind === 'job') return [`may be called by ${kind} ${name}`]
     if (kind === 'follower') return [`called by follower ${name}`]
     const effects = leaders.find((each) => each.name === name)?.effects ?? []
     return effects

@@ -137,12 +137,13 @@ function buildServiceNode(
 
 /** Lists the background work of a service. */
 function backgroundLines(
-  { sagas, schedules, leaders, projections, followers }: Graph,
+  { jobs, sagas, schedules, leaders, projections, followers }: Graph,
   service: string,
 ): TextLine[] {
   const isOwn = (each: { readonly service: string }): boolean => each.service === service
   return [
     ...sagas.filter(isOwn).map((each) => name(`saga ${each.name}`)),
+    ...jobs.filter(isOwn).map((each) => name(`job ${each.name}`)),
     ...schedules
       .filter(isOwn)
       .flatMap((each) => [name(`schedule ${each.name}`), declaredLine(`· ${formatCron(each)}`)]),

@@ -15,6 +15,7 @@ import {
 } from './edge-label.ts'
 import {
   renderFollowers,
+  renderJobs,
   renderLeader,
   renderProjections,
   renderSagaText,
@@ -30,6 +31,7 @@ import type { Path } from '../path.ts'
 import type { Probability } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
 import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
+import { isAssumedCaller } from '../background.ts'
 
 export type { Paint, Tone } from './text-table.ts'
 
@@ -47,6 +49,7 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
       sagas.flatMap((each) => renderSagaText(each, paint)),
       paint,
     ),
+    ...section('jobs', renderJobs(map.graph.jobs, paint), paint),
     ...section('schedules', renderSchedules(schedules, paint), paint),
     ...section(
       'leaders',
@@ -77,6 +80,7 @@ function headline({ graph, paths }: SystemMap, paint: Paint): string {
     plural(graph.events.length, 'event'),
     plural(paths.filter((each) => !each.isEvent && !each.isBackground).length, 'entry point'),
     ...(graph.sagas.length > 0 ? [plural(graph.sagas.length, 'saga')] : []),
+    ...(graph.jobs.length > 0 ? [plural(graph.jobs.length, 'job')] : []),
     ...(graph.schedules.length > 0 ? [plural(graph.schedules.length, 'schedule')] : []),
     ...(graph.leaders.length > 0 ? [plural(graph.leaders.length, 'leader')] : []),
   ]
@@ -265,8 +269,8 @@ function formatEntries(
 }
 
 function assumptionLines({ assumed, graph }: SystemMap): readonly string[] {
-  const hasDeclaredCalls = graph.calls.some(({ backgroundCallers }) =>
-    backgroundCallers.some(({ kind }) => kind !== 'schedule'),
+  const hasDeclaredCalls = graph.calls.some(
+    ({ backgroundCallers }) => !backgroundCallers.every(isAssumedCaller),
   )
   const { availabilityDefault, availability, causes, workMs, instances, ratePerSecond } = assumed
   const overridden = Object.keys(causes)

@@ -53,15 +53,20 @@ export function addDeadLetterCommands(parent: Command): void {
     .action(async (folder, options) => (await deadLetters()).runRedrive(folder, options))
   parent
     .command('skip')
-    .description('permanently discard a dead letter; without --yes, change nothing')
-    .argument('<id>')
+    .description('permanently discard dead letters; without --yes, change nothing')
+    .argument('[id]')
     .argument(...FOLDER_ARGUMENT)
     .requiredOption('--reason <text>', 'why the event is not needed; recorded in the history')
     .option(...BY_OPTION)
+    .option('--all', 'the oldest 1,000 of each database that match; needs --edge, and no ID')
     .option(...EDGE_OPTION)
+    .option(...CODE_OPTION)
+    .option(...TENANT_OPTION)
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
-    .action(async (id, folder, options) => (await deadLetters()).runSkip(id, folder, options))
+    .action(async (_id, _folder, options, command: Command) =>
+      (await deadLetters()).runSkip(command.args, options),
+    )
   parent
     .command('purge')
     .description(

@@ -12,7 +12,8 @@ import { formatDuration, plural } from '../format.ts'
 import { readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
-import { runOnEachService } from '../operations/connect.ts'
+import { runOnEachService, withOperations } from '../operations/connect.ts'
+import { readSelection } from '../operations/selection.ts'
 import { localServices } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 import { paint, print, printJson } from '../output.ts'
@@ -33,8 +34,8 @@ interface RedriveOptions extends FilterOptions, AuthorOptions {
   readonly yes?: boolean
 }
 
-interface SkipOptions extends OutputOptions, AuthorOptions {
-  readonly edge?: string
+interface SkipOptions extends FilterOptions, AuthorOptions {
+  readonly all?: boolean
   readonly reason: string
   readonly yes?: boolean
 }
@@ -110,8 +111,10 @@ export async function runShow(id: string, folder: string, options: OutputOptions
 }
 
 /** Permanently discards one dead letter. Without `yes`, it only prints what it would do. */
-export async function runSkip(id: string, folder: string, options: SkipOptions): Promise<void> {
+export async function runSkip(operands: readonly string[], options: SkipOptions): Promise<void> {
+  const { id, folder } = readSelection('dead letter', operands, options, ['code', 'tenant'])
   const system = await loadSystem(folder)
+  if (id === undefined) return skipAll(system, options)
   const isConfirmed = options.yes === true
   const filter = { ...createFilter(system, options), id }
   const found = flatten(await runOnEachService(system, 'deadLetters.show', filter))
@@ -138,6 +141,28 @@ export async function runSkip(id: string, folder: string, options: SkipOptions):
   )
 }
 
+/** Skips the listed dead letters one by one, so the history has each of them. */
+async function skipAll(system: System, options: SkipOptions): Promise<void> {
+  const { edge, yes = false } = options
+  if (edge === undefined) throw new HoldfastError('HF_USAGE', { detail: '--all needs --edge' })
+  const filter = createFilter(system, options)
+  let [skipped, remaining] = [0, 0]
+  for (const service of localServices(system)) {
+    await withOperations(system, service, async (run) => {
+      for (const { id } of yes ? (await run('deadLetters.list', filter)).dead : []) {
+        const counts = await run('deadLetters.skip', { id, edge, ...authorOf(options) })
+        skipped += counts.reduce((sum, each) => sum + each, 0)
+      }
+      remaining += (await run('deadLetters.preview', filter)).count
+    })
+  }
+  if (options.json) return printJson({ dryRun: !yes, skipped, remaining })
+  if (yes) return print(`${skipped} skipped, ${remaining} remaining`)
+  print(
+    `Nothing was changed. Pass --yes to discard ${plural(remaining, 'dead letter')} permanently.`,
+  )
+}
+
 /**
  * Retires the subscriptions on an edge that the system no longer declares, and discards their
  * waiting events. Without `yes`, it only prints what it would do.
@@ -145,7 +170,7 @@ export async function runSkip(id: string, folder: string, options: SkipOptions):
 export async function runPurge(
   edge: string,
   folder: string,
-  options: Omit<SkipOptions, 'edge'>,
+  options: Omit<SkipOptions, 'all' | 'edge' | 'code' | 'tenant'>,
 ): Promise<void> {
   const system = await loadSystem(folder)
   const found = await runOnEachService(system, 'deadLetters.previewPurge', { edge })

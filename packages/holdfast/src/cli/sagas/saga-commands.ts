@@ -1,8 +1,9 @@
 /**
  * Declares the `holdfast sagas` commands. `sagas.ts` implements them and is loaded on demand.
  */
-import { type Command, InvalidArgumentError, Option } from 'commander'
-import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
+import { type Command, Option } from 'commander'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
+import { addFilters, addSelection } from '../operations/selection.ts'
 
 const NAME_ARGUMENT = ['<name>', "the saga, such as 'checkout' or 'orders:checkout'"] as const
 
@@ -19,14 +20,13 @@ const STATUSES = [
   'all',
 ] as const
 
-const COUNT_MAX = 100_000
+const UNFINISHED = ['stuck', 'paused', 'running', 'compensating']
 
 const sagas = () => import('./sagas.ts')
 
 /** Adds the subcommands of `holdfast sagas`. */
 export function addSagaCommands(parent: Command): void {
-  parent
-    .command('list')
+  addFilters(parent.command('list'))
     .description('list sagas; exit with 1 if a listed saga is stuck')
     .argument(...FOLDER_ARGUMENT)
     .addOption(
@@ -48,7 +48,7 @@ export function addSagaCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
     .action(async (name, id, folder, options) => (await sagas()).runShow(name, id, folder, options))
-  addChange(parent, 'retry', '<id>')
+  addSelection(addChange(parent, 'retry', '[id]'), UNFINISHED)
     .description('retry the failing steps or compensations of a saga now')
     .addOption(
       new Option(
@@ -56,13 +56,13 @@ export function addSagaCommands(parent: Command): void {
         "record an outcome instead of retrying; needs --reason. For a step, 'succeeded' continues the saga and 'failed' compensates it. For a step that is being compensated, only 'succeeded' is allowed, and it means that the step has been undone",
       ).choices(['succeeded', 'failed']),
     )
-    .action(async (name, id, folder, options) =>
-      (await sagas()).runRetry(name, id, folder, options),
+    .action(async (name, _id, _folder, options, command: Command) =>
+      (await sagas()).runRetry(name, command.args.slice(1), options),
     )
-  addChange(parent, 'cancel', '<id>')
+  addSelection(addChange(parent, 'cancel', '[id]'), UNFINISHED)
     .description('compensate a saga that has not passed its pivot')
-    .action(async (name, id, folder, options) =>
-      (await sagas()).runCancel(name, id, folder, options),
+    .action(async (name, _id, _folder, options, command: Command) =>
+      (await sagas()).runCancel(name, command.args.slice(1), options),
     )
   addChange(parent, 'abandon', '<id>')
     .description('end a saga for good, without running or undoing any more steps; needs --reason')
@@ -101,9 +101,4 @@ function addChange(parent: Command, name: string, id: '<id>' | '[id]'): Command 
     .option(...REASON_OPTION)
     .option(...BY_OPTION)
     .option(...JSON_OPTION)
-}
-
-function parseCount(text: string): number {
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= COUNT_MAX) return Number(text)
-  throw new InvalidArgumentError(`Pass an integer from 1 to ${COUNT_MAX}.`)
 }

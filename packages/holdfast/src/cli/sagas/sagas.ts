@@ -1,13 +1,20 @@
 /**
  * The `holdfast sagas` commands, which inspect and control sagas.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import type { OperationResults } from '../../features/index.ts'
 import type { AssumedOutcome, SagaFilter } from '../../features/sagas/index.ts'
 import { formatControl, formatDetails, formatSummary, formatTitle } from './format-saga.ts'
+import { COUNT_MAX } from '../arguments.ts'
+import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
-import { runOnEachService, runOnService } from '../operations/connect.ts'
+import { runOnEachService, runOnService, withOperations } from '../operations/connect.ts'
+import {
+  type FilterOptions,
+  readSelection,
+  type SelectionOptions,
+} from '../operations/selection.ts'
 import { print, printJson } from '../output.ts'
 import { loadSystem } from '../project/load-system.ts'
 
@@ -15,7 +22,7 @@ interface OutputOptions {
   readonly json?: boolean
 }
 
-interface ListOptions extends OutputOptions {
+interface ListOptions extends OutputOptions, FilterOptions {
   readonly status: NonNullable<SagaFilter['status']> | 'all'
   readonly name?: string
   readonly key?: string
@@ -33,7 +40,7 @@ interface SagaName {
 
 /** Prints sagas and the operator's settings. Exits with 1 if a listed saga is stuck. */
 export async function runList(folder: string, options: ListOptions): Promise<void> {
-  const { status, key, limit, after } = options
+  const { status, key, tenant, error, limit, after } = options
   if (after !== undefined && options.name === undefined) throw usage('--after needs --name')
   const system = await loadSystem(folder)
   const only = options.name === undefined ? undefined : await findSaga(system, options.name)
@@ -41,6 +48,8 @@ export async function runList(folder: string, options: ListOptions): Promise<voi
     name: only?.name,
     status: status === 'all' ? undefined : status,
     key,
+    tenant,
+    error,
     afterId: after,
     limit: limit + 1,
   }
@@ -82,11 +91,13 @@ export async function runShow(
 /** Retries the failing steps of a saga, or records the outcome that the operator has established. */
 export async function runRetry(
   given: string,
-  id: string,
-  folder: string,
-  options: ChangeOptions & { readonly assume?: AssumedOutcome },
+  operands: readonly string[],
+  options: SelectionOptions & { readonly assume?: AssumedOutcome },
 ): Promise<void> {
   const { assume } = options
+  const { id, folder } = readSelection('saga', operands, options)
+  if (id === undefined && assume !== undefined) throw usage('--assume needs the ID of one saga')
+  if (id === undefined) return changeAll('retry', given, folder, options)
   const [saga, failing] = await runOnSaga(folder, given, 'sagas.retry', {
     id,
     assume,
@@ -116,16 +127,54 @@ const CANCEL_OUTCOMES: Readonly<Record<OperationResults['sagas.cancel'], string>
 /** Cancels a saga. */
 export async function runCancel(
   given: string,
-  id: string,
-  folder: string,
-  options: ChangeOptions,
+  operands: readonly string[],
+  options: SelectionOptions,
 ): Promise<void> {
+  const { id, folder } = readSelection('saga', operands, options)
+  if (id === undefined) return changeAll('cancel', given, folder, options)
   const [saga, result] = await runOnSaga(folder, given, 'sagas.cancel', {
     id,
     ...authorOf(options),
   })
   if (options.json) return printJson({ ...saga, id, result })
   print(`${formatTitle({ ...saga, id })}  ${CANCEL_OUTCOMES[result]}`)
+}
+
+/** Changes the sagas that match one by one, so each has its own checks, fence and history. */
+async function changeAll(
+  action: 'retry' | 'cancel',
+  given: string,
+  folder: string,
+  options: SelectionOptions,
+): Promise<void> {
+  const { status = 'unfinished', tenant, yes = false, json } = options
+  // Every error contains the empty text, and only a saga with an error can be retried.
+  const error = options.error ?? (action === 'retry' ? '' : undefined)
+  const system = await loadSystem(folder)
+  const { service, name } = await findSaga(system, given)
+  const filter = { name, status, tenant, error, limit: COUNT_MAX + 1 }
+  const { sagas } = await runOnService(system, service, 'sagas.search', filter)
+  if (sagas.length > COUNT_MAX) throw usage(`over ${COUNT_MAX} sagas match. Narrow the filter`)
+  const saga = { service: service.name, name }
+  const results: { id: string; outcome: string }[] = []
+  await withOperations(system, service, async (run) => {
+    for (const { id } of yes ? sagas : []) {
+      const outcome = await run(`sagas.${action}`, { name, id, ...authorOf(options) }).then(
+        (result) => (typeof result === 'string' ? CANCEL_OUTCOMES[result] : 'retried'),
+        (cause: unknown) => {
+          if (!isHoldfastError(cause, 'HF_USAGE')) throw cause
+          process.exitCode = 1
+          return `refused: ${cause.detail}`
+        },
+      )
+      results.push({ id, outcome })
+      if (!json) print(`${formatTitle({ ...saga, id })}  ${escapeText(outcome)}`)
+    }
+  })
+  if (json) return printJson({ ...saga, dryRun: !yes, count: sagas.length, results })
+  if (sagas.length === 0) print('no sagas match')
+  else if (!yes)
+    print(`Nothing was changed. Pass --yes to ${action} ${plural(sagas.length, 'saga')}.`)
 }
 
 /** Abandons a saga, and prints the steps whose effects are left to the operator. */
@@ -155,9 +204,7 @@ export async function runSetPaused(
   options: ChangeOptions & { readonly all?: boolean; readonly concurrency?: number },
 ): Promise<void> {
   const { all = false, concurrency } = options
-  const [id, folder = '.', extra] = all ? [undefined, ...operands] : operands
-  if ((id === undefined && !all) || extra !== undefined)
-    throw usage('pass either the ID of one saga or --all')
+  const { id, folder } = readSelection('saga', operands, options)
   const parameters = { id, all, ...authorOf(options) }
   const [saga, result] = isPaused
     ? await runOnSaga(folder, given, 'sagas.pause', parameters)

@@ -4,6 +4,7 @@
  * Start with `attempt.ts`, which runs one job, and `lease.ts`, which fences it. `worker.ts` finds the
  * jobs that are ready, and `claim.ts` takes them within their limits.
  */
+export type { JobResults } from './admin-operations.ts'
 export { createJobWriter } from './client.ts'
 export { jobsFeature } from './feature.ts'
 export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'

@@ -77,7 +77,7 @@ export const SAGA_OPERATIONS: AdminOperations<SagaResults> = {
     listRecent,
   ),
   'sagas.search': {
-    ...read(['name', 'status', 'key', 'afterId', 'limit'], search),
+    ...read(['name', 'status', 'key', 'tenant', 'error', 'afterId', 'limit'], search),
     withoutTables: { sagas: [], controls: [] },
   },
   'sagas.names': list([], listNames),
@@ -130,6 +130,8 @@ async function search(call: OperationCall): Promise<SagaResults['sagas.search']>
     name: parameters.optionalText('name'),
     status: parameters.oneOf('status', SAGA_STATUSES),
     key: parameters.optionalText('key'),
+    tenant: parameters.optionalText('tenant'),
+    error: parameters.optionalText('error'),
     after: afterId === undefined ? undefined : { name: parameters.text('name'), id: afterId },
     limit: Math.floor(parameters.number('limit', 1, SEARCH_LIMIT_MAX) ?? 50),
   }

@@ -78,6 +78,9 @@ export interface SagaFilter {
   /** `unmatched` includes finished sagas that hold events which no step has consumed. */
   readonly status?: SagaSummary['status'] | 'unfinished' | 'stuck' | 'paused' | undefined
   readonly key?: string | undefined
+  readonly tenant?: string | undefined
+  /** A part of the reason why the saga is stuck, or of the last error of a step in progress. */
+  readonly error?: string | undefined
   /** The last saga of the previous page. */
   readonly after?: { readonly name: string; readonly id: string } | undefined
   readonly limit: number
@@ -97,9 +100,11 @@ const IS_OVERDUE = `(wake_at < now() - interval '5 minutes' and updated_at < now
   and not ${IS_PAUSED})`
 const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it waits for a concurrency limit.`
 
+const ACTIVE_STEPS = '$.steps[*] ? (@.status == "running" || @.status == "compensating")'
+
 const SUMMARY = `name, id, status, key, ${IS_PAUSED} as "isPaused",
   coalesce(stuck_reason, case when ${IS_OVERDUE} then '${OVERDUE}' end) as "stuckReason",
-  jsonb_path_query_array(progress, '$.steps[*] ? (@.status == "running" || @.status == "compensating")') as "activeSteps",
+  jsonb_path_query_array(progress, '${ACTIVE_STEPS}') as "activeSteps",
   jsonb_array_length(signals) as "unconsumedEvents", dropped_signals::float8 as "droppedEvents",
   ${epochMs('started_at')} as "startedAtMs", ${epochMs('updated_at')} as "updatedAtMs",
   case when owner is null then ${epochMs('wake_at')} end as "wakeAtMs"`
@@ -119,13 +124,25 @@ function summarizeSteps<Row extends RowOf<SagaSummary>>({ activeSteps, ...row }:
 
 /** Lists sagas. */
 export async function listSagas(database: Database, filter: SagaFilter): Promise<SagaSummary[]> {
-  const { name = null, status = null, key = null, after, limit } = filter
+  const {
+    name = null,
+    status = null,
+    key = null,
+    tenant = null,
+    error = null,
+    after,
+    limit,
+  } = filter
   const { rows } = await database.query<RowOf<SagaSummary>>(
     `select ${SUMMARY} from ${SOURCE}
      where ($1::text is null or name = $1) and ($3::text is null or key = $3) and (name, id) > ($4, $5)
        and ${HAS_STATUS} and ${isOwnedSql()}
+       and ($7::text is null or coalesce(context->'principal'->>'tenant', '') = $7)
+       and ($8::text is null or strpos(stuck_reason, $8) > 0 or exists (
+         select from jsonb_path_query(progress, '${ACTIVE_STEPS}') as step
+         where strpos(coalesce(step->'delays', step->'failures')->>'error', $8) > 0))
      order by name, id limit $6`,
-    [name, status, key, after?.name ?? '', after?.id ?? '', limit],
+    [name, status, key, after?.name ?? '', after?.id ?? '', limit, tenant, error],
     TIMEOUT,
   )
   return rows.map(summarizeSteps)

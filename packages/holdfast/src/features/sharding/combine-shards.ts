@@ -3,7 +3,12 @@
  */
 import { assert } from '../../base/errors/index.ts'
 import { combineProjectionStatuses } from '../event-sourcing/projections/index.ts'
-import type { DatabaseSnapshot, ServiceSnapshot, ShardSnapshot } from '../../host/metrics/index.ts'
+import type {
+  DatabaseSnapshot,
+  JobCounts,
+  ServiceSnapshot,
+  ShardSnapshot,
+} from '../../host/metrics/index.ts'
 
 /** The totals have no `database` unless every shard was measured, because they would be too low. */
 export function combineShardSnapshots(
@@ -44,6 +49,11 @@ export function combineShardSnapshots(
 /** Every shard reports the same declared edges and sagas, in the same order. */
 function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
   const projections = combineProjectionStatuses(all.map((each) => each.projections ?? []))
+  const queues = Map.groupBy(
+    all.flatMap((each) => each.jobs ?? []),
+    ({ job }) => job,
+  )
+  const jobs = [...queues.values()].map((parts) => parts.reduce(addJobCounts))
   const streams = all[0]?.streams?.map(({ stream }, index) => ({
     stream,
     streams: sum(all, (each) => each.streams?.[index]?.streams),
@@ -53,6 +63,7 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
   return {
     // Reconciliations run on the first shard.
     ...all[0],
+    ...(jobs.length === 0 ? {} : { jobs }),
     ...(projections.length === 0 ? {} : { projections }),
     ...(streams === undefined ? {} : { streams }),
     outbox: (all[0]?.outbox ?? []).map(({ edge, event, overdue }, index) => {
@@ -74,6 +85,18 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
       stuck: sum(all, ({ sagas }) => sagas[index]?.stuck),
     })),
     leases: all.flatMap(({ leases }) => leases),
+  }
+}
+
+function addJobCounts(one: JobCounts, other: JobCounts): JobCounts {
+  return {
+    ...one,
+    scheduled: one.scheduled + other.scheduled,
+    ready: one.ready + other.ready,
+    running: one.running + other.running,
+    parked: one.parked + other.parked,
+    failed: one.failed + other.failed,
+    ageMs: Math.max(one.ageMs, other.ageMs),
   }
 }
 

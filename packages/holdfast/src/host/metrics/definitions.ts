@@ -27,6 +27,7 @@ export const LABELS = {
   state: 'holdfast.state',
   change: 'holdfast.change',
   shard: 'holdfast.shard.name',
+  job: 'holdfast.job',
   saga: 'holdfast.saga',
   stream: 'holdfast.stream',
   follower: 'holdfast.follower',
@@ -62,6 +63,7 @@ const COUNTERS = {
   emitted: ['holdfast.events.emitted', '{event}', 'Events committed to the outbox'],
   deliveries: ['holdfast.event.deliveries', '{attempt}', 'Attempts to deliver an event'],
   consumed: ['holdfast.events.consumed', '{event}', 'Events that a subscription committed'],
+  jobChanges: ['holdfast.job.changes', '{change}', 'Committed changes of jobs'],
   sagaChanges: ['holdfast.saga.changes', '{change}', 'Committed changes of sagas'],
   scheduleRuns: ['holdfast.schedule.runs', '{run}', 'Attempts to run a schedule'],
   leaseChanges: ['holdfast.lease.changes', '{change}', 'Leases acquired, lost and released'],
@@ -75,6 +77,8 @@ const HISTOGRAMS = {
   requestDuration: ['rpc.server.call.duration', 's', 'Time to respond to a request'],
   callDuration: ['rpc.client.call.duration', 's', 'Duration of a call, including retries'],
   consumeDuration: ['messaging.process.duration', 's', 'Time to handle and commit an event'],
+  jobWait: ['holdfast.job.wait', 's', 'Time from when a job was ready until its attempt started'],
+  jobDuration: ['holdfast.job.duration', 's', 'Duration of an attempt of a job'],
   deliveryLag: ['holdfast.event.lag', 's', 'Time from when an event was due until its delivery'],
 } as const
 
@@ -104,6 +108,8 @@ const GAUGES = {
     'Part of the history that is applied',
   ],
   projectionFailing: ['holdfast.projection.failing', '{projection}', '1 if stopped at an event'],
+  jobs: ['holdfast.jobs', '{job}', 'Unfinished and failed jobs in each state'],
+  queueAge: ['holdfast.job.queue.age', 's', 'Time for which the oldest due job has waited'],
   sagas: ['holdfast.sagas', '{saga}', 'Unfinished sagas in each state'],
   drift: ['holdfast.reconciliation.drift', '{record}', 'Drift that the latest comparison found'],
   reconciliationAge: ['holdfast.reconciliation.age', 's', 'Time since a comparison completed'],

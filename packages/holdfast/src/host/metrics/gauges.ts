@@ -11,7 +11,7 @@ import {
 } from '../../model/index.ts'
 import type { GaugeKey, Labels } from './definitions.ts'
 import { declaredLeases, leaseLabel } from './series.ts'
-import type { DatabaseSnapshot, ServiceSnapshot } from './snapshot.ts'
+import { type DatabaseSnapshot, JOB_STATES, type ServiceSnapshot } from './snapshot.ts'
 
 /** The current value of one series of a gauge. */
 export interface GaugeValue {
@@ -83,12 +83,16 @@ function reportShards({ shards = [] }: ServiceSnapshot, report: Report): void {
     report('shardMoves', count, { state })
 }
 
-function reportDatabase({ outbox, sagas }: DatabaseSnapshot, report: Report): void {
+function reportDatabase({ outbox, sagas, jobs = [] }: DatabaseSnapshot, report: Report): void {
   for (const { edge, event, pending, lagMs, deadLetters, overdue } of outbox) {
     report('pending', pending, { edge, event })
     report('outboxLag', lagMs / 1_000, { edge, event })
     report('deadLetters', deadLetters, { edge, event })
     if (overdue !== undefined) report('overdue', overdue.events, { objective: overdue.objective })
+  }
+  for (const { job, ageMs, ...counts } of jobs) {
+    report('queueAge', ageMs / 1_000, { job })
+    for (const state of JOB_STATES) report('jobs', counts[state], { job, state })
   }
   for (const counts of sagas) {
     for (const state of ['running', 'compensating', 'stuck'] as const)

@@ -75,12 +75,20 @@ function record(series: ServiceSeries, event: TelemetryEvent): void {
     case 'error':
       return series.errors(1)
     case 'job':
+      return recordJob(series, event)
     case 'lifecycle':
     case 'compensation.unmatched':
       return undefined
     default:
       return unreachable(event)
   }
+}
+
+function recordJob(series: ServiceSeries, { job, change, durationMs }: EventOf<'job'>): void {
+  const found = series.jobs.get(job)
+  found?.changes.get(change)?.(1)
+  const histogram = change === 'started' ? found?.wait : found?.duration
+  if (durationMs !== undefined) histogram?.(durationMs / 1_000)
 }
 
 function recordRequest(series: ServiceSeries, event: EventOf<'request.completed'>): void {

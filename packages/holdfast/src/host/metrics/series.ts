@@ -33,6 +33,7 @@ export interface ServiceSeries {
   readonly emitted: Family
   readonly deliveries: ReadonlyMap<string, { readonly outcomes: Family; readonly lag: Series }>
   readonly consumed: ReadonlyMap<string, { readonly outcomes: Family; readonly duration: Series }>
+  readonly jobs: ReadonlyMap<string, JobSeries>
   readonly sagas: ReadonlyMap<string, Family>
   readonly schedules: ReadonlyMap<string, Family>
   readonly leases: ReadonlyMap<string, Family>
@@ -41,6 +42,12 @@ export interface ServiceSeries {
   readonly reads: ReadonlyMap<string, Family>
   readonly denials: Series
   readonly errors: Series
+}
+
+interface JobSeries {
+  readonly changes: Family
+  readonly wait: Series
+  readonly duration: Series
 }
 
 interface CallSeries {
@@ -60,6 +67,18 @@ export const REJECTION_REASONS: Readonly<Record<string, string>> = {
 }
 
 const READ_ROUTES = ['replica', 'behind', 'unavailable', 'conflict', 'no-position']
+
+const JOB_CHANGES = [
+  'enqueued',
+  'started',
+  'retrying',
+  'postponed',
+  'crashed',
+  'parked',
+  'completed',
+  'failed',
+  'canceled',
+]
 
 const SAGA_CHANGES = ['started', 'step-failed', 'compensating', 'stuck', 'completed', 'compensated']
 
@@ -98,6 +117,7 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     unmatched: factory.family('requests', { method: '_OTHER' }, 'outcome', REQUEST_OUTCOMES),
     calls: createCallSeries(service, factory),
     ...createEventSeries(system, service, factory),
+    jobs: new Map(service.jobs.map(({ name }) => [name, createJobSeries(name, factory)])),
     sagas: families('sagaChanges', ['saga', namesOf(service.sagas)], ['change', SAGA_CHANGES]),
     schedules: families(
       'scheduleRuns',
@@ -155,6 +175,14 @@ function createOperationSeries(
       return [`${name}.${operation}`, { outcomes, duration }]
     }),
   )
+}
+
+function createJobSeries(job: string, factory: SeriesFactory): JobSeries {
+  return {
+    changes: factory.family('jobChanges', { job }, 'change', JOB_CHANGES),
+    wait: factory.one('jobWait', { job }),
+    duration: factory.one('jobDuration', { job }),
+  }
 }
 
 function createReadSeries(

@@ -73,6 +73,8 @@ export interface DatabaseSnapshot {
   readonly outbox: readonly OutboxSnapshot[]
   /** One entry for each declared saga. */
   readonly sagas: readonly SagaCounts[]
+  /** One entry for each declared or stored name. Unset if there is none. */
+  readonly jobs?: readonly JobCounts[]
   /** The unexpired leases of all instances, at most 1,000. */
   readonly leases: readonly LeaseSnapshot[]
   /** Present for the first shard of a sharded service. */
@@ -128,6 +130,23 @@ export interface SagaCounts {
   readonly compensating: number
   /** The sagas that keep failing or need an operator. They are not in the other two counts. */
   readonly stuck: number
+}
+
+/** The statuses in which jobs are counted. */
+export const JOB_STATES = ['scheduled', 'ready', 'running', 'parked', 'failed'] as const
+
+/** The jobs with one name. From 1,000 on, a count is a lower bound. */
+export interface JobCounts {
+  readonly job: string
+  /** False if this instance's release does not declare the job. */
+  readonly isDeclared: boolean
+  readonly scheduled: number
+  readonly ready: number
+  readonly running: number
+  readonly parked: number
+  readonly failed: number
+  /** How long the oldest job that is due has waited for a worker, or 0 if there is none. */
+  readonly ageMs: number
 }
 
 /** A lease that some instance holds. */

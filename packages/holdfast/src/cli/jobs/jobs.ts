@@ -1,0 +1,127 @@
+/**
+ * The `holdfast jobs` commands. Stored text is escaped, because it can come from a system's users.
+ */
+import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
+import type { OperationResults } from '../../features/index.ts'
+import type { Service, System } from '../../model/index.ts'
+import { formatList, plural } from '../format.ts'
+import { authorOf } from '../operations/author.ts'
+import { runOnEachService, runOnService } from '../operations/connect.ts'
+import {
+  type FilterOptions,
+  readSelection,
+  type SelectionOptions,
+} from '../operations/selection.ts'
+import { paint, print, printJson } from '../output.ts'
+import { loadSystem } from '../project/load-system.ts'
+
+interface ListOptions extends FilterOptions {
+  readonly name?: string
+  readonly limit: number
+  readonly after?: string
+  readonly json?: boolean
+}
+
+type ListedJob = OperationResults['jobs.list'][number] & { readonly service: string }
+
+/** Prints jobs. Exits with 1 if a listed job is parked. */
+export async function runList(folder: string, options: ListOptions): Promise<void> {
+  const { status, tenant, error, limit, after: afterId } = options
+  const system = await loadSystem(folder)
+  const only = options.name === undefined ? undefined : await findJob(system, options.name)
+  const filter = { name: only?.name, status, tenant, error, afterId, limit: limit + 1 }
+  const pages = await runOnEachService(system, 'jobs.list', filter, { only: only?.service })
+  const found = pages.flatMap(({ service, result }) =>
+    result.map((each) => Object.assign({ service: service.name }, each)),
+  )
+  const jobs = found.toSorted((one, other) => (one.id < other.id ? 1 : -1)).slice(0, limit)
+  const hasMore = found.length > limit
+  if (jobs.some((each) => each.status === 'parked')) process.exitCode = 1
+  if (options.json) return printJson({ jobs, hasMore })
+  for (const each of jobs) print(formatJob(each))
+  if (jobs.length === 0) print('no jobs match')
+  if (hasMore) print(`There are more. Continue with --after ${jobs.at(-1)?.id}`)
+}
+
+/** Prints one job. */
+export async function runShow(
+  given: string,
+  id: string,
+  folder: string,
+  options: { readonly json?: boolean },
+): Promise<void> {
+  const system = await loadSystem(folder)
+  const { service, name } = await findJob(system, given)
+  const details = await runOnService(system, service, 'jobs.show', { name, id })
+  const job = { service: service.name, ...details }
+  if (options.json) return printJson({ job })
+  print(formatJob(job))
+  const facts = {
+    enqueued: formatTimestamp(job.enqueuedAtMs),
+    started: job.startedAtMs === null ? null : formatTimestamp(job.startedAtMs),
+    key: job.key || null,
+    saga: job.parent && `${job.parent.name} ${job.parent.id}`,
+    trace: job.traceId,
+    ...job.payloads,
+  }
+  for (const [label, value] of Object.entries(facts)) {
+    const text = typeof value === 'string' ? value : JSON.stringify(value)
+    if (value !== null) print(`  ${label.padEnd(10)}  ${escapeText(text)}`)
+  }
+}
+
+/** Retries or cancels one job, or all that match a filter. */
+export async function runChange(
+  action: 'retry' | 'cancel',
+  given: string,
+  operands: readonly string[],
+  options: SelectionOptions,
+): Promise<void> {
+  const { id, folder } = readSelection('job', operands, options)
+  const { all = false, yes = false, status, tenant, error } = options
+  const system = await loadSystem(folder)
+  const { service, name } = await findJob(system, given)
+  const dryRun = all && !yes
+  const parameters = { name, id, all, status, tenant, error, dryRun, ...authorOf(options) }
+  const { count, notes } = await runOnService(system, service, `jobs.${action}`, parameters)
+  if (options.json) return printJson({ service: service.name, name, dryRun, count, notes })
+  const jobs = plural(count, 'job')
+  if (dryRun) print(`Nothing was changed. Pass --yes to ${action} ${jobs}.`)
+  else print(`${jobs} ${action === 'retry' ? 'retried' : 'canceled'}`)
+  for (const note of notes) print(note)
+}
+
+function formatJob(job: ListedJob): string {
+  const { service, name, id, status, tenant, progress, failures, dueAtMs, error } = job
+  const parts = [
+    id,
+    job.isCanceled && status === 'running' ? 'canceling' : status,
+    tenant && `tenant ${tenant}`,
+    progress && `${progress.done}/${progress.total ?? '?'}`,
+    progress?.message,
+    failures > 0 && plural(failures, 'failed attempt'),
+    dueAtMs !== null && `due ${formatTimestamp(dueAtMs)}`,
+  ]
+  const line = `${paint('cyan', `${service}#${name}`)}  ${escapeText(parts.filter(Boolean).join('  '))}`
+  return error === null ? line : `${line}\n  ${paint('red', escapeText(error))}`
+}
+
+/** Finds a name among the declared jobs, or else among the stored ones. */
+async function findJob(system: System, given: string): Promise<{ service: Service; name: string }> {
+  const only = system.services.find((each) => given.startsWith(`${each.name}#`))
+  const name = only === undefined ? given : given.slice(only.name.length + 1)
+  const candidates = only === undefined ? system.services : [only]
+  const owners = candidates.filter(({ jobs }) => jobs.some((each) => each.name === name))
+  if (owners.length === 0) {
+    const stored = await runOnEachService(system, 'jobs.list', { name, limit: 1 }, { only })
+    owners.push(...stored.flatMap(({ service, result }) => (result.length > 0 ? service : [])))
+  }
+  if (owners[0] !== undefined && owners.length === 1) return { service: owners[0], name }
+  const declared = candidates.flatMap(({ jobs }) => jobs.map((each) => each.name))
+  const detail =
+    owners.length === 0
+      ? `unknown job '${escapeText(given)}'. Declared jobs: ${formatList(declared) || 'none'}`
+      : `several services have this job. Use one of: ${formatList(owners.map((each) => `${each.name}#${name}`))}`
+  throw new HoldfastError('HF_USAGE', { detail })
+}

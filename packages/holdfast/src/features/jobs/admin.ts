@@ -1,0 +1,181 @@
+/**
+ * Lets operators inspect, retry and cancel the jobs of all tenants in one database.
+ *
+ * Invariants:
+ *   A1. A change walks the primary key once, and leaves out jobs that were enqueued after it began.
+ *       It therefore ends, even if the jobs that it retries fail again at once.
+ *   A2. Each batch commits with its count in the audit entry, and holds the buckets of its rows.
+ *   A3. Only its saga retries a failed child, because the saga may have been compensated since.
+ */
+import { assert } from '../../base/errors/index.ts'
+import {
+  auditStatement,
+  type Database,
+  epochMs,
+  isHeldSql,
+  isOwnedSql,
+  type Operator,
+} from '../../db/index.ts'
+import type { JobProgress, JobStatus } from '../../model/index.ts'
+import type { JobParent } from './enqueue.ts'
+import { BATCH_ROWS } from './poll.ts'
+import { CANCEL_SQL, RETRY_SQL } from './transitions.ts'
+
+/** Selects the jobs that match every field that is set. */
+export interface JobFilter {
+  readonly name: string | undefined
+  readonly id: string | undefined
+  readonly status: JobStatus | undefined
+  readonly tenant: string | undefined
+  /** A part of the last error. */
+  readonly error: string | undefined
+}
+
+/** One line of a list of jobs. Times are milliseconds since the Unix epoch. */
+export interface JobSummary {
+  readonly name: string
+  readonly id: string
+  readonly tenant: string
+  readonly key: string
+  readonly status: JobStatus
+  /** A canceled job stays `running` until its attempt has stopped. */
+  readonly isCanceled: boolean
+  readonly failures: number
+  readonly progress: JobProgress | null
+  readonly error: string | null
+  readonly parent: JobParent | null
+  /** The trace that enqueued the job. */
+  readonly traceId: string | null
+  readonly enqueuedAtMs: number
+  readonly startedAtMs: number | null
+  /** Null unless the job is waiting to run. */
+  readonly dueAtMs: number | null
+  readonly canRetry: boolean
+  readonly canCancel: boolean
+}
+
+/** The stored values of a job. */
+export interface JobPayloads {
+  readonly input: unknown
+  readonly checkpoint: unknown
+  readonly result: unknown
+}
+
+/** What an operator can do to a job. */
+export type JobAction = 'retry' | 'cancel'
+
+const TIMEOUT = { timeoutMs: 30_000 }
+
+const MATCHES = `($1::text is null or name = $1) and ($2::uuid is null or id = $2)
+  and ($3::text is null or status = $3) and ($4::text is null or tenant = $4)
+  and ($5::text is null or strpos(error, $5) > 0) and (expires_at <= now()) is not true and ${isOwnedSql()}`
+
+function paramsOf({ name, id, status, tenant, error }: JobFilter): readonly unknown[] {
+  return [name, id, status, tenant, error].map((each) => each ?? null)
+}
+
+const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null)`
+const CAN_CANCEL = '(expires_at is null and not is_canceled)'
+
+// A retry after an outage must not send next month's reminders, so only an ID ends the first delay.
+const IS_SELECTED = {
+  retry: `${MATCHES} and ${CAN_RETRY} and (status <> 'scheduled' or started_at is not null or $2 is not null)`,
+  cancel: `${MATCHES} and ${CAN_CANCEL}`,
+}
+
+const LIST_SQL = `
+  select name, id::text, tenant, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
+    split_part(context->>'traceparent', '-', 2) as "traceId",
+    ${epochMs('enqueued_at')} as "enqueuedAtMs", ${epochMs('started_at')} as "startedAtMs",
+    case when status in ('scheduled', 'ready', 'parked') then ${epochMs('wake_at')} end as "dueAtMs",
+    ${CAN_RETRY} as "canRetry", ${CAN_CANCEL} as "canCancel"
+  from (select * from hf.job where ${MATCHES} and ($6::uuid is null or id < $6) order by id desc limit $7) as page`
+
+/** Returns the newest jobs. It reads all that match, because an index would slow down every job. */
+export async function findJobs(
+  database: Database,
+  filter: JobFilter,
+  limit: number,
+  afterId?: string,
+): Promise<JobSummary[]> {
+  const params = [...paramsOf(filter), afterId ?? null, limit]
+  return (await database.query<JobSummary>(LIST_SQL, params, TIMEOUT)).rows
+}
+
+/** Returns null if the job has been deleted. */
+export async function readPayloads(
+  database: Database,
+  { name, tenant, id }: JobSummary,
+): Promise<JobPayloads | null> {
+  const { rows } = await database.query<JobPayloads>(
+    'select input, checkpoint, result from hf.job where name = $1 and tenant = $2 and id = $3',
+    [name, tenant, id],
+  )
+  return rows[0] ?? null
+}
+
+/** Counts the jobs that `changeJobs` would change. */
+export async function countJobs(
+  database: Database,
+  action: JobAction,
+  filter: JobFilter,
+): Promise<number> {
+  const text = `select count(*)::int from hf.job where ${IS_SELECTED[action]}`
+  const { rows } = await database.query<{ count: number }>(text, paramsOf(filter), TIMEOUT)
+  return rows[0]?.count ?? 0
+}
+
+/** The result of a batch, and the position of its last job. */
+interface Batch {
+  readonly count: number
+  readonly isFull: boolean
+  readonly tenant: string
+  readonly id: string
+  readonly until: string
+}
+
+const UNTIL = 'coalesce($8::text::timestamptz, clock_timestamp())'
+
+const changeSql = (action: JobAction): string => `
+  with batch as materialized (
+    select tenant, id, bucket from hf.job
+    where ${IS_SELECTED[action]} and ($6::text is null or (tenant, id) > ($6, $7::uuid)) and enqueued_at <= ${UNTIL}
+    order by tenant, id limit ${BATCH_ROWS} for no key update),
+  changed as (
+    update hf.job set ${action === 'retry' ? RETRY_SQL : CANCEL_SQL} from batch
+    where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning 1)
+  select (select count(*)::int from changed), count(*) over () = ${BATCH_ROWS} as "isFull", tenant, id, ${UNTIL}::text as until
+  from batch order by tenant desc, id desc limit 1`
+
+/** Retries or cancels jobs, and returns their number. If it throws, earlier batches stay committed. */
+export async function changeJobs(
+  database: Database,
+  action: JobAction,
+  filter: JobFilter,
+  operator: Operator,
+): Promise<number> {
+  const { name, id: item, ...conditions } = filter
+  assert(name !== undefined, 'a change has the name of a job')
+  const scope = Object.entries(conditions).flatMap(([field, value]) =>
+    value === undefined ? [] : `${field}=${JSON.stringify(value)}`,
+  )
+  const entry = { kind: 'job', name, item, action: [action, ...scope].join(' ') }
+  let total = 0
+  let last: Batch | undefined
+  do {
+    const params = [
+      ...paramsOf(filter),
+      last?.tenant ?? null,
+      last?.id ?? null,
+      last?.until ?? null,
+    ]
+    last = await database.transaction(TIMEOUT, async (tx): Promise<Batch | undefined> => {
+      const [batch] = (await tx.query<Batch>(changeSql(action), params)).rows
+      const count = batch?.count ?? 0
+      if (count > 0) tx.beforeCommit(auditStatement(operator, { ...entry, count }))
+      return batch
+    })
+    total += last?.count ?? 0
+  } while (last?.isFull === true)
+  return total
+}
