@@ -69,6 +69,13 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
     ...ifSharded(({ input }: { input: string }) => input),
     run() {},
   })
+  const scan = job(desk, database, {
+    name: 'scan',
+    input: Item,
+    key: ({ key }) => key,
+    ...ifSharded(({ input }: { input: { key: string } }) => input.key),
+    run: ({ retryAfter }) => retryAfter('1d'),
+  })
   const counter = stream('counter', {
     events: [desk.counted],
     initial: () => 0,
@@ -79,7 +86,7 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
     uses: [toBooks],
     authorize: { open: 'anyone' },
     ...ifSharded({ open: ({ input }: { input: { key: string } }) => input.key }),
-    jobs: [remind],
+    jobs: [remind, scan],
     sagas: [file],
     streams: [counter],
     projections: [projection('totals', { streams: [counter], tables: ['total'], apply() {} })],
@@ -93,8 +100,9 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
       }),
     ],
     handlers: {
-      async open({ input, emit, sagas }) {
+      async open({ input, emit, jobs, sagas }) {
         emit.opened(input)
+        await jobs.enqueue(scan, input)
         await sagas.start(file, input)
       },
     },

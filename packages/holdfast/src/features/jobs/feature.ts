@@ -4,6 +4,8 @@
 import { combineWorkers } from '../../execution/background/index.ts'
 import { runsJob } from '../../execution/context/index.ts'
 import type { Feature } from '../../host/index.ts'
+import { JOB_OPERATIONS } from './admin-operations.ts'
+import { measureJobs } from './measure.ts'
 import { jobRuntimeOf } from './runtime.ts'
 import { JOB_DUE_WORK } from './simulator-sql.ts'
 import { JOB_SCHEDULE_OPERATIONS } from './schedule-operations.ts'
@@ -18,11 +20,12 @@ export const jobsFeature: Feature = {
   isUsedBy: ({ service }) => service.jobs.length > 0,
   migrations: JOB_MIGRATIONS,
   dueWork: [JOB_DUE_WORK, JOB_SCHEDULE_DUE_WORK],
-  operations: JOB_SCHEDULE_OPERATIONS,
+  operations: { ...JOB_OPERATIONS, ...JOB_SCHEDULE_OPERATIONS },
   attach(context) {
     const jobs = context.service.jobs.filter(({ name }) => runsJob(context.role, name))
     const runtime = jobRuntimeOf(context)
     return {
+      measure: (timeoutMs) => measureJobs(context.database, context.service, timeoutMs),
       hooks: runtime.hooks,
       createWorker(calls) {
         if (jobs.length === 0) return undefined
