@@ -13,6 +13,7 @@ import {
   system,
   type TransactionContext,
 } from 'holdfast'
+import { getSaga } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost, jobsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
@@ -163,4 +164,17 @@ export function entries(
   inputOf: (index: number) => string = String,
 ): { input: string }[] {
   return Array.from({ length: count }, (_, index) => ({ input: inputOf(index) }))
+}
+
+/** Waits until a saga has a status, or is `stuck`. */
+export async function until<State>(
+  rig: JobRig,
+  wanted: Saga<never, State>,
+  id: string,
+  status: string,
+) {
+  return eventually(async () => {
+    const found = await getSaga(rig.db, wanted, id)
+    return (found?.stuckReason === undefined ? found?.status : 'stuck') === status && found
+  })
 }

@@ -1,20 +1,12 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { suite, test } from 'node:test'
-import { job, type Saga, saga, service } from 'holdfast'
-import { getSaga } from 'holdfast/node'
+import { job, saga, service } from 'holdfast'
 import { z } from 'zod'
 import { retrySaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
 import { engines } from '../../support/databases.ts'
 import { defaults as common, rooms, SagaRig, trips } from '../sagas/rig.ts'
-import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
-
-async function until<State>(rig: JobRig, wanted: Saga<never, State>, id: string, status: string) {
-  return eventually(async () => {
-    const found = await getSaga(rig.db, wanted, id)
-    return (found?.stuckReason === undefined ? found?.status : 'stuck') === status && found
-  })
-}
+import { database, defaults, eventually, JobRig, log, media, until } from './rig.ts'
 
 const range = (from: number, limit: number, end: number): number[] =>
   Array.from({ length: Math.min(limit, end - from) }, (_, index) => from + index)

@@ -62,6 +62,18 @@ export class StoredValues {
     version: number,
     what: string,
   ): Promise<unknown> => {
+    const result = await validate(schema, this.upcastStored(current, json, version, what))
+    if (result.issues === undefined) return result.value
+    throw this.invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`)
+  }
+
+  /** Returns a copy of stored JSON in the current version. */
+  readonly upcastStored = (
+    current: { readonly version: number; readonly upcast: Upcasters },
+    json: unknown,
+    version: number,
+    what: string,
+  ): unknown => {
     if (version !== current.version && current.upcast[version] === undefined)
       throw this.invalidValue(`${what} has version ${version}, which this release cannot read`)
     let value = structuredClone(json)
@@ -71,9 +83,7 @@ export class StoredValues {
     } catch (cause) {
       throw this.invalidValue(`an upcaster of ${what} threw ${describeError(cause)}`, cause)
     }
-    const result = await validate(schema, value)
-    if (result.issues === undefined) return result.value
-    throw this.invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`)
+    return value
   }
 
   /** Checks an ID or a key. */

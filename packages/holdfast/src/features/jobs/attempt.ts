@@ -37,7 +37,15 @@ import {
   parseTraceparent,
 } from '../../telemetry/index.ts'
 import { type ClaimedJob, LEASE_MS } from './claim.ts'
-import { fence, type FencedChange, isFenced, type Lease, type Release, release } from './lease.ts'
+import {
+  extend,
+  fence,
+  type FencedChange,
+  isFenced,
+  type Lease,
+  type Release,
+  release,
+} from './lease.ts'
 import { afterError, afterFence, park, retryAt, type RetryState } from './retries.ts'
 import {
   decodeValue,
@@ -87,6 +95,7 @@ type Ending =
   | { readonly '~ending': 'retry'; readonly due: DueTime }
 
 const TRANSACTION_MS = { default: 5_000, max: 60_000 }
+const CONFLICTS = { roundsMax: 30, delayMs: 500 }
 const CONNECT_TIMEOUT_MS = 30_000
 
 /** One attempt. Call `run` once. */
@@ -140,7 +149,9 @@ export class Attempt {
   interrupt(reason: Interruption): void {
     if (this.#isOver || this.#interruptions.has(reason)) return
     this.#interruptions.add(reason)
-    this.#after(INTERRUPTIONS[reason].graceMs, this.#abandoned.resolve)
+    // A saga compensates as soon as its job is canceled, so only the timeout abandons that function.
+    if (reason !== 'canceled' || this.options.claimed.parent === null)
+      this.#after(INTERRUPTIONS[reason].graceMs, this.#abandoned.resolve)
     this.#operation.run(() => this.#timed.onTime())
   }
 
@@ -214,12 +225,32 @@ export class Attempt {
     if (ending['~ending'] === 'fail')
       return { status: 'failed', error: ending.reason, isFailure: true }
     if (ending['~ending'] === 'retry') return retryAt(this.#retryState(), ending.due)
-    await this.#commit(ending.options, async (context) => {
+    await this.#complete(ending.options, async (context) => {
       const result = await ending.work(context as never)
       if (this.#ending !== ending) throw this.#notReturnedError()
       return { kind: 'complete', json: await encodeValue(job, 'result', result) }
     })
     return undefined
+  }
+
+  /** Above read committed, siblings conflict on their parent's row. That must not repeat the function. */
+  async #complete(
+    options: JobTransactionOptions | undefined,
+    work: (context: object) => Promise<FencedChange>,
+  ): Promise<void> {
+    const { random } = this.options.serviceContext.world
+    for (let round = 1; ; round += 1) {
+      try {
+        await this.#commit(options, work)
+        return
+      } catch (error) {
+        if (round === CONFLICTS.roundsMax || findDatabaseError(error)?.code !== 'HF_DB_CONFLICT')
+          throw error
+      }
+      await new Promise<void>((resolve) =>
+        this.#after(random.float() * round * CONFLICTS.delayMs, resolve),
+      )
+    }
   }
 
   #afterError(thrown: unknown): Release {
@@ -333,6 +364,8 @@ export class Attempt {
       throw jobValues.invalidValue('the timeout of a transaction is at most 60 seconds')
     const hasSnapshot =
       (serviceContext.service.db.isolation ?? 'read committed') !== 'read committed'
+    // The heartbeat skips a locked row, and a rollback renews nothing.
+    if (hasSnapshot) await serviceContext.database.queryAll([extend(this.lease, timeoutMs)])
     const run: Parameters<typeof executeTransaction<Change>>[2] = async (tx, context) => {
       // Above read committed, a renewal during the transaction would be a serialization failure.
       if (hasSnapshot) await tx.queryAll([fence(this.lease, { kind: 'lock' })])

@@ -50,8 +50,13 @@ export async function cancelJobs(access: JobAccess, ids: readonly string[]): Pro
     )
 }
 
-/** Runs those of the jobs again that have failed, under the same idempotency keys. */
+/** Runs those of the jobs again that have failed or were canceled, under the same idempotency keys. */
 export async function retryJobs(access: JobAccess, ids: readonly string[]): Promise<void> {
+  await queryJobs(
+    access,
+    `update hf.job set is_canceled = false, status = 'failed' where ${IS_LISTED} and status = 'canceled'`,
+    ids,
+  )
   await queryJobs(
     access,
     `update hf.job set ${RETRY_SQL} where ${IS_LISTED} and status = 'failed'`,

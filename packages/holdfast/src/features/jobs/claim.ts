@@ -7,6 +7,7 @@
  *   C3. A start counts against a rate from its claim until a whole window after its function was called.
  *       A slow commit or a pause therefore cannot move two batches of starts into one window.
  *   C4. A shard claims only the jobs of buckets that it owns.
+ *   C5. A job of a newer release is claimed only to be parked, which does not count as a start.
  *
  * The rate limit is a sliding window log. A token bucket would admit twice its size in one window.
  */
@@ -96,7 +97,9 @@ export async function claim(database: Database, request: ClaimRequest): Promise<
     return take(database, request, { local, running: local, starts: new Map() })
   return database.transaction({ timeoutMs: CLAIM_TIMEOUT_MS }, async (tx) => {
     const result = await take(tx, request, await lockUsage(tx, request))
-    const jobs = result.taken.flatMap((each) => each.jobs)
+    const jobs = result.taken
+      .flatMap((each) => each.jobs)
+      .filter(({ version }) => version <= request.job.version)
     if (request.job.rate !== undefined && jobs.length > 0)
       tx.beforeCommit(reserveStarts(request, jobs))
     return result
@@ -176,8 +179,9 @@ const CLAIM_SQL = `
       select ctid as location, wake_at as ready_at from hf.job where ${IN_LANE}
       order by wake_at, id limit share for no key update skip locked) as oldest),
   claimed as (
-    update hf.job set status = 'running', owner = $2, started_at = clock_timestamp(), wake_at = ${inMs(`${LEASE_MS}`)},
-      unique_key = case when $4::boolean then unique_key end
+    update hf.job set status = 'running', owner = $2, wake_at = ${inMs(`${LEASE_MS}`)},
+      started_at = case when version > $5::int then started_at else clock_timestamp() end,
+      unique_key = case when $4::boolean or version > $5 then unique_key end
     from chosen where job.ctid = location and ${isHeldSql()} and (select hf.is_ownership_checked())
     returning ordinality, name, tenant, id, key, owner, rank, bucket, version, input::text, checkpoint::text, context,
       parent, failures, commits, extract(epoch from now() - ready_at) * 1000 as "waitedMs",
@@ -194,7 +198,13 @@ async function take(
 ): Promise<Claim> {
   const allotment = allot(limits, lanes, usage)
   if (allotment.shares.length === 0) return { ...allotment, taken: [] }
-  const params = [job.name, owner, JSON.stringify(allotment.shares), job.onDuplicate === 'ignore']
+  const params = [
+    job.name,
+    owner,
+    JSON.stringify(allotment.shares),
+    job.onDuplicate === 'ignore',
+    job.version,
+  ]
   const { rows } = await queryByIndex<Claim['taken'][number]>(target, {
     text: CLAIM_SQL,
     params,

@@ -6,7 +6,7 @@
  *   K2. A job that has crashed precedes its tenant's others, so a backlog cannot delay the verdict.
  *   K3. A worker starts suspects one at a time, so that only the count of the cause keeps growing.
  *       A job can take days, so the next one starts once it has survived for a while.
- *   K4. A tenant's other jobs with the name wait for its likely causes, and all stop while
+ *   K4. A tenant's other jobs with the name wait up to a minute for a likely cause, and all stop while
  *       `PARKED_PER_TENANT_MAX` are parked. So its crashes do not grow with its backlog.
  */
 
@@ -38,10 +38,10 @@ export interface HeldTenant {
 /** Selects each `HeldTenant`. */
 export const SELECT_HELD_TENANTS: string = `
   select name, tenant, count(*) filter (where status = 'parked') >= ${PARKED_PER_TENANT_MAX} as "isStopped"
-  from (select name, tenant, status, started_at from hf.job where ${IS_LIKELY_CAUSE_SQL} order by crashes) as job
+  from (select name, tenant, status, started_at, wake_at from hf.job where ${IS_LIKELY_CAUSE_SQL} order by crashes) as job
   where tenant <> '' group by name, tenant
   having count(*) filter (where status = 'parked') >= ${PARKED_PER_TENANT_MAX}
-    or bool_or(status = 'ready' or status = 'running' and started_at > now() - interval '1 minute')`
+    or bool_or(case status when 'ready' then wake_at when 'running' then started_at end > now() - interval '1 minute')`
 
 /** Returns how long a job of this rank keeps other suspects from starting, or 0 if it is none (K3). */
 export function isolationMs(rank: number): number {

@@ -174,7 +174,7 @@ async function insert(
     record(await executor.query<Holder>(text, [...shared, JSON.stringify(left)]))
     if (left.length > 0)
       record(
-        await executor.query<Holder>(SELECT_HOLDERS, [
+        await executor.query<Holder>(AFTER_CONFLICT[job.onDuplicate], [
           JSON.stringify(left.map((row) => row.unique_key)),
         ]),
       )
@@ -193,7 +193,17 @@ const INSERT = `
   from json_to_recordset($7::text::json)
     as given(id uuid, key text, priority int, unique_key text, input text, in_ms float8, at_ms float8, position int)`
 
-const REPLACED = ['version', 'context', 'key', 'priority', 'input', 'status', 'wake_at', 'xid']
+const REPLACED = [
+  'version',
+  'context',
+  'key',
+  'priority',
+  'input',
+  'status',
+  'wake_at',
+  'xid',
+  'owner',
+]
 const ON_DUPLICATE = `${INSERT} on conflict (unique_key) where unique_key is not null do`
 
 // A job that has started has a key only if an earlier release declared 'ignore'.
@@ -203,5 +213,9 @@ const INSERT_UNIQUE = {
     where job.started_at is null returning unique_key, id::text`,
 }
 
-const SELECT_HOLDERS = `select unique_key, id::text from hf.job
-  where unique_key = any(array(select json_array_elements_text($1::text::json)))`
+const HAS_KEY = 'unique_key = any(array(select json_array_elements_text($1::text::json)))'
+
+const AFTER_CONFLICT = {
+  ignore: `select unique_key, id::text from hf.job where ${HAS_KEY}`,
+  replace: `update hf.job set unique_key = null where ${HAS_KEY} and started_at is not null`,
+}

@@ -87,7 +87,7 @@ export class Lanes {
       one.rank > other.rank ? one : other,
     )
     tenant.lanes.delete(idOf(last))
-    tenant.cursor ??= startOf(lane.tenant)
+    if (last.rank < (tenant.cursor?.rank ?? Infinity)) tenant.cursor = startOf(lane.tenant)
   }
 
   /** Returns about `count` lanes whose turn it is (L1). What cannot have a turn makes room (L2). */

@@ -34,7 +34,7 @@ export interface Lease extends Pick<
   readonly progress: string | null
 }
 
-const RENEW = `wake_at = ${inMs(`${LEASE_MS}`)}`
+const RENEW = `wake_at = greatest(job.wake_at, ${inMs(`${LEASE_MS}`)})`
 const SAVE_PROGRESS = 'progress = coalesce($5::text::jsonb, job.progress)'
 
 // An upsert finds its row by the primary key whatever the statistics say, and takes no predicate lock
@@ -70,6 +70,17 @@ export function fence(lease: Lease, change: FencedChange): Statement {
   return { text: FENCES[change.kind], params, isPlannedOnce: true }
 }
 
+const EXTEND_SQL = fencedSql(`wake_at = greatest(job.wake_at, ${inMs('$7')})`)
+
+/** Returns the statement that makes a lease last without a renewal for `ms` more than usual. */
+export function extend(lease: Lease, ms: number): Statement {
+  return {
+    text: EXTEND_SQL,
+    params: [...paramsOf(lease), lease.commits, LEASE_MS + ms],
+    isPlannedOnce: true,
+  }
+}
+
 /** True if a fence has caused the error. */
 export function isFenced(error: unknown): boolean {
   return Reflect.get(Object(findDatabaseError(error)?.data), 'sqlState') === NOT_HELD_SQLSTATE
@@ -94,7 +105,8 @@ const RELEASE_SQL = `
   update hf.job set ${SAVE_PROGRESS}, error = coalesce($9, error), failures = failures + $10::int,
     ${setStatusSql('$6::text', `case when $6 = 'ready' then job.started_at else greatest(${atMs('$7')}, ${inMs('$8')}) end`)},
     crashes = case when $6 = 'ready' then crashes else 0 end,
-    retrying_since = case when $6 = 'ready' then retrying_since else coalesce(retrying_since, now()) end
+    retrying_since = case when $6 = 'ready' then retrying_since when failures = 0 and $10 = 1 then now()
+      else coalesce(retrying_since, now()) end
   where name = $1 and tenant = $2 and id = $3 and owner = $4 returning status`
 
 /** Gives up a lease. Returns the job's new status, unless the lease was lost. @throws HF_DB_* */

@@ -200,16 +200,22 @@ export async function listLanes(
   return select(database, LANES_SQL, name, JSON.stringify(cursors))
 }
 
-const deleteExpiredSql = (table: string, condition: string): string => `
-  delete from hf.${table} where ${isHeldSql()} and ctid = any(array(
-    select ctid from hf.${table} where expires_at between ${atMs('$1')} and now() and ${condition} and ${IS_OWNED}
-    order by expires_at limit ${BATCH_ROWS} for update skip locked)) returning expires_at`
+const expiredSql = (table: string, condition: string, columns: string): string => `
+  select ${columns} from hf.${table} where expires_at between ${atMs('$1')} and now() and ${condition} and ${IS_OWNED}
+  order by expires_at limit ${BATCH_ROWS} for update skip locked`
+
+const isAmongSql = (rows: string): string =>
+  `${isHeldSql()} and ctid = any(array(select ctid from ${rows}))`
 
 const endOfFull = (batch: string): string =>
   `(select max(expires_at) from ${batch} having count(*) = ${BATCH_ROWS})`
 
 const PURGE_SQL = `
-  with jobs as (${deleteExpiredSql('job', 'true')}), starts as (${deleteExpiredSql('job_start', 'count > 0')})
+  with jobs as (${expiredSql('job', 'true', 'ctid, expires_at, hf.is_job_needed(parent) as is_needed')}),
+    starts as (${expiredSql('job_start', 'count > 0', 'ctid, expires_at')}),
+    kept as (update hf.job set expires_at = now() + interval '1 day' where ${isAmongSql('jobs where is_needed')}),
+    deleted_jobs as (delete from hf.job where ${isAmongSql('jobs where is_needed is not true')}),
+    deleted_starts as (delete from hf.job_start where ${isAmongSql('starts')})
   select ${epochMs(`least(${endOfFull('jobs')}, ${endOfFull('starts')})`)} as "nextMs"`
 
 /** Deletes a batch of rows that have expired since `fromMs`. Returns where to continue, if there are more. */

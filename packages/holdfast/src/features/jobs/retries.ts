@@ -36,7 +36,9 @@ export function afterError(state: RetryState, thrown: unknown): Release {
   const backoffMs = isFailure ? exponentialBackoffMs(FIRST_RETRY_MS, failures) : recheckMs(state)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const inMs = retryAfterMs + jitter * Math.min(backoffMs, retry.maxDelayMs)
-  return { ...retryAt(state, { inMs }, error), isFailure }
+  // The time that a job has waited without failing must not cost it its retries.
+  const retryingMs = isFailure && failures === 0 ? 0 : state.retryingMs
+  return { ...retryAt({ ...state, retryingMs }, { inMs }, error), isFailure }
 }
 
 /** Schedules the next attempt, unless the job has been retried for too long. */

@@ -107,7 +107,12 @@ begin
   end if;
 end $$;
 
--- The feature that gives a job a parent defines hf.wake_parent.
+-- The feature that gives a job a parent defines hf.is_parent_open and hf.wake_parent.
+create function hf.is_job_needed(parent jsonb) returns boolean language plpgsql stable strict as $$
+begin
+  return hf.is_parent_open(parent);
+end $$;
+
 create function hf.end_child_job() returns trigger language plpgsql as $$
 begin
   perform hf.wake_parent(new.parent);

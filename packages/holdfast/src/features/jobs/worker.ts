@@ -120,7 +120,12 @@ export class JobWorker implements BackgroundWorker {
     if (due.poll <= this.#nowMs) await this.#poll()
     if (due.discovery <= this.#nowMs) await this.#discover()
     let waitMs = Infinity
-    for (const queue of this.#queues.values()) waitMs = Math.min(waitMs, await this.#fill(queue))
+    const skip = (error: unknown): number => {
+      this.#loop.report(error)
+      return POLL_MS
+    }
+    for (const queue of this.#queues.values())
+      waitMs = Math.min(waitMs, await this.#fill(queue).catch(skip))
     if (due.purge <= this.#nowMs) await this.#purge()
     return Math.min(waitMs, Math.min(due.discovery, due.poll, due.purge) - this.#nowMs)
   }

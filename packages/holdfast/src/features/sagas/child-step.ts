@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from '../../base/errors/index.ts'
 import { frameworkExecutor } from '../../db/index.ts'
-import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
+import { qualifyId } from '../../execution/auth/index.ts'
 import type { ChildStep, Job, Saga, SagaFailure, Schema } from '../../model/index.ts'
 import { toSchemaInput } from '../../model/serialization/index.ts'
 import {
@@ -18,11 +18,18 @@ import {
   readJobValues,
   retryJobs,
 } from '../jobs/index.ts'
-import { cancelSaga, getSaga } from './client.ts'
+import { cancelSaga } from './client.ts'
 import type { Delegation, Finding } from './delegation.ts'
-import type { Children } from './progress.ts'
+import type { Children, Progress } from './progress.ts'
 import { PARENT_SQL } from './tables.ts'
-import { invalidValue, toStoredJson, toStoredText } from './values.ts'
+import {
+  decodeState,
+  invalidValue,
+  parseStored,
+  toStoredJson,
+  toStoredText,
+  upcastStored,
+} from './values.ts'
 
 /** A child that no longer runs. Its status is null if it is no longer retained. */
 interface Ended {
@@ -35,6 +42,7 @@ interface Ended {
 /** The operations on one kind of children. */
 interface Target {
   readonly input: Schema
+  readonly declared: Pick<Job, 'version' | 'upcast'>
   start(inputs: readonly unknown[]): Promise<readonly string[]>
   findEnded(ids: readonly string[]): Promise<readonly Ended[]>
   readOutput(id: string): Promise<unknown>
@@ -92,10 +100,7 @@ async function startMore(
       active: await target.start([step.input(context as never)]),
       isExhausted: true,
     }
-  const after =
-    children.after === undefined
-      ? undefined
-      : toSchemaInput(target.input, structuredClone(children.after))
+  const after = await readCursor(target, children)
   const inputs = await step.input({ ...context, after, limit } as never)
   if (!Array.isArray(inputs) || inputs.length > limit)
     throw invalidValue(
@@ -105,13 +110,22 @@ async function startMore(
   const stored = await Promise.all(
     inputs.map((each) => toStoredJson(target.input, each, 'an item')),
   )
-  if (stored.some((each) => isDeepStrictEqual(each, children.after)))
+  if (stored.some((each) => isDeepStrictEqual(each, children.after?.json)))
     throw invalidValue('`items` has returned `after` again. Return only the inputs that follow it')
   return {
     ...children,
-    after: stored.at(-1),
+    after: { json: stored.at(-1), version: target.declared.version },
     active: [...children.active, ...(await target.start(inputs))],
   }
+}
+
+/** A cursor in an old form would make `items` start again from the beginning. */
+async function readCursor({ input, declared }: Target, { after }: Children): Promise<unknown> {
+  if (after === undefined) return undefined
+  const what = 'the last item that was started'
+  const json = upcastStored(declared, after.json, after.version, what)
+  await parseStored(input, declared, json, declared.version, what)
+  return toSchemaInput(input, json)
 }
 
 async function compensate(delegation: Delegation<ChildStep>, target: Target): Promise<Finding> {
@@ -152,6 +166,7 @@ function jobTarget({ serviceContext, tx, sagas, parent }: Delegation<ChildStep>,
   const access = sagas.jobs.open(serviceContext, tx, job)
   return {
     input: job.input,
+    declared: job,
     start: async (inputs) =>
       (
         await enqueueJobs(
@@ -202,10 +217,15 @@ function sagaTarget(
   }
   return {
     input: saga.state,
+    declared: saga,
     start: (inputs) => Promise.all(inputs.map(startOne)),
     findEnded: async (ids) =>
       (await executor.query<Ended>(FIND_ENDED_SQL, [saga.name, ids, JSON.stringify(parent)])).rows,
-    readOutput: async (id) => (await getSaga(executor, saga, unqualifyId(id)))?.state,
+    async readOutput(id) {
+      const text = 'select progress from hf.saga where name = $1 and id = $2'
+      const [row] = (await executor.query<{ progress: Progress }>(text, [saga.name, id])).rows
+      return row && (await decodeState(saga, row.progress)).value
+    },
     async cancel(ids) {
       await Promise.all(ids.map((id) => cancelSaga(executor, { name: saga.name, id }, reason)))
       wake(ids)

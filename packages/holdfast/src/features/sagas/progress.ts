@@ -69,8 +69,8 @@ export interface Children {
   readonly active: readonly string[]
   readonly completed: number
   readonly failed: number
-  /** The input of the last child of a `fanOut`, as JSON. */
-  readonly after?: unknown
+  /** The input of the last child of a `fanOut`. */
+  readonly after?: { readonly json: unknown; readonly version: number } | undefined
   /** True once all children have been started. */
   readonly isExhausted?: boolean
   /** True once the compensation has canceled the children, or has started the job that undoes a `run`. */

@@ -421,7 +421,9 @@ function isSame(one: Omit<Definition, 'outline'>, other: Omit<Definition, 'outli
   return one.name === other.name && one.hash === other.hash
 }
 
-const UNFINISHED = `name = $1 and definition = $2 and expires_at is null and not is_paused
+// A completed child runs again if its parent is compensated.
+const UNFINISHED = `name = $1 and definition = $2 and not is_paused
+  and (expires_at is null or status = 'completed' and hf.is_parent_open(context->'parent') and not progress ? 'pivot')
   and not exists (select 1 from hf.saga_control where name = $1 and is_paused)`
 
 const HAS_STARTED = `exists (

@@ -9,6 +9,7 @@
  *   E1. The audit entries of a saga are kept until 90 days after the saga was deleted.
  *   E2. An entry for all sagas with a name is kept until 90 days after the next such entry, so the
  *       entry that explains the current setting is never deleted.
+ *   E3. A child is kept while its parent can still read or compensate it.
  */
 import {
   atMs,
@@ -45,12 +46,16 @@ const RECORD_DELETED_SQL = `
 // No index orders these entries by `at`, so this scans those of all sagas. Only operators add entries.
 const PURGE_SQL = `
   with expired as (
-    select name, id, ${ARCHIVED_STEPS} as steps from hf.saga
+    select name, id, ${ARCHIVED_STEPS} as steps, hf.is_parent_open(context->'parent') as is_needed from hf.saga
     where expires_at between ${atMs('$1')} and now() and ${isOwnedSql()}
     order by expires_at limit ${BATCH_ROWS} for update skip locked),
+  kept as (
+    update hf.saga set expires_at = now() + interval '1 day' from expired
+    where is_needed and saga.name = expired.name and saga.id = expired.id and ${isHeldSql()}),
   deleted as (
     delete from hf.saga using (
-      select name, id, sum(steps) over (rows unbounded preceding) - steps as steps_before from expired) as batch
+      select name, id, sum(steps) over (rows unbounded preceding) - steps as steps_before from expired
+      where is_needed is not true) as batch
     where saga.name = batch.name and saga.id = batch.id and steps_before < ${BATCH_STEPS} and ${isHeldSql()}
     returning saga.name, saga.id, saga.bucket),
   steps as (${DELETE_STEPS_SQL}),

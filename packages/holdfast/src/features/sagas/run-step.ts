@@ -17,7 +17,7 @@ import {
   retryJobs,
 } from '../jobs/index.ts'
 import type { Delegation, Finding } from './delegation.ts'
-import { isAbort, stepContext } from './draft.ts'
+import { type DraftSource, isAbort, stepContext } from './draft.ts'
 import { decodeState, updateState } from './values.ts'
 
 interface StepInput {
@@ -62,9 +62,9 @@ export async function advanceRunStep(delegation: Delegation<RunStep>): Promise<F
   const [ended] = await findEndedJobs(access, active)
   if (ended === undefined) return { outcome: 'waiting', children }
   const isUnapplied = ended.status === 'completed' && children.completed === 0
-  const update = isUnapplied
-    ? await readUpdate(delegation.source.saga, access, ended.id)
-    : undefined
+  const { update, conflict } = isUnapplied
+    ? await readUpdate(delegation.source, access, ended.id)
+    : {}
   if (isStopping) {
     // The function may have finished just before the cancellation. Its compensation needs the result.
     const fields = isAbort(update) ? undefined : update
@@ -72,6 +72,10 @@ export async function advanceRunStep(delegation: Delegation<RunStep>): Promise<F
     if (delegation.step.compensation === undefined || !hasEffect)
       return { outcome: 'done', children, update: () => fields }
     return start(delegation, { stepKey: ended.id, fields })
+  }
+  if (conflict !== undefined) {
+    const message = `Step '${path}' has changed '${conflict}', and so has another step while it ran. Give each its own field`
+    return { outcome: { reason: 'failed', message }, children }
   }
   if (ended.status === 'completed')
     return { outcome: 'done', children: { ...children, completed: 1 }, update: () => update }
@@ -120,17 +124,22 @@ async function start(
   }
 }
 
-async function readUpdate(saga: Saga, access: JobAccess, id: string): Promise<unknown> {
+/** `conflict` is a field in which the update would overwrite that of another step. */
+async function readUpdate(
+  { saga, state }: DraftSource,
+  access: JobAccess,
+  id: string,
+): Promise<{ update?: unknown; conflict?: string | undefined }> {
   const stored = await readJobValues(access, id)
   const result = JSON.parse(stored.result ?? 'null') ?? undefined
-  if (result === undefined || isAbort(result)) return result
+  if (result === undefined || isAbort(result)) return { update: result }
   const { value: before } = await decodeState(saga, JSON.parse(stored.input ?? '{}'))
   const { value: after } = await decodeState(saga, result)
-  const fields = Object.keys({ ...before, ...after }).map((name) => [
-    name,
-    Reflect.get(after, name),
-  ])
-  return Object.fromEntries(
-    fields.filter(([name, value]) => !isDeepStrictEqual(Reflect.get(before, name), value)),
-  )
+  const isChangedIn = (other: object) => (name: string) =>
+    !isDeepStrictEqual(Reflect.get(before, name), Reflect.get(other, name))
+  const changed = Object.keys({ ...before, ...after }).filter(isChangedIn(after))
+  return {
+    update: Object.fromEntries(changed.map((name) => [name, Reflect.get(after, name)])),
+    conflict: changed.find(isChangedIn(state.value)),
+  }
 }

@@ -535,7 +535,7 @@ class SagaRun {
     const { name, id, startedAtMs } = this.#claimed
     const { changes } = this.#requests
     const { children = NO_CHILDREN } = this.#progress.steps.find((each) => each.path === path) ?? {}
-    const parent = { name, id, startedAtMs, path }
+    const parent = { name, id, startedAtMs, path, cycle: this.#progress.cycle?.index ?? 0 }
     const shared = {
       ...action,
       serviceContext,

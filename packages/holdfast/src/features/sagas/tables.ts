@@ -132,6 +132,15 @@ begin
   update hf.saga as saga set ${WAKE_SQL} where name = parent->>'name' and id = parent->>'id';
 end $$;
 
+-- True while a parent can still read or compensate its children. A completed one can if its own parent can.
+create function hf.is_parent_open(parent jsonb) returns boolean language plpgsql stable strict set enable_seqscan = off as $$
+begin
+  return exists (
+    select from hf.saga where name = parent->>'name' and id = parent->>'id'
+      and coalesce(progress->'cycle'->'index', '0') = parent->'cycle'
+      and (expires_at is null or status = 'completed' and hf.is_parent_open(context->'parent')));
+end $$;
+
 create function hf.end_child_saga() returns trigger language plpgsql as $$
 begin
   perform hf.wake_parent(new.context->'parent');

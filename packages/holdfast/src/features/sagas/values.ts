@@ -15,6 +15,7 @@ export const {
   invalidValue,
   toStoredJson,
   parseStored,
+  upcastStored,
   checkIdentifier,
   checkPrincipal,
   checkPage,

@@ -102,7 +102,7 @@ function listCheckedEffects(
 function targetsOf(effect: Effect): readonly string[] {
   if (!isStatement(effect)) return [effect.callee]
   // A saga's own database also records its end, which undoes nothing.
-  const isLocal = /^[^.<]+:/.test(effect.operation ?? '')
+  const isLocal = /^[^.<]+[:#]/.test(effect.operation ?? '')
   return isLocal ? effect.writes.map((table) => `${effect.database} ${table}`) : [effect.database]
 }
 

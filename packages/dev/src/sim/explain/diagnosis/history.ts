@@ -56,6 +56,7 @@ export interface Delivery {
   changedNothing?: boolean
   /** The handler, if the callee is a Holdfast service. */
   operation?: string | undefined
+  traceId?: string | undefined
 }
 
 /** A telemetry event, with the first word of each field. */
@@ -183,7 +184,10 @@ function readCalls(steps: readonly TraceStep[]): readonly Call[] {
     delivery.endUs = atUs
     delivery.changedNothing = withoutEffect.has(`${calls.get(source)?.callee} ${atUs}`)
     // A service reports a completed request immediately before it responds.
-    if (completed?.atUs === atUs) delivery.operation = completed.operation
+    if (completed?.atUs === atUs) {
+      delivery.operation = completed.operation
+      delivery.traceId = completed.traceId
+    }
     const [, body] = /^2\d\d (\d+ B \w+)/.exec(detail) ?? []
     delivery.isAcknowledged = body !== undefined
     if (body !== undefined && info?.isReplayed !== true) delivery.success = body

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Evidence } from './evidence.ts'
-import type { History, Statement } from './history.ts'
+import type { Call, History, Statement } from './history.ts'
 import { findOverwrite, findRace } from './races.ts'
+import { findRepeatedRequest } from './repeats.ts'
 
 function createUpdate(operation: string, atUs: number, rest: Partial<Statement> = {}): Statement {
   return {
@@ -56,4 +57,33 @@ test('a statement that waited for a commit has raced with it, although their par
   const evidence = compare([claim(10, 10), claim(20, 10)], [claim(10, 10), claim(20, 20)])
 
   assert.match(findRace(evidence)?.text ?? '', /before another run of it committed the same/)
+})
+
+test('the write of an overlapping request is not blamed on a duplicate', () => {
+  const deliveries = [0, 1].map((startUs) => ({
+    startUs,
+    endUs: 30,
+    operation: 'claim',
+    traceId: 'a',
+  }))
+  const call: Call = {
+    edge: 'web>jobs',
+    callee: 'jobs',
+    request: 'POST /claim',
+    body: '',
+    key: 'k',
+    atUs: 0,
+    traceId: 'a',
+    deliveries,
+  }
+  const find = (traceId: string) => {
+    const evidence = compare(
+      [createUpdate('claim', 10, { traceId: 'a' }), createUpdate('claim', 20, { traceId })],
+      [],
+    )
+    return findRepeatedRequest({ ...evidence, failing: { ...evidence.failing, calls: [call] } })
+  }
+
+  assert.match(find('a')?.text ?? '', /handled the same POST/)
+  assert.equal(find('b'), undefined)
 })

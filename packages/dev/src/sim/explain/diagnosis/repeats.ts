@@ -14,7 +14,7 @@ import {
   siteOf,
   times,
 } from './evidence.ts'
-import type { Call, History, Statement } from './history.ts'
+import type { Call, Delivery, History, Statement } from './history.ts'
 
 /** Matches the digest of a body that has no content, such as `{}` or `null`. */
 const EMPTY_BODY = /^[0-4] B/
@@ -104,7 +104,7 @@ function findWriteOfEach(
       each.database === copies[0].callee &&
       each.operation === handler &&
       !copies[0].request.startsWith('GET ') &&
-      deliveries.some(({ startUs, endUs }) => startUs <= each.atUs && each.atUs <= endUs),
+      deliveries.some((delivery) => hasSent(delivery, each)),
   )
   const [count, expected] = [
     createCounter(failing.changes, siteOf),
@@ -115,6 +115,12 @@ function findWriteOfEach(
       count(each) > expected(each) &&
       own.some((other) => siteOf(other) === siteOf(each) && other.transaction !== each.transaction),
   )
+}
+
+/** Overlapping transactions share a period, so the trace decides where it is known. */
+function hasSent({ startUs, endUs, traceId }: Delivery, statement: Statement): boolean {
+  const isOther = traceId !== undefined && (statement.traceId ?? traceId) !== traceId
+  return !isOther && startUs <= statement.atUs && statement.atUs <= endUs
 }
 
 /** A stub ignores a repeated key. Without a key, equal responses with content are those of a read. */

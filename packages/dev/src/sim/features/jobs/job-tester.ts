@@ -119,9 +119,16 @@ export class JobTester implements SimulatedFeature {
         return pool.acquire(...args)
       },
     })
+    const connections = watch(parts.connections)
     const shards =
-      parts.shards && new Map([...parts.shards].map(([name, pool]) => [name, watch(pool)]))
-    return { ...parts, connections: watch(parts.connections), ...(shards && { shards }) }
+      parts.shards &&
+      new Map(
+        [...parts.shards].map(([name, pool]) => [
+          name,
+          pool === parts.connections ? connections : watch(pool),
+        ]),
+      )
+    return { ...parts, connections, ...(shards && { shards }) }
   }
 
   onTelemetry(event: TelemetryEvent): void {

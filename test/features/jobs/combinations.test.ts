@@ -1,0 +1,198 @@
+/**
+ * Jobs and children together with deploys, retention and stricter isolation.
+ */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { job, saga } from 'holdfast'
+import { z } from 'zod'
+import { Lanes, PAGE_SIZE } from '../../../packages/holdfast/src/features/jobs/lanes.ts'
+import { purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
+import { purgeExpired } from '../../../packages/holdfast/src/features/sagas/retention.ts'
+import { engines } from '../../support/databases.ts'
+import { defaults as common } from '../sagas/rig.ts'
+import { database, defaults, eventually, JobRig, log, media, until } from './rig.ts'
+
+/** A parent that sleeps once a child saga and a job have completed. */
+function declareFamily(stepName: string) {
+  const child = saga(media, database, {
+    ...common,
+    name: 'child',
+    steps: (steps) =>
+      steps.local(stepName, ({ tx }) => log(tx, 'do'), { compensate: ({ tx }) => log(tx, 'undo') }),
+  })
+  const parent = saga(media, database, {
+    ...common,
+    steps: (steps) =>
+      steps
+        .child('book', child, { input: ({ state }) => state })
+        .run('mark', ({ complete }) => complete(({ tx }) => log(tx, 'mark')))
+        .sleep('linger', '1h'),
+  })
+  return [parent, child] as const
+}
+
+test('lanes of a high priority that do not fit in memory are listed before lower ones', () => {
+  const lanes = new Lanes()
+  const [low = [], high = []] = [0, -1].map((rank) =>
+    Array.from({ length: 3 * PAGE_SIZE }, (_, index) => ({
+      tenant: '',
+      rank,
+      key: `${index}`,
+      fromMs: 0,
+    })),
+  )
+  lanes.addPage('', low.slice(0, PAGE_SIZE))
+  for (const lane of high) lanes.add(lane)
+  for (const lane of high) lanes.served(lane, null)
+  assert.ok(lanes.lanesToList.some(({ rank }) => rank < -1))
+})
+
+for (const engine of engines) {
+  suite(`jobs with other features on ${engine.name}`, () => {
+    test('a fan-out continues after a deploy that renames the field of its cursor', async () => {
+      const ran: unknown[] = []
+      const declare = (field: string, version: number) => {
+        const item = job(media, database, {
+          ...defaults,
+          input: z.object({ [field]: z.int() }),
+          ...(version === 2 && {
+            version,
+            upcast: { 1: (old) => ({ m: z.object({ n: z.int() }).parse(old).n }) },
+          }),
+          run: ({ input, retryAfter }) =>
+            input['n'] === 2 ? retryAfter('100ms') : void ran.push(input[field]),
+        })
+        const flow = saga(media, database, {
+          ...common,
+          steps: (steps) =>
+            steps.fanOut('all', item, {
+              concurrency: 1,
+              items: ({ after }) =>
+                after?.[field] === 3 ? [] : [{ [field]: (after?.[field] ?? 0) + 1 }],
+            }),
+        })
+        return { jobs: [item], sagas: [flow] as const }
+      }
+      const [before, after] = [declare('n', 1), declare('m', 2)]
+      await using rig = await JobRig.open(engine, before)
+      await rig.handle(({ sagas }) => sagas.start(before.sagas[0], { id: 'a' }))
+      await eventually(() => rig.count('postponed') > 0)
+      await rig.stop()
+      await rig.addInstance(after)
+      await until(rig, after.sagas[0], 'a', 'completed')
+      assert.deepEqual(ran, [1, 2, 3])
+    })
+
+    test('neither retention nor a deploy takes a completed child from its parent', async () => {
+      const family = declareFamily('book')
+      await using rig = await JobRig.open(engine, { sagas: family })
+      const countAfterPurge = async () => {
+        await rig.db.query(`update hf.saga set expires_at = now() where name = 'child'`)
+        await rig.db.query('update hf.job set expires_at = now()')
+        await Promise.all([purge(rig.db, -Infinity), purgeExpired(rig.db)])
+        return (
+          await rig.db.query(
+            `select name from hf.job union all select name from hf.saga where name = 'child'`,
+          )
+        ).rows.length
+      }
+      await rig.handle(({ sagas }) => sagas.start(family[0], { id: 'a' }))
+      await eventually(() => rig.count('completed') > 0)
+      await rig.stop()
+      assert.equal(await countAfterPurge(), 2)
+      await assert.rejects(rig.addInstance({ sagas: declareFamily('reserve') }), /saga 'child'/)
+
+      await rig.addInstance({ sagas: family })
+      await rig.handle(({ sagas }) => sagas.cancel(family[0], 'a'))
+      await until(rig, family[0], 'a', 'compensated')
+      await rig.stop()
+      assert.deepEqual(await rig.lines(), ['do', 'mark', 'undo'])
+      assert.equal(await countAfterPurge(), 0)
+    })
+
+    test('a function cannot overwrite what a parallel step has changed', async () => {
+      const changed = Promise.withResolvers<void>()
+      const flow = saga(media, database, {
+        ...common,
+        steps: (steps) =>
+          steps.parallel('both', [
+            (one) =>
+              one.run('slow', ({ state }) => changed.promise.then(() => ({ n: state.n + 1 }))),
+            (other) =>
+              other
+                .run('fast', ({ state }) => ({ n: state.n + 1 }))
+                .local('tell', () => changed.resolve()),
+          ]),
+      })
+      await using rig = await JobRig.open(engine, { sagas: [flow] })
+      await rig.handle(({ sagas }) => sagas.start(flow, { id: 'a' }))
+      const { failure } = await until(rig, flow, 'a', 'compensated')
+      assert.match(failure?.message ?? '', /'slow' has changed 'n'/)
+    })
+
+    test('under repeatable read, the lease covers `complete`, and conflicts repeat nothing else', async () => {
+      const db = { ...database, isolation: 'repeatable read' } as const
+      let [runs, conflicts] = [0, 0]
+      const encode = job(media, db, {
+        ...defaults,
+        run({ complete }) {
+          runs += 1
+          return complete(
+            async ({ tx }) => {
+              if ((conflicts += 1) < 12)
+                await tx.query(`do $$ begin raise serialization_failure; end $$`)
+              const { rows } = await tx.query(
+                `select 1 from hf.job where wake_at > now() + interval '40 seconds'`,
+              )
+              await log(tx, `${rows.length} extended`)
+            },
+            { timeout: '60s' },
+          )
+        },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode], db })
+      await rig.enqueue(encode, 'a')
+      await eventually(() => rig.count('completed') > 0)
+      assert.deepEqual([runs, await rig.lines()], [1, ['1 extended']])
+    })
+
+    test('an old release that parks a job uses up neither its rate nor its key', async () => {
+      const options = {
+        ...defaults,
+        rate: { maxPerKey: 1, per: '1h' },
+        onDuplicate: 'replace',
+        run() {},
+      } as const
+      const newer = job(media, database, { ...options, version: 2, upcast: { 1: (old) => old } })
+      await using rig = await JobRig.open(engine, { jobs: [job(media, database, options)] })
+      await rig.outside().enqueue(newer, 'old', { uniqueKey: 'k' })
+      await eventually(() => rig.count('parked') > 0)
+      await rig.stop()
+      assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, false)
+      await rig.addInstance({ jobs: [newer] })
+      await eventually(() => rig.count('completed') > 0)
+    })
+
+    test("a change from 'ignore' to 'replace' loses no input", async () => {
+      const older = job(media, database, { ...defaults, run: ({ retryAfter }) => retryAfter('1h') })
+      const newer = job(media, database, { ...defaults, onDuplicate: 'replace', run() {} })
+      await using rig = await JobRig.open(engine, { jobs: [older] })
+      await rig.outside().enqueue(older, 'old', { uniqueKey: 'k' })
+      await eventually(() => rig.count('postponed') > 0)
+      assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, true)
+    })
+
+    test('the first error after a long wait is retried', async () => {
+      let runs = 0
+      const encode = job(media, database, {
+        ...defaults,
+        retry: { maxDuration: '100ms', maxDelay: '10ms' },
+        run: ({ retryAfter }) =>
+          (runs += 1) === 1 ? retryAfter('200ms') : assert.notEqual(runs, 2),
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      await rig.enqueue(encode, 'a')
+      await eventually(() => rig.count('completed') > 0)
+    })
+  })
+}
