@@ -6,15 +6,11 @@ import { test } from 'node:test'
 import { command, contract, job, saga, schedule, service, system } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
-import {
-  assembleHost,
-  httpNetwork,
-  nodeWorld,
-} from '../../../packages/holdfast/src/adapters/index.ts'
-import { readConfig } from '../../../packages/holdfast/src/host/index.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
-import { db } from '../schedules/jobs/system.ts'
-import { eventually } from './rig.ts'
+import { assembleHost, httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
+import { readConfig } from '../../packages/holdfast/src/host/index.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { db } from '../features/schedules/jobs/system.ts'
+import { eventually } from '../features/jobs/rig.ts'
 
 const ran = new Set<string>()
 const Item = z.object({ id: z.string() })
