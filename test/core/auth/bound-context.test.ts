@@ -33,8 +33,8 @@ const observe = (): string => currentPrincipal()?.id ?? 'anonymous'
 /** Each function returns the user for whom the saga runtime would act, instead of its result. */
 const report = async (): Promise<never> => observe() as never
 const sagas = sagaHooks({
-  inTransaction: () => ({ get: report, start: report, cancel: report }),
-  outsideTransaction: () => ({ get: report, wait: report }),
+  inTransaction: () => ({ list: report, get: report, start: report, cancel: report }),
+  outsideTransaction: () => ({ list: report, get: report, wait: report }),
   signal: report,
 })
 // The functions above ignore their arguments.

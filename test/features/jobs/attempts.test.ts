@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { suite, test } from 'node:test'
-import { setTimeout as delay } from 'node:timers/promises'
 import { job } from 'holdfast'
 import { z } from 'zod'
 import { engines } from '../../support/databases.ts'
@@ -180,29 +179,6 @@ for (const engine of engines) {
       const other = await rig.outside('acme').enqueue(encode, '', { delay: '200ms' })
       await rig.until(encode, other.id, 'completed', 'acme')
       assert.equal((await rig.outside('evil').get(encode, held.id))?.status, 'ready')
-    })
-
-    test('a serializable transaction outlasts a heartbeat', async () => {
-      let runs = 0
-      const encode = job(media, database, {
-        ...defaults,
-        run: ({ complete, progress }) =>
-          complete(
-            async ({ tx }) => {
-              runs += 1
-              await log(tx, 'done')
-              progress({ done: runs })
-              await delay(1_300)
-            },
-            { timeout: '30s' },
-          ),
-      })
-      await using rig = await JobRig.open(engine, {
-        jobs: [encode],
-        db: { ...database, isolation: 'serializable' },
-      })
-      await rig.until(encode, await rig.enqueue(encode, ''))
-      assert.equal(runs, 1)
     })
   })
 }

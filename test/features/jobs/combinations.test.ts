@@ -130,8 +130,8 @@ for (const engine of engines) {
       assert.match(failure?.message ?? '', /'slow' has changed 'n'/)
     })
 
-    test('under repeatable read, the lease covers `complete`, and conflicts repeat nothing else', async () => {
-      const db = { ...database, isolation: 'repeatable read' } as const
+    test('under serializable, the lease covers `complete`, and conflicts repeat nothing else', async () => {
+      const db = { ...database, isolation: 'serializable' } as const
       let [runs, conflicts] = [0, 0]
       const encode = job(media, db, {
         ...defaults,

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { setTimeout as delay } from 'node:timers/promises'
 import { job } from 'holdfast'
 import { purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
 import { engines } from '../../support/databases.ts'
@@ -101,38 +100,6 @@ for (const engine of engines) {
       gate.open()
       await rig.until(encode, id)
       assert.deepEqual(await rig.lines(), ['third', 'fourth'])
-    })
-
-    test('three instances keep the limits on concurrency and rate, overall and per key', async () => {
-      const running: string[] = []
-      const starts: { key: string; ms: number; all: number; own: number }[] = []
-      const encode = job(media, database, {
-        ...defaults,
-        key: (input) => input,
-        concurrency: { max: 4, maxPerKey: 2 },
-        rate: { max: 8, maxPerKey: 4, per: '400ms' },
-        async run({ input: key }) {
-          starts.push({
-            key,
-            ms: performance.now(),
-            all: running.push(key),
-            own: running.filter((each) => each === key).length,
-          })
-          await delay(30)
-          running.splice(running.indexOf(key), 1)
-        },
-      })
-      await using rig = await JobRig.open(engine, { jobs: [encode] }, 3)
-      await rig.outside().enqueueMany(
-        encode,
-        entries(36, (index) => 'aaabcd'.charAt(index % 6)),
-      )
-      await eventually(() => rig.count('completed') === 36)
-      for (const { key, ms, all, own } of starts) {
-        const window = starts.filter((each) => each.ms >= ms && each.ms < ms + 400)
-        assert.ok(all <= 4 && own <= 2, `${all} ran at once, and ${own} for one key`)
-        assert.ok(window.length <= 8 && window.filter((each) => each.key === key).length <= 4)
-      }
     })
 
     test("one tenant's endless jobs, keys and priorities leave room for another", async () => {

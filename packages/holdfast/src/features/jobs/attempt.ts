@@ -117,7 +117,7 @@ export class Attempt {
   #commits: number
   #hasAdvanced = false
   /** The error of a transaction whose outcome is unknown (A3). */
-  #unknownCommit: unknown
+  #unknownCommit: HoldfastError | undefined
 
   constructor(options: AttemptOptions) {
     const { serviceContext, job, claimed } = options

@@ -81,7 +81,10 @@ export class LeaseKeeper {
       database,
       attempts.map(({ lease }) => lease),
       TIMEOUT_MS,
-    ).catch((error: unknown) => void this.#loop.report(error))
+    ).catch((error: unknown) => {
+      this.#loop.report(error)
+      return undefined
+    })
     for (const [index, attempt] of attempts.entries()) {
       const state = states?.[index]
       if (state === 'held' || state === 'canceled') attempt.confirmedMs = sentMs
