@@ -10,16 +10,20 @@ export { describeError, toStoredText } from '../../execution/background/index.ts
 
 const values = new StoredValues('HF_SAGA_INVALID', 256 * 1024)
 
-/** These throw HF_SAGA_INVALID. */
-export const {
-  invalidValue,
-  toStoredJson,
-  parseStored,
-  upcastStored,
-  checkIdentifier,
-  checkPrincipal,
-  checkPage,
-} = values
+/** Creates an HF_SAGA_INVALID error. The following functions throw one. */
+export const invalidValue: StoredValues['invalidValue'] = values.invalidValue
+/** Validates a value, and returns it as JSON. */
+export const toStoredJson: StoredValues['toStoredJson'] = values.toStoredJson
+/** Upcasts and validates stored JSON. */
+export const parseStored: StoredValues['parseStored'] = values.parseStored
+/** Upcasts stored JSON. */
+export const upcastStored: StoredValues['upcastStored'] = values.upcastStored
+/** Checks an ID or a key. */
+export const checkIdentifier: StoredValues['checkIdentifier'] = values.checkIdentifier
+/** Parses a principal from outside a handler. */
+export const checkPrincipal: StoredValues['checkPrincipal'] = values.checkPrincipal
+/** Checks the options of a listing. */
+export const checkPage: StoredValues['checkPage'] = values.checkPage
 
 /** A state in both of its forms. */
 export interface State {
