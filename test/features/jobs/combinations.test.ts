@@ -6,7 +6,9 @@ import { suite, test } from 'node:test'
 import { job, saga } from 'holdfast'
 import { z } from 'zod'
 import { Lanes, PAGE_SIZE } from '../../../packages/holdfast/src/features/jobs/lanes.ts'
-import { purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
+import { poll, purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
+import { CANCEL_SQL } from '../../../packages/holdfast/src/features/jobs/transitions.ts'
+import { retrySaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
 import { purgeExpired } from '../../../packages/holdfast/src/features/sagas/retention.ts'
 import { engines } from '../../support/databases.ts'
 import { defaults as common } from '../sagas/rig.ts'
@@ -180,6 +182,38 @@ for (const engine of engines) {
       await rig.outside().enqueue(older, 'old', { uniqueKey: 'k' })
       await eventually(() => rig.count('postponed') > 0)
       assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, true)
+    })
+
+    test('a suspect that cannot start holds up its tenant for only a minute', async () => {
+      const encode = job(media, database, { ...defaults, run() {} })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      await rig.stop()
+      await rig.outside('acme').enqueue(encode, 'a')
+      const countHeldAfter = async (wait: string) => {
+        await rig.db.query('update hf.job set crashes = 3, wake_at = now() - $1::text::interval', [
+          wait,
+        ])
+        return (await poll(rig.db, [encode.name], -Infinity, { id: 'a', running: [] })).heldTenants
+          .length
+      }
+      assert.deepEqual([await countHeldAfter('0s'), await countHeldAfter('61s')], [1, 0])
+    })
+
+    test('an operator can retry a pivot whose job was canceled', async () => {
+      let isOpen = false
+      const flow = saga(media, database, {
+        ...common,
+        steps: (steps) =>
+          steps.runPivot('pay', ({ retryAfter }) => (isOpen ? undefined : retryAfter('1h'))),
+      })
+      await using rig = await JobRig.open(engine, { sagas: [flow] })
+      await rig.handle(({ sagas }) => sagas.start(flow, { id: 'a' }))
+      await eventually(() => rig.count('postponed') > 0)
+      await rig.db.query(`update hf.job set ${CANCEL_SQL}`)
+      await until(rig, flow, 'a', 'stuck')
+      isOpen = true
+      await retrySaga(rig.db, { name: flow.name, id: 'a' }, { actor: 'test' })
+      await until(rig, flow, 'a', 'completed')
     })
 
     test('the first error after a long wait is retried', async () => {

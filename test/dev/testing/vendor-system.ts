@@ -1,0 +1,30 @@
+/**
+ * A saga that times out while its step waits for an SDK that cannot be aborted.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { command, contract, saga, service, sql, system } from 'holdfast'
+import { z } from 'zod'
+
+const State = z.object({ id: z.string() })
+const database = sql({ migrations: new URL('../sim/audit/migrations/', import.meta.url) })
+
+export const hosting = contract('hosting', { setUp: command({ input: State }) })
+
+/** Returns a system that reports each effect at the vendor. */
+export function declareHosting(onEffect: (effect: string) => void) {
+  const setUp = saga(hosting, database, {
+    name: 'setUp',
+    state: State,
+    id: ({ id }) => id,
+    timeout: '10s',
+    steps: (steps) =>
+      steps.run('create', () => sleep(90_000).then(() => onEffect('created')), {
+        compensate: () => onEffect('deleted'),
+      }),
+  })
+  const hostingService = service(hosting, database, {
+    sagas: [setUp],
+    handlers: { setUp: async ({ sagas, input }) => void (await sagas.start(setUp, input)) },
+  })
+  return system('hosting', { services: [hostingService] })
+}
