@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { override } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { latency } from '../latency.ts'
 import { mailer, newsletter, recipe } from './system.ts'
 
 test('every reader gets one mail, ten at a time', async () => {
@@ -9,7 +10,7 @@ test('every reader gets one mail, ten at a time', async () => {
   let running = 0
   const send = async (email: string) => {
     inFlight.push((running += 1))
-    await new Promise((resolve) => setTimeout(resolve, 1_000))
+    await latency(1_000)
     running -= 1
     return { isAccepted: email !== '7@example.com' }
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { override } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { latency } from '../latency.ts'
 import { recipe, reports, storage } from './system.ts'
 
 test('an export shows its progress, and repeats no part after an error', async () => {
@@ -9,9 +10,7 @@ test('an export shows its progress, and repeats no part after an error', async (
   let isDown = true
   const put = async (name: string): Promise<void> => {
     if (isDown && names.length === 2)
-      await new Promise((resolve) => setTimeout(resolve, 10_000)).then(() =>
-        assert.fail('storage is down'),
-      )
+      await latency(10_000).then(() => assert.fail('storage is down'))
     names.push(name)
   }
   await using app = await startTestSystem(recipe, {

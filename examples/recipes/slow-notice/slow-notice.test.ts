@@ -2,12 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { override } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { latency } from '../latency.ts'
 import { bureau, loans, recipe } from './system.ts'
 
 test('only a slow call gets a notice, and it still runs once', async () => {
   let calls = 0
   const score = (id: string): Promise<number> =>
-    new Promise((resolve) => setTimeout(resolve, id === 'slow' ? 300_000 : 1_000, (calls += 1)))
+    latency(id === 'slow' ? 300_000 : 1_000).then(() => (calls += 1))
   await using app = await startTestSystem(recipe, {
     overrides: [override(bureau, () => ({ score }))],
   })
