@@ -150,7 +150,12 @@ for (const engine of engines) {
 
       const { applied } = await migrate(openDatabase(fresh, world), [], { features })
 
-      assert.equal(applied.at(-1)?.fileName, `0001_${feature.name}.sql`)
+      const fileNames = feature.migrations.map(({ number, name }) => `000${number}_${name}.sql`)
+      assert.equal(fileNames[0], `0001_${feature.name}.sql`)
+      assert.deepEqual(
+        applied.slice(-fileNames.length).map(({ fileName }) => fileName),
+        fileNames,
+      )
     }
   })
 
