@@ -238,6 +238,7 @@ const SEQUENCES = `array(
     where adrelid = c.oid and refclassid = 'pg_class'::regclass) as used(id, number) on used.id = seqrelid
   order by used.number)`
 
+// The triggers that wake a parent fire only for updates. A move deletes and inserts rows.
 const SELECT_TABLES = `
   select position::int, json_build_object(
     'name', ${nameOf('c.oid')},
@@ -253,7 +254,8 @@ const SELECT_TABLES = `
     'sequences', ${SEQUENCES},
     'triggers', array(
       select json_build_object('name', tgname, 'firesOnReplica', tgenabled <> 'O') from pg_trigger
-      where tgrelid = any(tree.oids) and not tgisinternal and tgenabled <> 'D' and tgparentid = 0 order by tgname),
+      where tgrelid = any(tree.oids) and not tgisinternal and tgenabled <> 'D' and tgparentid = 0
+        and not (c.relnamespace = 'hf'::regnamespace and tgname in ('job_ended', 'saga_ended')) order by tgname),
     'isTable', not exists (select from pg_class where oid = any(tree.oids) and relkind not in ('r', 'p')),
     'usesInheritance', c.relkind = 'r' and exists (select from pg_inherits where c.oid in (inhrelid, inhparent)),
     'isLogged', not exists (select from pg_class where oid = any(tree.oids) and relpersistence <> 'p'),
