@@ -2,6 +2,7 @@
 import { call } from './call/bench.ts'
 import { events } from './events/bench.ts'
 import { growth } from './growth/bench.ts'
+import { jobs } from './jobs/bench.ts'
 import type { Benchmark } from './method/benchmark.ts'
 import { neighbor } from './neighbor/bench.ts'
 import { oldSnapshot } from './old-snapshot/bench.ts'
@@ -27,6 +28,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     transfer,
     events,
     sagas,
+    jobs,
     'old-snapshot': oldSnapshot,
     streams,
     rebuild,

@@ -3,17 +3,11 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
-import { connected } from '../method/postgres.ts'
+import { execute } from '../method/postgres.ts'
 import { quantile } from '../method/statistics.ts'
-import { cpuUs } from '../method/usage.ts'
+import { sendBurst } from './burst.ts'
 import { EventCounter } from './counter.ts'
-import {
-  INBOX_TABLE,
-  ORDERS_TABLE,
-  PRODUCERS,
-  SHIPMENTS_TABLE,
-  type StartPipeline,
-} from './pipeline.ts'
+import { INBOX_TABLE, ORDERS_TABLE, SHIPMENTS_TABLE, type StartPipeline } from './pipeline.ts'
 
 const [, , name = '', source = '', target = ''] = process.argv
 
@@ -31,21 +25,7 @@ const pipeline = await startPipeline({ source, target }, (orderId) => {
 })
 
 serve({
-  /** Sends as fast as possible for `ms`, then waits until every event is consumed. */
-  async burst(ms = 0) {
-    const [before, beforeUs, startMs] = [consumed.count, cpuUs(), performance.now()]
-    let sent = 0
-    const produce = async (): Promise<void> => {
-      do {
-        sent += 1
-        await pipeline.send(randomUUID())
-      } while (performance.now() < startMs + ms)
-    }
-    await Promise.all(Array.from({ length: PRODUCERS }, produce))
-    await consumed.waitFor(before + sent)
-    const seconds = (performance.now() - startMs) / 1_000
-    return { rate: sent / seconds, count: sent, cpuUs: cpuUs() - beforeUs }
-  },
+  burst: (ms = 0) => sendBurst(pipeline, consumed, ms),
 
   /** Sends at a fixed rate. Latency counts from the scheduled time, which avoids coordinated omission. */
   async steadyLoad(perSecond = 0, ms = 0) {
@@ -79,10 +59,4 @@ async function loadSubject(): Promise<StartPipeline> {
   await execute(target, SHIPMENTS_TABLE + INBOX_TABLE)
   if (name === 'hand-written outbox') return (await import('./baseline.ts')).startBaseline
   return loadPeer('events.js', 'pipelines', name)
-}
-
-async function execute(url: string, script: string): Promise<void> {
-  const client = await connected(url)
-  await client.query(script)
-  await client.end()
 }

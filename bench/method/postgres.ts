@@ -42,3 +42,10 @@ export async function connected(url: string): Promise<Client> {
   await client.connect()
   return client
 }
+
+/** Runs a script in a session of its own. */
+export async function execute(url: string, script: string): Promise<void> {
+  const client = await connected(url)
+  await client.query(script)
+  await client.end()
+}

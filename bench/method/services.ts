@@ -58,6 +58,7 @@ interface ServiceStarterOptions {
   /** Called once for each event, after its handler has committed. */
   readonly onConsumed: (eventId: string) => void
   readonly onSagaCompleted?: () => void
+  readonly onJobCompleted?: () => void
 }
 
 /** Returns a function that starts a service of the system on its own database. Events travel over the network. */
@@ -66,12 +67,14 @@ export function createServiceStarter({
   poolSize,
   onConsumed,
   onSagaCompleted,
+  onJobCompleted,
 }: ServiceStarterOptions): (service: Service, url: string, schema: string) => Promise<ServiceHost> {
   const world = nodeWorld(httpNetwork())
   const origins = new Map<string, string>()
   const onTelemetry: TelemetryListener = (event) => {
     if (event.type === 'event.consumed' && !event.duplicate) onConsumed(event.id)
     if (event.type === 'saga' && event.change === 'completed') onSagaCompleted?.()
+    if (event.type === 'job' && event.change === 'completed') onJobCompleted?.()
     // Failures distort the measurement, so they must be visible.
     if (event.type === 'error' || event.type === 'event.delivery_failed') console.error(event)
   }

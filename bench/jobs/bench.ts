@@ -1,0 +1,75 @@
+/**
+ * `jobs`: commits an order together with a job, which then writes one shipment to the same database.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { RedisServer } from '../../test/support/redis-server.ts'
+import { PRODUCERS } from '../events/pipeline.ts'
+import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
+import { startChild } from '../method/child.ts'
+import { connected, startPostgres } from '../method/postgres.ts'
+import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
+
+const WORKER = new URL('./worker.ts', import.meta.url)
+
+const WARM_UP_MS = 5_000
+const BURST_MS = 1_000
+const JOBS_UNDER_SNAPSHOT = 100_000
+/** The peers mark their jobs as complete after the last handler has run. */
+const CLEANUP_MS = 50
+
+/** The benchmark of jobs. */
+export const jobs: Benchmark = {
+  description: `${PRODUCERS} producers commit orders with jobs, until every job has committed its write`,
+  metrics: [
+    { name: 'rate', unit: 'jobs/s, end to end', better: 'higher' },
+    ...cpuMetrics('job'),
+    { name: 'startMs', unit: 'ms from commit to start at p50, one job at a time', better: 'lower' },
+  ],
+  samplesPerRound: 1,
+  usesPeers: true,
+  subjects: [
+    subject('dbos', 'peer'),
+    subject('pg-boss', 'peer'),
+    subject('graphile-worker', 'peer'),
+    subject('holdfast', 'other'),
+    subject('holdfast, million waiting', 'other'),
+    subject('holdfast, old snapshot', 'other'),
+    subject('holdfast, defer', 'other'),
+    subject('bullmq, not transactional', 'other'),
+  ],
+}
+
+function subject(name: string, role: Role): Subject {
+  return {
+    name,
+    role,
+    async start(resources) {
+      const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
+      const url = await postgres.fresh('shop')
+      const redis = name.startsWith('bullmq')
+        ? resources.adopt(await RedisServer.start(), (server) => server.stop())
+        : undefined
+      const child = await startChild(resources, WORKER, [name, url, redis?.url ?? ''])
+      const suspendPeer = async (): Promise<void> => {
+        await sleep(CLEANUP_MS)
+        if (role === 'peer') child.suspend()
+      }
+      const hasSnapshot = name.includes('old snapshot')
+      if (hasSnapshot) {
+        const holder = resources.adopt(await connected(url), (client) => client.end())
+        await holder.query('begin isolation level repeatable read read only; select 1')
+      }
+      await child.run('warmUp', WARM_UP_MS, hasSnapshot ? JOBS_UNDER_SNAPSHOT : 0)
+      await suspendPeer()
+      return async () => {
+        child.resume()
+        // One unmeasured order per producer reopens idle connections.
+        await child.run('burst', 0)
+        const burst = await measureCpu([postgres], () => child.run('burst', BURST_MS))
+        const latency = name.includes('waiting') ? {} : await child.run('oneAtATime')
+        await suspendPeer()
+        return { ...burst, ...latency }
+      }
+    },
+  }
+}
