@@ -66,9 +66,9 @@ async function findBug(name: string, database: 'pglite' | 'postgres'): Promise<S
   const options = { ...scenario, database, postgres }
   const run: RunSeeds = async (seeds) =>
     (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
-  const first = await findFirstViolation(run)
+  const { first, seeds } = await findFirstViolation(run)
   if (first === undefined) assertInjected()
-  const [cpu, seeds] = [cpuSeconds(), first?.seed ?? 0]
+  const cpu = cpuSeconds()
   const notFound = {
     faults: undefined,
     shrinkCpuSeconds: undefined,
@@ -104,14 +104,16 @@ async function findBug(name: string, database: 'pglite' | 'postgres'): Promise<S
   }
 }
 
-async function findFirstViolation(run: RunSeeds): Promise<Violation | undefined> {
-  for (let seed = 1; cpuSeconds() < CPU_SECONDS_MAX; seed += 1) {
-    const [violation] = await run([seed])
+async function findFirstViolation(run: RunSeeds): Promise<{ first?: Violation; seeds: number }> {
+  let seeds = 0
+  while (cpuSeconds() < CPU_SECONDS_MAX) {
+    seeds += 1
+    const [violation] = await run([seeds])
     if (violation === undefined) continue
-    if (!SETUP_VIOLATIONS.has(violation.kind)) return violation
+    if (!SETUP_VIOLATIONS.has(violation.kind)) return { first: violation, seeds }
     throw new Error(`${violation.check}: ${violation.detail}`)
   }
-  return undefined
+  return { seeds }
 }
 
 function cpuSeconds(): number {

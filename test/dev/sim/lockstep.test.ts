@@ -7,8 +7,10 @@ import { once } from 'node:events'
 import { chmodSync, mkdirSync, readdirSync } from 'node:fs'
 import { symlink } from 'node:fs/promises'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { command, contract, service, sql as database, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
+import { z } from 'zod'
 import { scenario as ofBank } from '../../../examples/bank/bank.sim.ts'
 import { banking } from '../../../examples/bank/system.ts'
 import { findPrograms } from '../../../packages/dev/src/sim/database/lockstep/programs.ts'
@@ -18,6 +20,7 @@ import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
 import { project } from '../../support/sim-project.ts'
 import { noRows, noServices, statementScenario } from '../../support/sim-statements.ts'
 import { simulateSchedule } from '../isolation/simulate-schedule.ts'
+import { createNotes, notes } from './rehearsed/system.ts'
 
 selectSimulatorPrograms()
 
@@ -217,4 +220,58 @@ export const scenario = {
     'the server is gone',
     async () => readdirSync(folder).length === 0 && listProcesses() === '',
   )
+})
+
+test('a write to the rows of another bucket is reported, and a write to its own rows is not', async () => {
+  const insert = `insert into notes values ($1, 'a')`
+  const steps = [
+    { owner: 'ada', text: insert },
+    { owner: 'ben', text: insert },
+    { owner: 'ada', text: 'delete from notes' },
+  ]
+
+  const { violations } = await simulate(createNotes(), {
+    database: 'postgres',
+    seeds: [1],
+    faults: [],
+    async workload(w) {
+      const client = w.client(notes, { principal: { id: 'ada', tenant: 'ada' } })
+      for (const [index, step] of steps.entries())
+        await client.write.outcome(step, { idempotencyKey: `k${index}` })
+    },
+  })
+
+  assert.match(
+    violations[0]?.detail ?? '',
+    /wrote rows of notes outside its bucket \d+: delete from notes/,
+  )
+})
+
+test('another transaction can come between statements that were sent together', async (t) => {
+  const { folder } = await project(t, {
+    'migrations/0001_step.sql': 'create table step (n serial, id int)',
+  })
+  const walks = contract('walks', { walk: command({ input: z.int() }) })
+  const walker = service(walks, database({ migrations: pathToFileURL(`${folder}/migrations/`) }), {
+    handlers: {
+      walk({ tx, input }) {
+        tx.defer('insert into step (id) values ($1)', [input])
+        tx.defer('insert into step (id) values ($1)', [input])
+      },
+    },
+  })
+
+  const { violations } = await simulate(system('walks', { services: [walker] }), {
+    database: 'postgres',
+    seeds: 2,
+    faults: [],
+    workload: (w) => w.concurrently(20, (id) => w.client(walks).walk(id)),
+    finally: {
+      adjacent: async ({ sql }) =>
+        (await sql('walks')`select id from step group by id having max(n) - min(n) > 1`).length ===
+        0,
+    },
+  })
+
+  assert.equal(violations[0]?.check, 'adjacent')
 })

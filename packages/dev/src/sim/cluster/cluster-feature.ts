@@ -3,7 +3,8 @@
  */
 import type { ConnectionPool, Service, WireHandler, World } from 'holdfast/internal'
 import type { QueryRunner } from '../database/execute.ts'
-import type { Postgres, Query } from '../database/postgres.ts'
+import type { StatementWatcher } from '../database/lockstep/lockstep.ts'
+import type { Postgres } from '../database/postgres.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../kernel/process.ts'
 import type { PreparedDatabase } from './prepared-database.ts'
@@ -11,7 +12,7 @@ import type { PreparedDatabase } from './prepared-database.ts'
 /** The hooks of a server that a feature creates. */
 export interface ServerHooks {
   /** Observes the statements of sessions on a real server, where `wrapRunner` has no effect. */
-  readonly onExactStatement: (query: Query) => void
+  readonly watchStatement: StatementWatcher
   readonly wrapRunner: (run: QueryRunner, postgres: Postgres) => QueryRunner
   readonly onCommit: (ordinal: number, client: Incarnation) => void
 }

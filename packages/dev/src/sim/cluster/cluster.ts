@@ -312,7 +312,7 @@ function createDatabaseServer(
     isSynchronous,
     limits: clusterOptions.engineLimits,
     wrapRunner: hooks?.wrapRunner,
-    onExactStatement: hooks?.onExactStatement,
+    watchStatement: hooks?.watchStatement,
     connectionsMax: hasProgram || isSynchronous ? POSTGRES_CONNECTIONS_MAX : connectionsMax,
   })
 }

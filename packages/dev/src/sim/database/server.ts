@@ -32,7 +32,7 @@ import {
 import type { AttemptOutcome, Engine } from './engine.ts'
 import type { EngineLimits } from './engine-limit.ts'
 import { Interleaver } from './interleaver.ts'
-import { Lockstep } from './lockstep/lockstep.ts'
+import { Lockstep, type StatementWatcher } from './lockstep/lockstep.ts'
 import { PrivateServer } from './lockstep/private-server.ts'
 import { findColumnWithRealTime } from './lockstep/real-times.ts'
 import type { FencingMonitor } from './fencing-monitor.ts'
@@ -128,7 +128,6 @@ export class DatabaseServer {
   readonly #clockError: ClockError
   readonly #onCommit: (ordinal: number, client: Incarnation) => void
   readonly #limits: EngineLimits | undefined
-  readonly #onExactStatement: ((query: Query) => void) | undefined
   /** Cancels the timer that ends a session which stays idle. */
   readonly #idleTimers = new Map<Session, () => void>()
   readonly #fencing: FencingMonitor | undefined
@@ -171,7 +170,7 @@ export class DatabaseServer {
     /** True if commits wait for a standby. @defaultValue false */
     readonly isSynchronous?: boolean
     /** Observes the statements of sessions on a real server, where `wrapRunner` has no effect. */
-    readonly onExactStatement?: ((query: Query) => void) | undefined
+    readonly watchStatement?: StatementWatcher | undefined
     /** Observes every statement that runs on the backend. */
     readonly wrapRunner?: ((run: QueryRunner, postgres: Postgres) => QueryRunner) | undefined
   }) {
@@ -182,7 +181,6 @@ export class DatabaseServer {
     this.#postgres = options.postgres
     this.#onCommit = options.onCommit
     this.#limits = options.limits
-    this.#onExactStatement = options.onExactStatement
     this.#fencing = options.fencing
     const { name, seed, scheduler, clockError } = options
     this.#clockError = clockError
@@ -198,16 +196,19 @@ export class DatabaseServer {
     const { postgres } = options
     const isExact = postgres instanceof PrivateServer
     this.#run = isExact ? run : (options.wrapRunner?.(run, postgres) ?? run)
-    this.#engine = isExact ? this.#createLockstep(postgres) : this.#createInterleaver()
+    this.#engine = isExact
+      ? this.#createLockstep(postgres, options.watchStatement)
+      : this.#createInterleaver()
     this.#blocked = new BlockedStatements(scheduler, { name, isExact }, (blocked) =>
       this.#executeOrWait(blocked),
     )
   }
 
-  #createLockstep(server: PrivateServer): Engine {
+  #createLockstep(server: PrivateServer, watch: StatementWatcher | undefined): Engine {
     const scheduler = this.#scheduler
     return new Lockstep({
       server,
+      watch,
       run: this.#run,
       random: new RandomStream(this.#seed, `sessions ${this.name}`),
       nowUs: () => scheduler.nowUs,
@@ -460,11 +461,13 @@ export class DatabaseServer {
     const oneWayUs = (direction: string): number =>
       this.#latencyUs * (1 + randomFor(this.#seed, `${direction} ${this.name}`, ordinal))
     const edge = `${session.client.process.name}>db`
-    const pause = { edge, ordinal, weight: pauseWeight(statement) }
+    const mayHoldLease = session.isUserManaged && classifyStatement(statement.text).writes
+    const pause = { edge, ordinal, weight: pauseWeight(statement), mayHoldLease }
     const pausedUs =
       maybePauseLeaderStatement(session.client, this.#faults, { statement, ordinal }) ||
       maybePauseSender(session.client, this.#faults, pause)
-    const extraUs = pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, ordinal)
+    const extraUs =
+      pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, { ordinal })
     const arrivesAtUs = session.nextArrivalUs(this.#scheduler.nowUs, oneWayUs('there') + extraUs)
     const responseUs = oneWayUs('back')
     session.enqueue(statement, arrivesAtUs + responseUs)
@@ -568,7 +571,17 @@ export class DatabaseServer {
       return this.#reply(session, statement, { ...trip, outcome })
     statement.resolve(outcome.result)
     session.continuePipeline(statement.next)
-    this.#execute(session, statement.next, { ...trip, ordinal: this.#statements++ })
+    this.#continuePipeline(session, statement.next, { ...trip, ordinal: this.#statements++ })
+  }
+
+  /** Statements that were sent together still run one by one, so another session can come between them. */
+  #continuePipeline(session: Session, statement: Statement, trip: RoundTrip): void {
+    const run = (): void => this.#execute(session, statement, trip)
+    if (!this.#engine.isExact || findSender(statement) === undefined) return run()
+    const afterUs =
+      this.#latencyUs * randomFor(this.#seed, `pipelined ${this.name}`, trip.ordinal) +
+      chooseStatementDelayUs(this.#seed, this.#faults, this.name, { ...trip, isPipelined: true })
+    this.#scheduler.at({ afterUs, label: `statement ${this.name}#${trip.ordinal}`, run })
   }
 
   #reply(
@@ -727,7 +740,6 @@ export class DatabaseServer {
     if (classifyStatement(query.text).isUserStatement) session.mayHaveChanged = true
     this.#note(session, statement, outcome, startedAtUs)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
-    if (this.#engine.isExact && 'result' in outcome) this.#onExactStatement?.(statement)
     this.observer?.onStatement(session, statement, 'result' in outcome)
     if (session.isUserManaged) {
       const result = 'result' in outcome ? toWireResult(outcome.result) : undefined

@@ -13,7 +13,7 @@
 import { RandomStream } from '../../kernel/prng.ts'
 import { classifyStatement } from '../classify-statement.ts'
 import { type AttemptOutcome, attemptAutocommit, type Engine } from '../engine.ts'
-import type { ExecutionOutcome, QueryRunner } from '../execute.ts'
+import { type ExecutionOutcome, type QueryRunner, WOULD_BLOCK } from '../execute.ts'
 import type { Notification, Query } from '../postgres.ts'
 import type { InjectedError } from '../sql-error.ts'
 import { StoredRoutines } from '../stored-routines.ts'
@@ -36,6 +36,12 @@ const CAN_BE_IN_TRANSACTION = /^\s*(?:insert|update|delete|merge|with|select)\b/
 const ROLLBACK: Query = { text: 'rollback', params: undefined }
 const EMPTY: Query = { text: '', params: undefined }
 
+/** Reads in a session's open transaction, and keeps no lock. Returns `undefined` if that is not possible. */
+export type Inspect = <T>(read: (run: QueryRunner) => T) => T | undefined
+
+/** Called before a statement. The function that it returns is called if the statement succeeds without waiting. */
+export type StatementWatcher = (query: Query, inspect: Inspect) => (() => void) | undefined
+
 /** What the engine needs from the simulated server. */
 export interface LockstepOptions {
   readonly server: PrivateServer
@@ -50,6 +56,7 @@ export interface LockstepOptions {
   readonly onNotification: (transaction: TransactionState, notification: Notification) => void
   /** Reports a statement whose result the seed does not determine. */
   readonly onUncontrolled: (query: Query, source: string) => void
+  readonly watch: StatementWatcher | undefined
 }
 
 /** A session and its backend. */
@@ -204,7 +211,31 @@ export class Lockstep implements Engine {
     }
     this.#noteStart(link, query)
     this.#setMoment(link)
-    return this.#settle(link, query, backend.start(query))
+    const onSuccess = this.#options.watch?.(query, (read) => this.#inspect(link, read))
+    const step = backend.start(query)
+    if ('result' in step) onSuccess?.()
+    return this.#settle(link, query, step)
+  }
+
+  /** Under SERIALIZABLE, the reads would cause conflicts that the application does not have. */
+  #inspect<T>({ backend, transaction }: Link, read: (run: QueryRunner) => T): T | undefined {
+    if (backend.status !== 'open' || transaction.isSerializable) return undefined
+    const run: QueryRunner = (query) => {
+      const step = backend.start(query)
+      if ('result' in step) return step.result
+      if ('error' in step) throw step.error
+      backend.interrupt()
+      throw WOULD_BLOCK
+    }
+    run({ text: 'savepoint hf_inspect', params: undefined })
+    try {
+      return read(run)
+    } catch (error) {
+      if (error === WOULD_BLOCK || codeOf({ error }) === '40P01') return undefined
+      throw error
+    } finally {
+      run({ text: 'rollback to hf_inspect; release hf_inspect', params: undefined })
+    }
   }
 
   #noteStart(link: Link, query: Query): void {

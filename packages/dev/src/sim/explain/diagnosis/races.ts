@@ -50,7 +50,8 @@ export function findRace(evidence: Evidence): (Finding & { readonly race: Race }
   return { ...lookAt(text, read, missed, write), race }
 }
 
-function listRaces(
+/** Lists the races of a run, including harmless ones. */
+export function listRaces(
   { statements, changes: all }: History,
   { isChecked }: Evidence,
 ): readonly Race[] {

@@ -15,6 +15,7 @@ import {
   times,
 } from './evidence.ts'
 import type { Call, Delivery, History, Statement } from './history.ts'
+import { listRaces } from './races.ts'
 
 /** Matches the digest of a body that has no content, such as `{}` or `null`. */
 const EMPTY_BODY = /^[0-4] B/
@@ -49,8 +50,12 @@ export function findRepeatedRequest(evidence: Evidence): Finding | undefined {
   const { edge, callee, request, operation } = first
   const keys = describeKeys(copies)
   const effect = write === undefined ? '' : `, and ran ${quote(write)} more than once`
-  const text = `the edge ${edge}: ${callee} handled the same ${request} request ${times(countDeliveries(copies))}${usual > 1 ? ` instead of ${usual}` : ''}, ${keys}${effect}`
+  const handled = `handled the same ${request} request ${times(countDeliveries(copies))}${usual > 1 ? ` instead of ${usual}` : ''}, ${keys}${effect}`
+  const text = `the edge ${edge}: ${callee} ${handled}`
   const [caller] = edge.split('>', 1)
+  // Any client may repeat a request, so it is the handler that has to change.
+  if (caller === CLIENT && write?.operation !== undefined && countKeys(copies) === 1)
+    return lookAt(`${write.operation}: it ${handled}${describeOverlap(copies, evidence)}`, write)
   if (caller === CLIENT || (operation ?? first.location) === undefined)
     return lookAt(text, edge, write)
   return lookAt(
@@ -59,6 +64,15 @@ export function findRepeatedRequest(evidence: Evidence): Finding | undefined {
     operation,
     write,
   )
+}
+
+/** A handler that looks for an earlier copy is idempotent only until two copies overlap. */
+function describeOverlap(copies: Copies, evidence: Evidence): string {
+  const deliveries = copies.flatMap((each) => each.deliveries)
+  const race = listRaces(evidence.failing, evidence).find(({ missed, write }) =>
+    [missed, write].every((statement) => deliveries.some((each) => hasSent(each, statement))),
+  )
+  return race ? `. One copy ran ${quote(race.read)} before another had committed` : ''
 }
 
 /** The last segment of a PUT's path may be its key, so the body identifies such a request. */

@@ -12,9 +12,10 @@
  *   R3. The rehearsal takes no simulated time, and the handler receives the real result.
  */
 import type { BucketTable } from 'holdfast/internal'
-import { classifyStatement } from '../../database/classify-statement.ts'
+import { classifyStatement, hasTag } from '../../database/classify-statement.ts'
 import type { QueryRunner } from '../../database/execute.ts'
-import type { Postgres } from '../../database/postgres.ts'
+import type { Inspect } from '../../database/lockstep/lockstep.ts'
+import type { Postgres, Query } from '../../database/postgres.ts'
 import type { QueryResult } from '../../database/transaction-state.ts'
 import { withoutIndexes } from '../../checks/saga-steps.ts'
 import { findSender, findSenderLine, type Sender } from '../../database/statement-origin.ts'
@@ -75,6 +76,21 @@ export class Rehearsal {
       if (!postgres.isInTransaction) for (const probe of deferred.splice(0)) probe()
       return result
     }
+  }
+
+  /** Examines a statement on a real server. Only writes are found there, because a probe would lock rows. */
+  watch(query: Query, inspect: Inspect): (() => void) | undefined {
+    if (hasTag(query.text, 'enter-bucket'))
+      return () => this.#options.onBucketUsed(Number(query.params?.[0]))
+    const { writes, callsFunction } = classifyStatement(query.text)
+    if (findSender(query) === undefined || !(writes || callsFunction)) return undefined
+    return inspect((run) => {
+      const examined = this.#select(run, query, {})
+      if (examined?.mayWrite !== true) return undefined
+      const before = readForeignRows(examined.scope)
+      const findWritten = () => findWrittenTables(examined.scope, before)
+      return () => this.#report(examined, 'wrote', inspect(findWritten) ?? [])
+    })
   }
 
   #select(

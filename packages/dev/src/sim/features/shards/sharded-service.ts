@@ -19,7 +19,6 @@ import {
   SHARD_SIMULATOR_SQL as SQL,
   type Sharding,
 } from 'holdfast/internal'
-import { hasTag } from '../../database/classify-statement.ts'
 import { createQueryRunner } from '../../database/execute.ts'
 import type { Postgres } from '../../database/postgres.ts'
 import { DatabaseContext } from '../../database/server-clock.ts'
@@ -86,7 +85,7 @@ export class ShardedService {
         run.onViolation('handler', nameShardCheck(operation, 'ownRows'), detail)
       },
     })
-    const shards = this.#createShards(parts, rehearsal, (bucket) => nemesis.onBucketUsed(bucket))
+    const shards = this.#createShards(parts, rehearsal)
     const ownership = new Ownership(sharding, shards)
     const mover = this.#createOperator(`${name}-mover`, parts)
     const reverter = this.#createOperator(`${name}-reverter`, parts)
@@ -162,11 +161,7 @@ export class ShardedService {
     this.#violate('noLeftovers', this.#ownership.findLeftovers())
   }
 
-  #createShards(
-    parts: ShardedServiceParts,
-    rehearsal: Rehearsal,
-    onBucketUsed: (bucket: number) => void,
-  ): readonly SimulatedShard[] {
+  #createShards(parts: ShardedServiceParts, rehearsal: Rehearsal): readonly SimulatedShard[] {
     const { names, others } = parts.prepared
     return [parts.first, ...others].map((postgres, index) => {
       const name = names[index] ?? ''
@@ -174,9 +169,7 @@ export class ShardedService {
         { name: shardDatabaseName(this.name, names, name), postgres },
         {
           wrapRunner: (run) => rehearsal.wrap(run, postgres),
-          onExactStatement: ({ text, params = [] }) => {
-            if (hasTag(text, 'enter-bucket')) onBucketUsed(Number(params[0]))
-          },
+          watchStatement: (query, inspect) => rehearsal.watch(query, inspect),
           onCommit: (ordinal, client) => this.#onCommit(server, ordinal, client),
         },
       )

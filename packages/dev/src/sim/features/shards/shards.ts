@@ -51,7 +51,8 @@ export class Shards implements SimulatedFeature {
     if (postgres instanceof PrivateServer)
       this.#run.limits?.add({
         subject: service.name,
-        reason: 'its statements were not checked for rows of other buckets',
+        reason:
+          'its reads, and its writes that waited or were serializable, were not checked for rows of other buckets',
         isUnreliable: false,
         coveredBy: 'pglite',
       })
