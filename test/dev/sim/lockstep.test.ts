@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { chmodSync, mkdirSync, readdirSync } from 'node:fs'
 import { symlink } from 'node:fs/promises'
 import { test } from 'node:test'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { fileURLToPath } from 'node:url'
 import { command, contract, service, sql as database, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
@@ -248,11 +248,11 @@ test('a write to the rows of another bucket is reported, and a write to its own 
 })
 
 test('another transaction can come between statements that were sent together', async (t) => {
-  const { folder } = await project(t, {
+  const folder = await project(t, {
     'migrations/0001_step.sql': 'create table step (n serial, id int)',
   })
   const walks = contract('walks', { walk: command({ input: z.int() }) })
-  const walker = service(walks, database({ migrations: pathToFileURL(`${folder}/migrations/`) }), {
+  const walker = service(walks, database({ migrations: folder.url('migrations/') }), {
     handlers: {
       walk({ tx, input }) {
         tx.defer('insert into step (id) values ($1)', [input])

@@ -2,7 +2,7 @@
  * Derives a simulated server's parameters from the seed: connection limit, latencies, pipelining
  * and how often transactions interleave.
  *
- * A third of all seeds have one connection, like the embedded database of a small deployment. With
+ * On PGlite, a third of all seeds have one connection, like the embedded database of a small deployment. With
  * several connections, transactions overlap.
  */
 import { randomFor } from '../kernel/prng.ts'
@@ -28,9 +28,10 @@ const LATENCY_US = { min: 100, max: 3_000 }
 const COMMIT_US = { min: 100, max: 10_000 }
 
 /** Returns the connection limit of the named server. */
-export function chooseConnectionsMax(seed: number, name: string): number {
+export function chooseConnectionsMax(seed: number, name: string, isExact = false): number {
   const { min, max } = CONNECTION_RANGE
-  if (randomFor(seed, `one connection ${name}`) < SINGLE_CONNECTION_PROBABILITY) return 1
+  if (!isExact && randomFor(seed, `one connection ${name}`) < SINGLE_CONNECTION_PROBABILITY)
+    return 1
   return min + Math.floor(randomFor(seed, `connections ${name}`) * (max - min + 1))
 }
 

@@ -182,19 +182,18 @@ export class DatabaseServer {
     this.#onCommit = options.onCommit
     this.#limits = options.limits
     this.#fencing = options.fencing
-    const { name, seed, scheduler, clockError } = options
+    const { name, seed, scheduler, clockError, postgres } = options
+    const isExact = postgres instanceof PrivateServer
     this.#clockError = clockError
     this.replication = new Replication(options)
     const cancel = (): void => options.postgres.cancel()
     this.#actor = new DatabaseContext(`db:${name}`, seed, scheduler, clockError, cancel)
-    this.#connectionsMax = options.connectionsMax ?? chooseConnectionsMax(seed, name)
+    this.#connectionsMax = options.connectionsMax ?? chooseConnectionsMax(seed, name, isExact)
     this.#latencyUs = chooseLatencyUs(seed, name)
-    this.isPipelined = isPipelined(seed, name)
+    this.isPipelined = isExact || isPipelined(seed, name)
     this.#notifications = new Notifications(scheduler, name, this.#latencyUs)
     this.#connectionQueue = new ConnectionQueue(scheduler, name)
     const run = createQueryRunner(options.postgres, this.#actor, seed)
-    const { postgres } = options
-    const isExact = postgres instanceof PrivateServer
     this.#run = isExact ? run : (options.wrapRunner?.(run, postgres) ?? run)
     this.#engine = isExact
       ? this.#createLockstep(postgres, options.watchStatement)
