@@ -265,7 +265,9 @@ test('another transaction can come between statements that were sent together', 
     database: 'postgres',
     seeds: 2,
     faults: [],
-    workload: (w) => w.concurrently(20, (id) => w.client(walks).walk(id)),
+    async workload(w) {
+      await Promise.all(Array.from({ length: 20 }, (_, id) => w.client(walks).walk(id)))
+    },
     finally: {
       adjacent: async ({ sql }) =>
         (await sql('walks')`select id from step group by id having max(n) - min(n) > 1`).length ===
