@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { job, saga } from 'holdfast'
+import { startSaga } from 'holdfast/node'
 import { z } from 'zod'
 import { Lanes, PAGE_SIZE } from '../../../packages/holdfast/src/features/jobs/lanes.ts'
 import { poll, purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
@@ -110,6 +111,51 @@ for (const engine of engines) {
       await rig.stop()
       assert.deepEqual(await rig.lines(), ['do', 'mark', 'undo'])
       assert.equal(await countAfterPurge(), 0)
+    })
+
+    test('work that a restore repeats has the same idempotency keys, and no two jobs share one', async () => {
+      const keys: string[] = []
+      const run = ({ idempotencyKey }: { idempotencyKey: string }) => void keys.push(idempotencyKey)
+      const item = job(media, database, { ...defaults, run })
+      const child = saga(media, database, {
+        ...common,
+        name: 'child',
+        steps: (steps) => steps.run('own', run),
+      })
+      const flow = saga(media, database, {
+        ...common,
+        steps: (steps) =>
+          steps
+            .run('own', run, { compensate: run })
+            .child('saga', child, { input: ({ state }) => state })
+            .child('job', item, { input: () => 'a' })
+            .fanOut('all', item, {
+              concurrency: 2,
+              items: ({ after }) => (after ? [] : ['a', 'a']),
+            })
+            .local('stop', ({ abort }) => abort('stop')),
+      })
+      const release = { jobs: [item], sagas: [flow, child] }
+      await using rig = await JobRig.open(engine, release)
+      await rig.stop()
+      await startSaga(rig.db, flow, { id: 'a' })
+      for (const tenant of ['one', 'two'])
+        await rig.outside(tenant).schedule(item, 'id', { cron: '@yearly', input: 'a' })
+      await rig.db.query('create table backup as table hf.saga')
+      const restoreAndRun = async () => {
+        await rig.db.query('truncate hf.saga, hf.saga_step, hf.job')
+        await rig.db.query('insert into hf.saga table backup')
+        await rig.db.query(
+          `update hf.job_schedule set slot_at = '2020-01-01Z', next_at = now(), last_slot_at = null`,
+        )
+        await rig.addInstance(release)
+        await eventually(() => keys.length === 8)
+        await rig.stop()
+        return new Set(z.array(z.uuid()).parse(keys.splice(0)))
+      }
+      const first = await restoreAndRun()
+      assert.equal(first.size, 8)
+      assert.deepEqual(await restoreAndRun(), first)
     })
 
     test('a function cannot overwrite what a parallel step has changed', async () => {

@@ -289,7 +289,7 @@ export class Attempt {
 
   #createContext(input: unknown, checkpoint: unknown): AnyJobContext {
     const { serviceContext, calls, job, claimed } = this.options
-    const { id } = claimed
+    const { id, idempotencyKey } = claimed
     const transaction: AnyJobContext['transaction'] = captureContext()((work, options) =>
       this.#transaction(work, options),
     )
@@ -301,7 +301,7 @@ export class Attempt {
       slot: claimed.context.slotMs === undefined ? undefined : toDate(claimed.context.slotMs),
       // `createPrepareContext` sets it.
       principal: undefined,
-      idempotencyKey: id,
+      idempotencyKey,
       attempt: claimed.failures + 1,
       transaction,
       saveCheckpoint: (value) => transaction(({ saveCheckpoint }) => saveCheckpoint(value)),
@@ -316,7 +316,7 @@ export class Attempt {
     } satisfies Partial<AnyJobContext>
     const keys = {
       scope: `job:${jobOperation(job)}`,
-      id,
+      id: idempotencyKey,
       isResumable: job.checkpoint !== undefined,
     }
     const scope = { serviceContext, deadline: { remainingMs: () => TRANSACTION_MS.max } }

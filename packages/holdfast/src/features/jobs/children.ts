@@ -3,6 +3,7 @@
  */
 import { queryJobs } from './client.ts'
 import type { JobAccess } from './enqueue.ts'
+import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
 import { CANCEL_SQL, RETRY_SQL } from './transitions.ts'
 
 /** A job that no longer runs. */
@@ -12,6 +13,7 @@ export interface EndedJob {
   readonly status: 'completed' | 'failed' | 'canceled' | null
   readonly error: string | null
   readonly hasStarted: boolean
+  readonly idempotencyKey: string | null
 }
 
 const IS_LISTED = 'name = $1 and tenant = $2 and id = any($3::uuid[])'
@@ -22,9 +24,10 @@ export async function findEndedJobs(
   ids: readonly string[],
 ): Promise<EndedJob[]> {
   const text = `
-    select wanted::text as id, status, error, started_at is not null as "hasStarted"
+    select wanted::text as id, status, error, started_at is not null as "hasStarted", "idempotencyKey"
     from unnest($3::uuid[]) as wanted left join lateral (
-      select status, error, started_at, expires_at from hf.job where name = $1 and tenant = $2 and id = wanted offset 0) as job on true
+      select status, error, started_at, expires_at, ${IDEMPOTENCY_KEY_SQL} as "idempotencyKey"
+      from hf.job where name = $1 and tenant = $2 and id = wanted offset 0) as job on true
     where status is null or expires_at is not null`
   return queryJobs(access, text, ids)
 }

@@ -26,6 +26,7 @@ import {
 import type { Job, Principal } from '../../model/index.ts'
 import { RANK_SQL } from './crashes.ts'
 import type { JobParent } from './enqueue.ts'
+import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
 import type { Lane } from './lanes.ts'
 import {
   allot,
@@ -50,6 +51,7 @@ const WINDOW_MARGIN = { ratio: 0.1, msMax: 1_000 }
 export interface ClaimedJob extends Keyed {
   readonly name: string
   readonly id: string
+  readonly idempotencyKey: string
   readonly owner: string
   readonly rank: number
   /** Negative if the job belongs to no bucket. */
@@ -185,7 +187,7 @@ const CLAIM_SQL = `
     from chosen where job.ctid = location and ${isHeldSql()} and (select hf.is_ownership_checked())
     returning ordinality, name, tenant, id, key, owner, rank, bucket, version, input::text, checkpoint::text, context,
       parent, failures, commits, extract(epoch from now() - ready_at) * 1000 as "waitedMs",
-      extract(epoch from now() - retrying_since) * 1000 as "retryingMs")
+      extract(epoch from now() - retrying_since) * 1000 as "retryingMs", ${IDEMPOTENCY_KEY_SQL} as "idempotencyKey")
   select (select coalesce(json_agg(claimed order by "waitedMs" desc, id), '[]') from claimed where ordinality = lane.ordinality) as jobs,
     (select ${epochMs('wake_at')} from hf.job where ${IN_LANE} and id <> all(array(select id from claimed))
      order by wake_at limit 1) as "fromMs"

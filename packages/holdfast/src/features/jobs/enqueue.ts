@@ -53,6 +53,7 @@ interface NewJob {
   readonly in_ms: number | undefined
   readonly at_ms: number | undefined
   readonly position: number
+  readonly idempotency_key?: string | undefined
 }
 
 type Holder = Pick<NewJob, 'id' | 'unique_key'>
@@ -70,6 +71,7 @@ export async function enqueueJobs(
   access: JobAccess,
   entries: readonly JobEntry[],
   parent?: JobParent,
+  idempotencyKeys: readonly string[] = [],
 ): Promise<EnqueuedJob[]> {
   if (!(entries.length <= ENTRIES_MAX))
     throw invalidValue(
@@ -82,7 +84,7 @@ export async function enqueueJobs(
     chars += row.input?.length ?? 0
     if (chars > BATCH_CHARS_MAX)
       throw invalidValue('the inputs of enqueueMany exceed 64 MiB. Call it for each part')
-    rows.push(row)
+    rows.push({ ...row, idempotency_key: idempotencyKeys[rows.length] })
   }
   const holders = await insert(access, withoutDuplicates(access.job, rows), parent)
   const enqueued = rows.map((row) => {
@@ -187,11 +189,12 @@ const DUE_AT = `coalesce(${atMs('at_ms')}, ${inMs('in_ms')})`
 // The microseconds keep the order of a batch. JSON is passed as text, which every driver leaves alone.
 const INSERT = `
   insert into hf.job as job (name, tenant, version, context, parent, retention_ms, id, key, priority, unique_key, input, status, wake_at)
-  select $1::text, $2::text, $3::int, $4::text::jsonb, $5::text::jsonb, $6::float8, id, key, priority, unique_key, input::json,
+  select $1::text, $2::text, $3::int, $4::text::jsonb || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+    $5::text::jsonb, $6::float8, id, key, priority, unique_key, input::json,
     case when ${DUE_AT} > clock_timestamp() then 'scheduled' else 'ready' end,
     greatest(${DUE_AT}, (select clock_timestamp())) + position * interval '1 microsecond'
   from json_to_recordset($7::text::json)
-    as given(id uuid, key text, priority int, unique_key text, input text, in_ms float8, at_ms float8, position int)`
+    as given(id uuid, key text, priority int, unique_key text, input text, in_ms float8, at_ms float8, position int, idempotency_key text)`
 
 const REPLACED = [
   'version',

@@ -14,4 +14,5 @@ export type { JobScheduleResults, JobScheduleStatus } from './schedule-operation
 export { decodeValue, jobValues } from './values.ts'
 export type { AnyJobContext } from './attempt.ts'
 export { cancelJobs, findEndedJobs, readJobValues, retryJobs } from './children.ts'
+export { deriveKey } from './idempotency-key.ts'
 export { enqueueJobs, type JobAccess, type JobParent } from './enqueue.ts'

@@ -30,6 +30,7 @@ export interface StoredSchedule {
   readonly location: string
   readonly tenant: string
   readonly id: string
+  readonly bucket: number
   readonly cron: string
   readonly timeZone: string
   readonly slotMs: number
@@ -44,7 +45,7 @@ export interface StoredSchedule {
 
 /** Selects the `StoredSchedule`s of the job `$1` that this shard owns. */
 export const SELECT_SCHEDULES: string = `
-  select ctid::text as location, tenant, id, cron, time_zone as "timeZone", ${epochMs('slot_at')} as "slotMs",
+  select ctid::text as location, tenant, id, bucket, cron, time_zone as "timeZone", ${epochMs('slot_at')} as "slotMs",
     ${epochMs('next_at')} as "nextMs", ${epochMs('last_slot_at')} as "lastSlotMs", error, ${epochMs('now()')} as "nowMs",
     (select case when expires_at is null then job.id::text end from hf.job
      where (job.name, job.tenant, job.id) = (stored.name, stored.tenant, last_job)) as "unfinishedJob"
@@ -97,14 +98,17 @@ export interface SlotJob {
   readonly location: string
   readonly id: string
   readonly slotMs: number
+  /** @defaultValue `id` */
+  readonly idempotencyKey?: string
 }
 
 // The microseconds keep the order of a backfill.
 const ENQUEUE = `
   insert into hf.job (name, tenant, id, status, key, version, input, context, wake_at, retention_ms, bucket)
-  select name, tenant, given.id, 'ready', key, version, input, context || jsonb_build_object('slotMs', "slotMs"),
+  select name, tenant, given.id, 'ready', key, version, input,
+    context || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
     now() + ordinality * interval '1 microsecond', $2::float8, bucket
-  from rows from (json_to_recordset($1::text::json) as (location tid, id uuid, "slotMs" bigint)) with ordinality as given
+  from rows from (json_to_recordset($1::text::json) as (location tid, id uuid, "slotMs" bigint, "idempotencyKey" text)) with ordinality as given
     join hf.job_schedule as stored on stored.ctid = location`
 
 /** Enqueues jobs with the input, the principal and the bucket of their schedules. */

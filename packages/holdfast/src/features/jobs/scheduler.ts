@@ -18,6 +18,7 @@ import {
 } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Job } from '../../model/index.ts'
+import { deriveKey } from './idempotency-key.ts'
 import { sweepIntervalMs } from './poll.ts'
 import type { JobRuntime } from './runtime.ts'
 import {
@@ -121,20 +122,23 @@ export class JobScheduler implements BackgroundWorker {
       const key = JSON.stringify([stored.cron, stored.timeZone, stored.slotMs])
       const timing = timings.get(key) ?? evaluate(name, stored)
       timings.set(key, timing)
-      steps.push({ ...this.#toStep(stored, timing), previous: stored })
+      steps.push({ ...this.#toStep(name, stored, timing), previous: stored })
       if (this.#nowMs > untilMs) break
     }
     return steps
   }
 
-  #toStep(stored: StoredSchedule, timing: Timing): ScheduleStep {
+  #toStep(name: string, stored: StoredSchedule, timing: Timing): ScheduleStep {
     const { location, slotMs, lastSlotMs, unfinishedJob, nowMs } = stored
     if ('error' in timing) return { location, slotMs, nextMs: nowMs + RETRY_MS, ...timing }
     const { dueMs, nextMs } = timing
     const step = { location, slotMs: nextMs, nextMs }
     if (unfinishedJob !== null || dueMs <= (lastSlotMs ?? 0)) return step
     const { random, clock } = this.#context.world
-    return { ...step, job: { location, id: uuid(random, clock.wallMs()), slotMs: dueMs } }
+    const { tenant, id, bucket } = stored
+    const idempotencyKey = deriveKey(this.#context.service.name, name, tenant, id, bucket, dueMs)
+    const job = { location, id: uuid(random, clock.wallMs()), slotMs: dueMs, idempotencyKey }
+    return { ...step, job }
   }
 
   /** Reports only the first failure and the first skip of a batch, so that an outage cannot flood the log. */

@@ -29,7 +29,7 @@ interface Sender {
 export async function sendCall(
   { step, path, isCompensation }: Action<CallStep>,
   progress: Progress,
-  { name, id, startedAtMs }: ClaimedSaga,
+  { name, id, startedAtMs, context }: ClaimedSaga,
   { serviceContext: { service }, call, signal }: Sender,
 ): Promise<CallOutcome> {
   const record = progress.steps.find((each) => each.path === path)
@@ -40,7 +40,8 @@ export async function sendCall(
   const stored = isSeparate ? record?.compensationInput : record?.input
   const input = toSchemaInput(reference.operation.input, structuredClone(stored?.json))
   // The start time distinguishes a saga from an earlier one whose ID is no longer retained.
-  const identity = [service.name, id, startedAtMs, path, isSeparate, record?.generation ?? 0]
+  const start = context.parentKey ?? startedAtMs
+  const identity = [service.name, id, start, path, isSeparate, record?.generation ?? 0]
   const hash = createHash('sha256').update(JSON.stringify(identity)).digest('hex').slice(0, 32)
   const key = takesKey(reference) ? { idempotencyKey: `${name}/${step.name}/${hash}` } : {}
   // The callee compares the JSON with that of the first attempt, which may predate this schema.

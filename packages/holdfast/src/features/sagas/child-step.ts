@@ -13,6 +13,7 @@ import { toSchemaInput } from '../../model/serialization/index.ts'
 import {
   cancelJobs,
   decodeValue,
+  deriveKey,
   enqueueJobs,
   findEndedJobs,
   readJobValues,
@@ -43,7 +44,8 @@ interface Ended {
 interface Target {
   readonly input: Schema
   readonly declared: Pick<Job, 'version' | 'upcast'>
-  start(inputs: readonly unknown[]): Promise<readonly string[]>
+  /** Only jobs need `keys`, because each saga has its own ID. */
+  start(inputs: readonly unknown[], keys: readonly string[]): Promise<readonly string[]>
   findEnded(ids: readonly string[]): Promise<readonly Ended[]>
   readOutput(id: string): Promise<unknown>
   cancel(ids: readonly string[]): Promise<void>
@@ -87,7 +89,7 @@ async function proceed(delegation: Delegation<ChildStep>, target: Target): Promi
 }
 
 async function startMore(
-  { step, context }: Delegation<ChildStep>,
+  { step, context, stepKey }: Delegation<ChildStep>,
   target: Target,
   children: Children,
 ): Promise<Children> {
@@ -97,7 +99,7 @@ async function startMore(
   if (step.kind === 'child')
     return {
       ...children,
-      active: await target.start([step.input(context as never)]),
+      active: await target.start([step.input(context as never)], [stepKey]),
       isExhausted: true,
     }
   const after = await readCursor(target, children)
@@ -112,10 +114,13 @@ async function startMore(
   )
   if (stored.some((each) => isDeepStrictEqual(each, children.after?.json)))
     throw invalidValue('`items` has returned `after` again. Return only the inputs that follow it')
+  // Two items can be equal, and after a restore another item can have the same position.
+  const started = children.completed + children.failed + children.active.length
+  const keys = stored.map((each, index) => deriveKey(stepKey, started + index, each))
   return {
     ...children,
     after: { json: stored.at(-1), version: target.declared.version },
-    active: [...children.active, ...(await target.start(inputs))],
+    active: [...children.active, ...(await target.start(inputs, keys))],
   }
 }
 
@@ -167,12 +172,13 @@ function jobTarget({ serviceContext, tx, sagas, parent }: Delegation<ChildStep>,
   return {
     input: job.input,
     declared: job,
-    start: async (inputs) =>
+    start: async (inputs, keys) =>
       (
         await enqueueJobs(
           access,
           inputs.map((input) => ({ input })),
           parent,
+          keys,
         )
       ).map(({ id }) => id),
     findEnded: (ids) => findEndedJobs(access, ids),
@@ -200,11 +206,11 @@ const UNDO_SQL = `
   returning id`
 
 function sagaTarget(
-  { serviceContext, tx, sagas, parent, source }: Delegation<ChildStep>,
+  { serviceContext, tx, sagas, parent, source, stepKey }: Delegation<ChildStep>,
   saga: Saga,
 ): Target {
   const executor = frameworkExecutor(tx)
-  const writer = sagas.inTransaction(serviceContext, tx, parent)
+  const writer = sagas.inTransaction(serviceContext, tx, { parent, parentKey: stepKey })
   const reason = `Its parent '${parent.name}' is being compensated`
   const wake = (ids: readonly string[]): void =>
     tx.afterCommit(() => ids.forEach((id) => sagas.onReady(saga.name, id)))

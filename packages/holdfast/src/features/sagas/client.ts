@@ -70,7 +70,7 @@ export async function insertSaga<Input>(
   state: NoInfer<Input>,
   options: {
     readonly principal?: AnyPrincipal | undefined
-    readonly parent?: StoredContext['parent']
+    readonly origin?: Pick<StoredContext, 'parent' | 'parentKey'> | undefined
     readonly check?: (state: unknown) => void
   },
 ): Promise<StartedSaga> {
@@ -95,7 +95,7 @@ export async function insertSaga<Input>(
     key ?? principal?.tenant ?? '',
     hash,
     fingerprint,
-    JSON.stringify({ ...captureContext(principal), parent: options.parent }),
+    JSON.stringify({ ...captureContext(principal), ...options.origin }),
     JSON.stringify(progress),
   ]
   const storedId = qualifyId(principal?.tenant, id)

@@ -30,6 +30,8 @@ export interface Delegation<Step> extends Action<Step> {
   readonly children: Children
   /** The step's identity, which its children store. */
   readonly parent: JobParent
+  /** The step's idempotency key, from which those of its children are derived. */
+  readonly stepKey: string
   readonly sagas: SagaRuntime
 }
 

@@ -10,6 +10,7 @@ import { type Job, type RunStep, type Saga, stepJobName } from '../../model/inde
 import {
   type AnyJobContext,
   cancelJobs,
+  deriveKey,
   enqueueJobs,
   findEndedJobs,
   type JobAccess,
@@ -71,7 +72,7 @@ export async function advanceRunStep(delegation: Delegation<RunStep>): Promise<F
     const hasEffect = ended.hasStarted || ended.status === null
     if (delegation.step.compensation === undefined || !hasEffect)
       return { outcome: 'done', children, update: () => fields }
-    return start(delegation, { stepKey: ended.id, fields })
+    return start(delegation, { stepKey: ended.idempotencyKey ?? delegation.stepKey, fields })
   }
   if (conflict !== undefined) {
     const message = `Step '${path}' has changed '${conflict}', and so has another step while it ran. Give each its own field`
@@ -103,7 +104,7 @@ async function start(
   delegation: Delegation<RunStep>,
   undo?: { readonly stepKey: string; readonly fields: unknown },
 ): Promise<Finding> {
-  const { source, item, children, parent } = delegation
+  const { source, item, children, parent, stepKey } = delegation
   const { saga, id } = source
   const isUndoing = undo !== undefined
   const state =
@@ -115,7 +116,8 @@ async function start(
     item,
     stepKey: undo?.stepKey,
   }
-  const jobs = await enqueueJobs(open(delegation, isUndoing), [{ input }], parent)
+  const key = isUndoing ? deriveKey(stepKey, 'compensate') : stepKey
+  const jobs = await enqueueJobs(open(delegation, isUndoing), [{ input }], parent, [key])
   const active = jobs.map((each) => each.id)
   return {
     outcome: 'waiting',

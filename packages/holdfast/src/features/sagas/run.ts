@@ -39,6 +39,7 @@ import {
   type TelemetryEvent,
   type Trace,
 } from '../../telemetry/index.ts'
+import { deriveKey } from '../jobs/index.ts'
 import { archiveEnded, readNextToCompensate } from './archive.ts'
 import { PendingCalls, sendCall } from './call-step.ts'
 import type { CheckpointWriter } from './checkpoint-writer.ts'
@@ -536,6 +537,7 @@ class SagaRun {
     const { changes } = this.#requests
     const { children = NO_CHILDREN } = this.#progress.steps.find((each) => each.path === path) ?? {}
     const parent = { name, id, startedAtMs, path, cycle: this.#progress.cycle?.index ?? 0 }
+    const start = this.#claimed.context.parentKey ?? startedAtMs
     const shared = {
       ...action,
       serviceContext,
@@ -544,6 +546,7 @@ class SagaRun {
       source: this.#source(),
       children,
       parent,
+      stepKey: deriveKey(serviceContext.service.name, name, id, start, path),
       sagas,
     }
     const finding = await (step.kind === 'run'

@@ -18,8 +18,8 @@ import {
 import { currentContext, currentPrincipal, type SagaChange } from '../../telemetry/index.ts'
 import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
 import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
-import type { JobParent, JobRuntime } from '../jobs/index.ts'
-import type { ClaimedSaga } from './store.ts'
+import type { JobRuntime } from '../jobs/index.ts'
+import type { ClaimedSaga, StoredContext } from './store.ts'
 import { cancelSaga, getSaga, insertSaga, listTenantSagas, readSaga } from './client.ts'
 import { type SignalResult, signalSaga } from './signals.ts'
 import { checkIdentifier, invalidValue } from './values.ts'
@@ -48,7 +48,11 @@ export class SagaRuntime {
     this.#context = context
   }
 
-  inTransaction(context: ServiceContext, tx: Transaction, parent?: JobParent): SagaWriter {
+  inTransaction(
+    context: ServiceContext,
+    tx: Transaction,
+    origin?: Pick<StoredContext, 'parent' | 'parentKey'>,
+  ): SagaWriter {
     const executor = frameworkExecutor(tx)
     return {
       get: async (reference, id) => getSaga(executor, this.#declared(reference), id),
@@ -57,7 +61,7 @@ export class SagaRuntime {
       start: async (reference, state) => {
         const saga = this.#declared(reference)
         const started = await insertSaga(executor, saga, state, {
-          parent,
+          origin,
           check: (parsed) => assertInBucket(saga, parsed, context),
         })
         if (started.isNew) tx.afterCommit(this.#announce(saga, toStoredId(started.id), 'started'))

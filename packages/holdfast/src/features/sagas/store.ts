@@ -52,6 +52,8 @@ export interface StoredContext {
   readonly principal?: Principal | undefined
   /** The step of another saga that waits for this one. */
   readonly parent?: { readonly name: string; readonly id: string } | undefined
+  /** The key of that step. It replaces the start time in idempotency keys, because a restore can repeat the start. */
+  readonly parentKey?: string | undefined
 }
 
 /** A saga that this process has claimed. */

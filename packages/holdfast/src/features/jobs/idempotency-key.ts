@@ -1,0 +1,14 @@
+/**
+ * The idempotency key of a job is its ID, unless a saga or a schedule has enqueued it. After a restore,
+ * those enqueue the same work again under a new ID, so they derive a key and store it in the job's context.
+ */
+import { hash } from 'node:crypto'
+
+/** The SQL for the idempotency key of a row of `hf.job`. */
+export const IDEMPOTENCY_KEY_SQL = `coalesce(context->>'idempotencyKey', id::text)`
+
+/** Returns a UUID of version 8 (RFC 9562) that depends only on these JSON values. */
+export function deriveKey(...identity: readonly unknown[]): string {
+  const digits = hash('sha256', JSON.stringify(identity))
+  return digits.replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-8$3-8$4-$5')
+}
