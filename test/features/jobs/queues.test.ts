@@ -13,6 +13,22 @@ const logging = job(media, database, {
 
 for (const engine of engines) {
   suite(`queues of jobs on ${engine.name}`, () => {
+    test('the copy of a running job that a move brings counts only toward the limit of its key', async () => {
+      const limited = job(media, database, {
+        ...defaults,
+        key: (input) => input,
+        concurrency: { max: 1, maxPerKey: 1 },
+        run: ({ input, complete }) => complete(({ tx }) => log(tx, input)),
+      })
+      await using rig = await JobRig.open(engine, { jobs: [limited] })
+      await rig.db.query(`insert into hf.shard_bucket values (1, 'incoming', 0)`)
+      await rig.db.query(`insert into hf.job (name, tenant, id, key, status, wake_at, bucket)
+        values ('encode', '', gen_random_uuid(), 'moving', 'running', now() + interval '1 hour', 1)`)
+      await rig.enqueue(limited, 'moving')
+      await rig.until(limited, await rig.enqueue(limited, 'own'))
+      assert.deepEqual(await rig.lines(), ['own'])
+    })
+
     test('a rollback or an invalid entry enqueues nothing, even without an await', async () => {
       await using rig = await JobRig.open(engine, { jobs: [logging] })
       await assert.rejects(

@@ -123,7 +123,8 @@ const LOCK_SQL = `select pg_advisory_xact_lock('hf.job'::regclass::oid::int, has
 
 const USAGE_SQL = `
   select (select coalesce(json_agg(job), '[]') from (
-      select tenant, key from hf.job where status = 'running' and name = $1 and wake_at >= ${atMs('$2')}
+      select tenant, key, (select state = 'incoming' from hf.shard_bucket where bucket = job.bucket) as "isIncoming"
+      from hf.job where status = 'running' and name = $1 and wake_at >= ${atMs('$2')}
       order by wake_at) as job) as running,
     (select coalesce(json_agg(json_build_array(wanted, recent)), '[]') from unnest($3::text[]) as wanted, lateral (
       select coalesce(sum(count), 0) as count, least(extract(epoch from min(expires_at) - now()) * 1000, $4::float8) as "freeInMs"

@@ -6,6 +6,8 @@
  *   M2. Each slot goes to the tenant that runs the fewest jobs, then to the lane that has received the
  *       fewest, and then to the lane whose turn is first.
  *   M3. A job can keep its slot for days, so no tenant gets more than `TENANT_RATIO` of them.
+ *   M4. A job whose bucket is still being copied here uses the source's part of `max`, not this shard's.
+ *       It does count for its key, because the bucket can open before the claim.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Job } from '../../model/index.ts'
@@ -69,9 +71,14 @@ export interface Usage {
   /** The jobs that this worker runs. */
   readonly local: readonly Keyed[]
   /** The jobs that any worker runs. Without a limit on them, the local ones are enough. */
-  readonly running: readonly Keyed[]
+  readonly running: readonly (Keyed & { readonly isIncoming?: boolean | null })[]
   /** The starts in the current window, by scope. */
   readonly starts: ReadonlyMap<string, { readonly count: number; readonly freeInMs: number }>
+}
+
+/** Counts the jobs that use this shard's part of `max` (M4). */
+function countOwn(running: Usage['running']): number {
+  return running.filter(({ isIncoming }) => isIncoming !== true).length
 }
 
 /** The result of `allot`. */
@@ -101,10 +108,10 @@ export function allot(limits: Limits, lanes: readonly Lane[], usage: Usage): All
     .map((lane) => {
       const others = running.get(lane.tenant) ?? []
       const tenant = tenants.get(lane.tenant) ?? {
-        running: others.length,
+        running: countOwn(others),
         room: Math.min(
           tenantPart(lane.tenant, limits.slots) - (local.get(lane.tenant)?.length ?? 0),
-          tenantPart(lane.tenant, limits.running) - others.length,
+          tenantPart(lane.tenant, limits.running) - countOwn(others),
         ),
       }
       tenants.set(lane.tenant, tenant)
@@ -117,7 +124,7 @@ export function allot(limits: Limits, lanes: readonly Lane[], usage: Usage): All
     })
   const free = Math.min(
     limits.slots - usage.local.length,
-    limits.running - usage.running.length,
+    limits.running - countOwn(usage.running),
     startsLeft(limits.name, limits.starts),
   )
   for (let given = 0; given < free; given += 1) {
