@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { job, saga } from 'holdfast'
-import { startSaga } from 'holdfast/node'
+import { getSaga, startSaga } from 'holdfast/node'
 import { z } from 'zod'
 import { Lanes, PAGE_SIZE } from '../../../packages/holdfast/src/features/jobs/lanes.ts'
 import { poll, purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
@@ -84,6 +84,44 @@ for (const engine of engines) {
       await rig.addInstance(after)
       await until(rig, after.sagas[0], 'a', 'completed')
       assert.deepEqual(ran, [1, 2, 3])
+    })
+
+    test('a fan-out waits during a rollback to a release that cannot read its cursor', async () => {
+      let isOpen = false
+      const declare = (version: number) => {
+        const item = job(media, database, {
+          ...defaults,
+          ...(version === 2 && { version, upcast: { 1: (old) => old } }),
+          run: ({ retryAfter }) => (isOpen ? undefined : retryAfter('100ms')),
+        })
+        const flow = saga(media, database, {
+          ...common,
+          retry: { ...common.retry, maxAttempts: 1 },
+          steps: (steps) =>
+            steps.fanOut('all', item, {
+              concurrency: 2,
+              items: ({ after }) => (after ? [] : ['a']),
+            }),
+        })
+        return { jobs: [item], sagas: [flow] as const }
+      }
+      const newer = declare(2)
+      await using rig = await JobRig.open(engine, newer)
+      await rig.handle(({ sagas }) => sagas.start(newer.sagas[0], { id: 'a' }))
+      await eventually(() => rig.count('postponed') > 0)
+      await rig.stop()
+      await rig.db.query('select hf.wake_parent(parent) from hf.job')
+      await rig.addInstance(declare(1))
+      await eventually(() =>
+        rig.telemetry.some(
+          (each) => each.type === 'saga' && /delayed|compensated/.test(each.change),
+        ),
+      )
+      await rig.stop()
+      assert.equal((await getSaga(rig.db, newer.sagas[0], 'a'))?.status, 'running')
+      isOpen = true
+      await rig.addInstance(newer)
+      await until(rig, newer.sagas[0], 'a', 'completed')
     })
 
     test('neither retention nor a deploy takes a completed child from its parent', async () => {

@@ -21,6 +21,7 @@ import {
 } from '../jobs/index.ts'
 import { cancelSaga } from './client.ts'
 import type { Delegation, Finding } from './delegation.ts'
+import { NotAttempted } from './outcomes.ts'
 import type { Children, Progress } from './progress.ts'
 import { PARENT_SQL } from './tables.ts'
 import {
@@ -128,9 +129,17 @@ async function startMore(
 async function readCursor({ input, declared }: Target, { after }: Children): Promise<unknown> {
   if (after === undefined) return undefined
   const what = 'the last item that was started'
+  delayIfNewer(declared, after.version, what)
   const json = upcastStored(declared, after.json, after.version, what)
   await parseStored(input, declared, json, declared.version, what)
   return toSchemaInput(input, json)
+}
+
+/** A child's version is not part of its parent's definition, so an older release still claims the parent. */
+function delayIfNewer(declared: Target['declared'], version: number, what: string): void {
+  if (version <= declared.version) return
+  const cause = invalidValue(`${what} has version ${version}, which this release cannot read`)
+  throw new NotAttempted('the step needs a newer release', { cause })
 }
 
 async function compensate(delegation: Delegation<ChildStep>, target: Target): Promise<Finding> {
@@ -230,7 +239,9 @@ function sagaTarget(
     async readOutput(id) {
       const text = 'select progress from hf.saga where name = $1 and id = $2'
       const [row] = (await executor.query<{ progress: Progress }>(text, [saga.name, id])).rows
-      return row && (await decodeState(saga, row.progress)).value
+      if (row === undefined) return undefined
+      delayIfNewer(saga, row.progress.version, `the state of '${saga.name}'`)
+      return (await decodeState(saga, row.progress)).value
     },
     async cancel(ids) {
       await Promise.all(ids.map((id) => cancelSaga(executor, { name: saga.name, id }, reason)))

@@ -29,7 +29,7 @@ export type CallOutcome =
       readonly isAborted?: boolean
     }
 
-/** Wraps the error of a local transaction whose handler did not get its time (O1). */
+/** Wraps the error of a local transaction whose handler did not get its time, or needs a newer release (O1). */
 export class NotAttempted extends Error {}
 
 /** Errors that usually mean that the saga and the callee disagree, and not that one is down. */
