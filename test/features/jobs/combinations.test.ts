@@ -3,14 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { job, saga } from 'holdfast'
+import { job, saga, service, sharded } from 'holdfast'
 import { getSaga, startSaga } from 'holdfast/node'
 import { z } from 'zod'
+import { migrate } from '../../../packages/holdfast/src/db/index.ts'
 import { Lanes, PAGE_SIZE } from '../../../packages/holdfast/src/features/jobs/lanes.ts'
 import { poll, purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
 import { CANCEL_SQL } from '../../../packages/holdfast/src/features/jobs/transitions.ts'
 import { retrySaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
 import { purgeExpired } from '../../../packages/holdfast/src/features/sagas/retention.ts'
+import { findUnassignedProblems } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines } from '../../support/databases.ts'
 import { defaults as common } from '../sagas/rig.ts'
 import { database, defaults, eventually, JobRig, log, media, until } from './rig.ts'
@@ -194,6 +197,32 @@ for (const engine of engines) {
       const first = await restoreAndRun()
       assert.equal(first.size, 8)
       assert.deepEqual(await restoreAndRun(), first)
+    })
+
+    test('the first move is refused if it would separate a child from its parent', async () => {
+      const family = declareFamily('book')
+      await using rig = await JobRig.open(engine, { sagas: family })
+      await rig.handle(({ sagas }) => sagas.start(family[0], { id: 'a' }))
+      await until(rig, family[1], 'a', 'completed')
+      await rig.stop()
+      await migrate(rig.db, [], ALL_FEATURES)
+      const db = sharded(database, { tables: { log: 'line' }, shards: ['a'] })
+      const findProblems = (keyOf: (name: string) => string) => {
+        const sagas = family.map(({ name }) =>
+          saga(media, db, {
+            ...common,
+            name,
+            shardBy: () => keyOf(name),
+            steps: (steps) => steps.sleep('linger', '1h'),
+          }),
+        )
+        return findUnassignedProblems({
+          service: service(media, db, { sagas, handlers: {}, shardBy: {} }),
+          database: rig.db,
+        })
+      }
+      assert.deepEqual(await findProblems(() => 'same'), [])
+      assert.match((await findProblems((name) => name)).join(), /its parent 'trip'/)
     })
 
     test('a function cannot overwrite what a parallel step has changed', async () => {

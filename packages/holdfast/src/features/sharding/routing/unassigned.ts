@@ -10,6 +10,7 @@
  *       cancelable, has no bucket.
  *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
  *       including what compensations have changed in them.
+ *   U3. No move starts that would separate a child saga from a parent that still needs it.
  */
 import { receivePrincipal } from '../../../execution/auth/index.ts'
 import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
@@ -109,11 +110,17 @@ interface SagaRow {
   readonly signal: { readonly event: string; readonly payload: unknown } | null
 }
 
+type SagaWithParent = SagaRow & { readonly parent: SagaRow | null }
+
+const SAGA_COLUMNS = `name, id, status, progress - 'steps' as progress, context->'principal' as principal,
+    signals->0 as signal`
+
 // A saga that this release does not declare has finished, or the release would not have started.
 const SELECT_SAGAS = `
-  select name, id, status, progress - 'steps' as progress, context->'principal' as principal,
-    signals->0 as signal
-  from hf.saga where ${IS_UNASSIGNED} and name = any($1::text[]) and (name, id) > ($2, $3)
+  select ${SAGA_COLUMNS}, (select to_json(parent) from (select ${SAGA_COLUMNS} from hf.saga
+      where name = child.context->'parent'->>'name' and id = child.context->'parent'->>'id' and name = any($1::text[])
+        and hf.is_parent_open(child.context->'parent')) as parent) as parent
+  from hf.saga as child where ${IS_UNASSIGNED} and name = any($1::text[]) and (name, id) > ($2, $3)
   order by name, id limit ${PAGE_ROWS}`
 
 // The new token ends a run that has no fence. The saga continues from its last checkpoint.
@@ -134,15 +141,27 @@ const ASSIGN_STEPS = `
 async function assignSagas({ service, database }: Source, mode: AssignMode): Promise<void> {
   const names = service.sagas.map(({ name }) => name)
   for (let after: readonly string[] = ['', '']; ;) {
-    const { rows } = await database.query<SagaRow>(SELECT_SAGAS, [names, ...after], TIMEOUT)
+    const { rows } = await database.query<SagaWithParent>(SELECT_SAGAS, [names, ...after], TIMEOUT)
     const last = rows.at(-1)
     if (last === undefined) return
+    // The repair of a restored shard also assigns buckets, and this must not stop it.
+    if (mode === 'check') for (const row of rows) await verifyParentBucket(service, row)
     const buckets = await Promise.all(rows.map((row) => bucketOfSaga(service, row)))
     const params = [rows.map(({ name }) => name), rows.map(({ id }) => id), buckets]
     const statements = [ASSIGN_SAGAS, ASSIGN_STEPS].map((text) => ({ text, params }))
     if (mode === 'assign') await database.transaction(TIMEOUT, (tx) => tx.queryAll(statements))
     after = [last.name, last.id]
   }
+}
+
+async function verifyParentBucket(service: Service, child: SagaWithParent): Promise<void> {
+  const { name, parent } = child
+  if (parent === null) return
+  if ((await bucketOfSaga(service, child)) === (await bucketOfSaga(service, parent))) return
+  throw new HoldfastError('HF_SHARD_MISMATCH', {
+    detail: `service '${service.name}' has a saga '${name}' from before it was sharded, whose shard key differs from that of its parent '${parent.name}'`,
+    fix: 'Make their shardBy return the same key, or wait until the parent has finished.',
+  })
 }
 
 async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
