@@ -27,7 +27,8 @@ const PLACES: Readonly<Record<string, Place>> = {
     bug: /^inventory\.release$|^checkout\/reserve$/,
     affected: /^inventory[:.<]expir/,
   },
-  'poison-message': { bug: /^ledger</ },
+  // The subscription and the leader share the broken statement.
+  'poison-message': { bug: /^ledger<|^ledger\.leader:statement$/ },
   'cross-bucket-write': { bug: /^cart\.remove$/ },
   'order-by-wall-clock': { bug: /^\w+\.write$/ },
   'reply-before-parent': { bug: /^\w+<\w+\.written$/, affected: /^\w+>\w+$/ },

@@ -28,11 +28,16 @@ export function findIgnoredOutcome({
   const breaking = failing.changes.filter(
     (each) => isChecked(each) && each.committedAtUs > (passedAtUs ?? Infinity),
   )
-  const telemetry = failing.telemetry.filter(
-    (event) => passing !== undefined || breaking.some(({ traceId }) => traceId === event.traceId),
-  )
-  const found =
-    passing && findUnresolvedCall(passing) ? undefined : findUnresolvedCall({ telemetry })
+  const own = findUnresolvedCall({
+    telemetry: failing.telemetry.filter((event) =>
+      breaking.some(({ traceId }) => traceId === event.traceId),
+    ),
+  })
+  // A call may be optional. But a refusal claims that nothing has happened, even if another run got away with it.
+  const isDenied = own?.call.outcome === 'unknown' && own.response.refusal !== undefined
+  const isNew = passing !== undefined && findUnresolvedCall(passing) === undefined
+  const unusual = isNew ? findUnresolvedCall(failing) : undefined
+  const found = passing === undefined || isDenied ? own : unusual
   if (found === undefined) return undefined
   const { edge = '', outcome, traceId } = found.call
   const { operation, refusal } = found.response
