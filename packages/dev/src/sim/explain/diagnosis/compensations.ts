@@ -1,6 +1,7 @@
 /**
  * Finds an effect of a saga step that its compensation has left in place.
  */
+import { stepJobName } from 'holdfast/internal'
 import { at, type Evidence, type Finding, isAccepted, lookAt, quote } from './evidence.ts'
 import type { Effect, History, Statement } from './history.ts'
 
@@ -57,7 +58,7 @@ function listCompensated(history: History, evidence: Evidence): readonly Compens
   return ends.map(({ saga, id, traceId }) => {
     const own = telemetry.filter((each) => each.saga === saga && each.id === id)
     const turnUs = own.find(({ change }) => change === 'compensating')?.atUs ?? 0
-    const effects = listCheckedEffects(history, evidence, traceId)
+    const effects = listCheckedEffects(history, evidence, traceId, saga)
     const findStep = ({ atUs }: Effect): string | undefined =>
       own.findLast((each) => each.change === 'step-started' && each.atUs <= atUs)?.step
     return {
@@ -84,12 +85,26 @@ function listCheckedEffects(
   history: History,
   { isChecked, isCheckedCall }: Evidence,
   traceId: string | undefined,
+  saga = '',
 ): readonly Effect[] {
+  // Each attempt of a step's job has a trace of its own.
+  const jobs = history.telemetry.filter(({ type }) => type === 'job')
+  const ids = new Set(
+    jobs
+      .filter(
+        (each) => each.traceId === traceId && each.job?.startsWith(stepJobName(saga, '', false)),
+      )
+      .map(({ id }) => id),
+  )
+  const traces = new Set([
+    traceId,
+    ...jobs.flatMap((each) => (ids.has(each.id) && each.traceId) || []),
+  ])
   const calls = history.calls.filter(
-    (each) => each.traceId === traceId && isCheckedCall(each) && isAccepted(each),
+    (each) => traces.has(each.traceId) && isCheckedCall(each) && isAccepted(each),
   )
   return [
-    ...history.changes.filter((each) => each.traceId === traceId && isChecked(each)),
+    ...history.changes.filter((each) => traces.has(each.traceId) && isChecked(each)),
     // A compensation may repeat the call in order to learn its result.
     ...calls.filter(
       (call) =>

@@ -15,6 +15,8 @@ export interface Statement extends Origin, Pick<StatementFacts, 'startedAtUs' | 
   readonly text: string
   readonly values: readonly string[]
   readonly atUs: number
+  /** When its transaction began, which is the value of `now()`. */
+  readonly beganAtUs: number
   readonly rowCount: number
   /** The row count and the hash of the rows, or `failed: ` and the error. */
   readonly result: string
@@ -77,6 +79,7 @@ type Field =
   | 'refusal'
   | 'replayed'
   | 'saga'
+  | 'job'
   | 'change'
   | 'step'
 
@@ -116,13 +119,16 @@ function readStatements(steps: readonly TraceStep[]): readonly Statement[] {
   const statements: Statement[] = []
   /** The statements of each open transaction that a commit would keep, with its savepoints. */
   const open = new Map<string, (Statement | 'savepoint' | 'failure')[]>()
+  const begins = new Map<string, number>()
   for (const step of steps) {
     const facts = step.info?.statement
     if (facts === undefined) continue
     const transaction = `${step.source} ${facts.transaction}`
     const kept = open.get(transaction) ?? []
     open.set(transaction, kept)
-    const statement = toStatement(step, facts, transaction)
+    const beganAtUs = begins.get(transaction) ?? facts.startedAtUs
+    begins.set(transaction, beganAtUs)
+    const statement = toStatement(step, facts, transaction, beganAtUs)
     if (statement !== undefined) statements.push(statement)
     if (step.detail.includes(' -> failed: ')) kept.push('failure')
     else if (/^(?:rollback|abort)\b/i.test(step.detail))
@@ -139,6 +145,7 @@ function toStatement(
   { source, atUs, detail, info }: TraceStep,
   { text, values = [], startedAtUs, process }: StatementFacts,
   transaction: string,
+  beganAtUs: number,
 ): Statement | undefined {
   if (text === undefined) return undefined
   const result = detail.slice(detail.search(/ -> (?:failed: |\d+ \w*$)/) + ' -> '.length)
@@ -160,6 +167,7 @@ function toStatement(
     values,
     atUs,
     startedAtUs,
+    beganAtUs,
     result,
     rowCount: Number.parseInt(result, 10) || 0,
     writes: writes.length === 0 ? [] : [...writes, ...streams],

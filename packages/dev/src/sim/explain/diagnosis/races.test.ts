@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findMissingCompensation } from './compensations.ts'
 import type { Evidence } from './evidence.ts'
 import type { Call, History, Statement } from './history.ts'
-import { findOverwrite, findRace } from './races.ts'
+import { findLateTimestamp, findOverwrite, findRace } from './races.ts'
 import { findRepeatedRequest } from './repeats.ts'
 
 function createUpdate(operation: string, atUs: number, rest: Partial<Statement> = {}): Statement {
@@ -18,6 +19,7 @@ function createUpdate(operation: string, atUs: number, rest: Partial<Statement> 
     rowCount: 1,
     result: '1',
     startedAtUs: atUs,
+    beganAtUs: 0,
     atUs,
     committedAtUs: atUs + 1,
     ...rest,
@@ -86,4 +88,37 @@ test('the write of an overlapping request is not blamed on a duplicate', () => {
 
   assert.match(find('a')?.text ?? '', /handled the same POST/)
   assert.equal(find('b'), undefined)
+})
+
+test('a reader is named if it passed a row whose transaction began earlier and committed later', () => {
+  const insert = (atUs: number, beganAtUs: number): Statement =>
+    createUpdate('add', atUs, { text: 'insert into job default values', beganAtUs })
+  const read = createUpdate('page', 15, {
+    text: 'select from job where at > $1',
+    writes: [],
+    reads: ['job'],
+  })
+  const late = [insert(10, 5), read, insert(20, 1)]
+  const usual = [insert(10, 1), read, insert(20, 5)]
+
+  assert.deepEqual(findLateTimestamp(compare(late, usual))?.places, ['page'])
+  assert.equal(findLateTimestamp(compare(late, late)), undefined)
+})
+
+test('the effects of the job of a step belong to its saga, and those of other jobs do not', () => {
+  const explain = (job: string): readonly string[] | undefined => {
+    const saga = { type: 'saga', saga: 'trip', id: 's', traceId: 'saga' }
+    const telemetry = [
+      { ...saga, atUs: 1, change: 'step-started', step: 'book' },
+      { type: 'job', job, id: 'j', atUs: 2, traceId: 'saga' },
+      { type: 'job', job, id: 'j', atUs: 3, traceId: 'attempt' },
+      { ...saga, atUs: 20, change: 'compensating' },
+      { ...saga, atUs: 30, change: 'compensated' },
+    ]
+    const failing = { ...toHistory([createUpdate(job, 10, { traceId: 'attempt' })]), telemetry }
+    return findMissingCompensation({ ...compare([], []), failing })?.places
+  }
+
+  assert.deepEqual(explain('trip/book'), ['trip/book'])
+  assert.equal(explain('notify'), undefined)
 })

@@ -164,14 +164,7 @@ function listOverwrites({ changes }: History, { isChecked }: Evidence) {
 
 /** Finds a read between the commits of two inserts that were committed in the opposite order. */
 export function findLateCommit(evidence: Evidence): Finding | undefined {
-  const { failing, passing, without } = evidence
-  if (
-    passing === undefined ||
-    without === 'the last client' ||
-    findSkippedInsert(passing, evidence)
-  )
-    return undefined
-  const { insert, read } = findSkippedInsert(failing, evidence) ?? {}
+  const { insert, read } = findNewSkip(evidence, 'atUs') ?? {}
   if (insert === undefined || read === undefined) return undefined
   return lookAt(
     `${ownerOf(insert)}: its ${quote(insert)} was committed after a later one, so ${quote(read)} saw the later row without the earlier one`,
@@ -180,9 +173,31 @@ export function findLateCommit(evidence: Evidence): Finding | undefined {
   )
 }
 
+/** Like `findLateCommit`, for inserts that are in order, but whose transactions began in the opposite one. */
+export function findLateTimestamp(evidence: Evidence): Finding | undefined {
+  const { insert, read } = findNewSkip(evidence, 'beganAtUs') ?? {}
+  if (insert === undefined || read === undefined) return undefined
+  return lookAt(
+    `${ownerOf(read)}: ${quote(read)} saw a row before one with an earlier now() was committed by ${quote(insert)}`,
+    read,
+    insert.location,
+  )
+}
+
+type Order = 'atUs' | 'beganAtUs'
+
+function findNewSkip(evidence: Evidence, order: Order): ReturnType<typeof findSkippedInsert> {
+  const { failing, passing, without } = evidence
+  if (passing === undefined || without === 'the last client') return undefined
+  return findSkippedInsert(passing, evidence, order)
+    ? undefined
+    : findSkippedInsert(failing, evidence, order)
+}
+
 function findSkippedInsert(
   { statements, changes }: History,
   { isChecked }: Evidence,
+  order: Order,
 ): { readonly insert: Statement; readonly read: Statement } | undefined {
   const inserts = changes
     .filter((each) => isChecked(each) && /^\s*insert\b/i.test(each.text))
@@ -191,7 +206,9 @@ function findSkippedInsert(
     ({ text, writes, rowCount }) => writes.length === 0 && rowCount > 0 && />=?\s*\$\d/.test(text),
   )
   for (const insert of inserts) {
-    const later = inserts.find((each) => siteOf(each) === siteOf(insert) && each.atUs > insert.atUs)
+    const later = inserts.find(
+      (each) => siteOf(each) === siteOf(insert) && each[order] > insert[order],
+    )
     const read = cursors.find(
       ({ database, reads, atUs }) =>
         database === insert.database &&

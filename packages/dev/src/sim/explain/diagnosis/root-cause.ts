@@ -21,7 +21,14 @@ import {
   findMissingEvent,
   findOrphanedCall,
 } from './lost-effects.ts'
-import { findLateCommit, findOverwrite, findRace, findReorderedEvents, type Race } from './races.ts'
+import {
+  findLateCommit,
+  findLateTimestamp,
+  findOverwrite,
+  findRace,
+  findReorderedEvents,
+  type Race,
+} from './races.ts'
 import { findRepeatedRequest, findRepeatedWrite, findSharedKey } from './repeats.ts'
 import {
   findBreakingChange,
@@ -57,6 +64,7 @@ const RULES: readonly Rule[] = [
   findMissingEvent,
   findBreakingChange,
   findFailedCall,
+  findLateTimestamp,
   findDifferentRead,
   findOnlyWrite,
 ]
