@@ -45,7 +45,7 @@ export function addCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .option('--no-watch', 'do not restart when a source file, a migration or .env changes')
     .option('--no-open', 'do not open the console in a browser')
-    .option('--no-console', 'do not serve the web console')
+    .option('--no-console', 'do not serve the web console, which the operator commands also need')
     .option('--console-port <port>', 'port of the console (default: 4900, or any free port)')
     .addHelpText('after', DEV_SETTINGS)
     .action(async (folder, options) => (await import('./dev/run.ts')).runDev(folder, options))

@@ -37,7 +37,8 @@ export async function runList(folder: string, options: ListOptions): Promise<voi
   if (schedules.some(needsAttention)) process.exitCode = 1
   if (options.json) return printJson({ schedules })
   for (const each of schedules) printSchedule(each)
-  if (schedules.length === 0) print('no schedules')
+  if (schedules.length === 0)
+    print('no declared schedules. For those that were created at run time, add --job <name>')
 }
 
 async function listOfJob(system: System, job: string, options: ListOptions): Promise<void> {
@@ -145,6 +146,10 @@ function findByName(
       matches.length === 0
         ? `unknown ${kind} '${given}'. Declared ${kind}s: ${list(all) || 'none'}`
         : `several services have a ${kind} '${given}'. Use one of: ${list(matches)}`,
+    ...(kind === 'schedule' &&
+      matches.length === 0 && {
+        fix: 'For a schedule that was created at run time, give the name of its job and --id.',
+      }),
   })
 }
 
