@@ -12,7 +12,8 @@ import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 const WORKER = new URL('./worker.ts', import.meta.url)
 
 const WARM_UP_MS = 5_000
-const BURST_MS = 1_000
+const RAMP_UP_MS = 1_500
+const BURST_MS = 1_500
 const JOBS_UNDER_SNAPSHOT = 100_000
 /** The peers mark their jobs as complete after the last handler has run. */
 const CLEANUP_MS = 50
@@ -63,8 +64,8 @@ function subject(name: string, role: Role): Subject {
       await suspendPeer()
       return async () => {
         child.resume()
-        // One unmeasured order per producer reopens idle connections.
-        await child.run('burst', 0)
+        // Idle connections have been closed, and each new one has to plan its statements again.
+        await child.run('burst', RAMP_UP_MS)
         const burst = await measureCpu([postgres], () => child.run('burst', BURST_MS))
         const latency = name.includes('waiting') ? {} : await child.run('oneAtATime')
         await suspendPeer()
