@@ -40,7 +40,7 @@ const retryingScenario: SimulateOptions = {
   },
 }
 
-test('a bug that needs one fault is shrunk to one fault and one client, and the summary names the edge', async () => {
+test('a bug that needs one fault is shrunk to one fault and one client, and the summary names the handler', async () => {
   const options = {
     ...retryingScenario,
     // Enough seeds that one of the violations has several faults to shrink.
@@ -61,7 +61,7 @@ test('a bug that needs one fault is shrunk to one fault and one client, and the 
   assert.match(explained.summary[1], /^The failure needs 1 of \d+ injected fault/)
   assert.match(
     explained.summary[2],
-    /client>bank: bank handled the same POST \/tick request (?:twice|\d+ times), without an idempotency key, and ran `update meter .*` \(sim\/small-system\.ts:\d+\) more than once/,
+    /Look at bank\.tick: it handled the same POST \/tick request (?:twice|\d+ times), without an idempotency key, and ran `update meter .*` \(sim\/small-system\.ts:\d+\) more than once/,
   )
 })
 
