@@ -69,7 +69,7 @@ const IDLE_CPU_MS = 250
  * The number of samples for which the simulation's thread may ignore a request to pause before it
  * counts as blocked in a system call.
  */
-const PAUSE_SAMPLES_MAX = 6
+const PAUSE_SAMPLES_MAX = 20
 
 const STDERR = 2
 
