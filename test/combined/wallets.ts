@@ -204,7 +204,10 @@ export function declareWallets(release: Release): Service {
         tx.defer(`insert into payout (id, status) values ($1, 'pending')`, [input.id])
         await sagas.start(payout, { ...input, tenant: requirePrincipal(principal).tenant })
       },
-      freeze: ({ tx, input }) => setFrozen(tx, input),
+      async freeze({ tx, input }) {
+        await setFrozen(tx, input)
+        if (!input.isFrozen) await tx.query('select redrive_events()')
+      },
       async overview({ tx }) {
         const { rows } = await tx.query<{ id: string; status: string }>('select * from payout')
         const payouts = Object.fromEntries(rows.map(({ id, status }) => [id, status]))
