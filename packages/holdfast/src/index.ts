@@ -240,3 +240,20 @@ export {
   type JobWriter,
   type ListOptions,
 } from './model/index.ts'
+export {
+  type Channel,
+  type Chunks,
+  type Download,
+  download,
+  type DownloadOptions,
+  type EventSelection,
+  type JobWatch,
+  type Push,
+  serverSentEvents,
+  type StreamedOutput,
+  watchJob,
+  type UploadContext,
+  type UploadedFile,
+  type UploadOptions,
+  withUpload,
+} from './model/index.ts'

@@ -43,6 +43,7 @@ export {
   type Timers,
   toDate,
   type WireHandler,
+  type ResponseStream,
   type WireResponse,
   withDeadline,
   type World,
@@ -340,3 +341,4 @@ export {
   userName,
   writeOutputFile,
 } from './cli/index.ts'
+export { isStreamed, uploadBodyBytesMax, uploadTimeoutMs } from './model/index.ts'

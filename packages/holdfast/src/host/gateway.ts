@@ -10,7 +10,7 @@
  *   G3. The gateway lists the routes only in development.
  */
 import { type Router, createRouter, withCors } from '../rpc/index.ts'
-import { type Service, type System, withBasePath } from '../model/index.ts'
+import { type HttpRoute, type Service, type System, withBasePath } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../base/world/index.ts'
 import type { ServiceHost } from './host.ts'
 
@@ -80,10 +80,13 @@ function findService(
 }
 
 /** Lists all public routes, such as `POST /orders`. */
-export function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
+export function publicRoutes(
+  system: Pick<System, 'services' | 'http'>,
+  isWanted: (http: HttpRoute) => boolean = () => true,
+): readonly string[] {
   return system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).flatMap((operation) =>
-      operation.kind === 'event' || operation.http === undefined
+      operation.kind === 'event' || operation.http === undefined || !isWanted(operation.http)
         ? []
         : [withBasePath(operation.http.route, system.http.basePath)],
     ),

@@ -30,7 +30,7 @@ import type { Address, Listener, Network, WireHandler, World } from '../base/wor
 import { type Config, toEnvName } from './config/config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
 import { createGateway, type UnknownRouteListener } from './gateway.ts'
-import type { HostOptions, ServiceHost } from './host.ts'
+import { drainTransfers, type HostOptions, type ServiceHost } from './host.ts'
 import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
 import type { EndpointConfig } from './config/endpoint-config.ts'
@@ -334,6 +334,7 @@ async function drainAll(
   publicListener: Listener | undefined,
   internalListeners: readonly Listener[],
 ): Promise<void> {
+  for (const host of hosts.values()) drainTransfers(host)
   await Promise.allSettled([publicListener?.close()])
   const drained = drainCallersFirst(system, hosts)
   // Services in one process may call each other until all have drained, so their ports stay open. A

@@ -44,6 +44,8 @@ export interface AuthenticatorHost {
 export interface Verifier {
   /** Like `ToPrincipal`, but can also explain to the client why the credential is invalid. */
   readonly verify: (context: CredentialContext) => ReturnType<ToPrincipal> | Promise<Unverified>
+  /** Returns when a verified credential expires, in Unix ms. @defaultValue unknown */
+  readonly expiresAtMs?: (credential: string) => number | undefined
   /** For a cookie: the other origins whose pages may send commands. @defaultValue none */
   readonly trustedOrigins?: readonly string[]
 }

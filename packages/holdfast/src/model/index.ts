@@ -111,6 +111,7 @@ export {
   type Refuse,
   type ResultOf,
   withPrepare,
+  withUpload,
 } from './handler.ts'
 export {
   BACKOFF_BASE_MS,
@@ -380,3 +381,25 @@ export {
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
 export { stepJobName } from './sagas/step-jobs.ts'
+export {
+  type Channel,
+  type Chunks,
+  type Download,
+  download,
+  type DownloadOptions,
+  type EventSelection,
+  type JobWatch,
+  type Push,
+  serverSentEvents,
+  type StreamedOutput,
+  watchJob,
+  type Streaming,
+} from './streaming/streamed-output.ts'
+export { isStreamed } from './streaming/streamed-routes.ts'
+export {
+  uploadBodyBytesMax,
+  type UploadContext,
+  type UploadedFile,
+  type UploadOptions,
+  uploadTimeoutMs,
+} from './streaming/upload.ts'

@@ -40,6 +40,7 @@ import { assertShardable } from './sharding/shard-limits.ts'
 import type { MaybeSharded, ShardKeys, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import { findCallerLocation } from './source-location.ts'
 import { checkStreams, type Stream } from './event-sourcing/stream.ts'
+import { findStreamingProblems } from './streaming/streamed-routes.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */
@@ -183,7 +184,7 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
   assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
-  assertImplementsContract(contract, Object.keys(definitions))
+  assertImplementsContract(contract, definitions)
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
   const { sagas = [], jobs = [] } = options
   assertJobsBelong(contract['~contract'].name, jobs)
@@ -235,7 +236,11 @@ function resolveQuota(where: string, quota: Quota): Required<Quota> {
   })
 }
 
-function assertImplementsContract(contract: Contract, handlerNames: readonly string[]): void {
+function assertImplementsContract(
+  contract: Contract,
+  handlers: Readonly<Record<string, object>>,
+): void {
+  const handlerNames = Object.keys(handlers)
   const { name, operations } = contract['~contract']
   const operationNames = Object.keys(operations).filter(
     (each) => operations[each]?.kind !== 'event',
@@ -249,6 +254,7 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
       .map((each) => `the handler '${each}' matches no command or query of the contract`),
     ...findConflictingRoutes(contract),
     ...findCompensatedWebhooks(contract),
+    ...findStreamingProblems(contract, handlers),
     ...Object.values(operations).flatMap((each) =>
       each.kind === 'event' ? [] : findRouteProblems(each).map((text) => `${each.name}: ${text}`),
     ),

@@ -5,6 +5,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Context, Env, MiddlewareHandler } from 'hono'
 import { assertKnownOptions } from '../../model/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
 import { fetchHandler } from '../http/mount.ts'
 import {
   assertAcceptsUser,
@@ -58,7 +59,9 @@ export function honoMiddleware<E extends Env = Env>(
     }
     const user = encodeUser(await options.user?.(c))
     const replacements = { path, user, readBody: c.req.raw.bodyUsed ? readCached : undefined }
-    const handle = fetchHandler(async (each) => mounted.handlePublic(forward(each, replacements)))
+    const handle = fetchHandler(async (each) =>
+      withChunking(await mounted.handlePublic(forward(each, replacements))),
+    )
     const response = await handle(c.req.raw, { remoteAddress: remoteAddressOf(c.env) })
     // Keep the headers of earlier middleware.
     for (const [name, value] of response.headers)
@@ -66,6 +69,13 @@ export function honoMiddleware<E extends Env = Env>(
     const { headers } = c.newResponse(null)
     return new Response(response.body, { status: response.status, headers })
   }
+}
+
+/** Otherwise `@hono/node-server` reads ahead, and sends a body that fails early as if it were whole. */
+function withChunking(response: WireResponse): WireResponse {
+  const { stream, headers } = response
+  if (stream === undefined || 'content-length' in headers) return response
+  return { ...response, headers: { ...headers, 'transfer-encoding': 'chunked' } }
 }
 
 /** `@hono/node-server` passes the request of `node:http` in the bindings. */

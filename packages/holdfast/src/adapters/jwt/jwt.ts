@@ -133,6 +133,7 @@ function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier 
   const findKey = openKeySet(read('jwks'), options, host)
   const { toPrincipal = ({ sub }) => ({ id: sub }) } = options
   return {
+    expiresAtMs,
     verify: async ({ credential, ...context }) => {
       // Another issuer's token must neither cause nor wait for a fetch of this issuer's keys.
       if (namesOtherIssuer(credential, checks.issuer))
@@ -144,6 +145,16 @@ function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier 
       if (typeof sub !== 'string') return new Unverified('invalid', "the 'sub' claim is invalid")
       return toPrincipal({ ...result.payload, sub }, context)
     },
+  }
+}
+
+/** Another authenticator may have accepted the credential, so it need not be a token. */
+function expiresAtMs(token: string): number | undefined {
+  try {
+    const { exp } = decodeJwt(token)
+    return typeof exp === 'number' ? exp * 1_000 : undefined
+  } catch {
+    return undefined
   }
 }
 

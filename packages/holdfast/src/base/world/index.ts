@@ -15,6 +15,7 @@ export type {
   SagaAttempt,
   Transport,
   WireHandler,
+  ResponseStream,
   WireResponse,
 } from './network.ts'
 export {

@@ -227,7 +227,12 @@ function prebuildAnonymousRejection(service: Service): () => Reply {
   return () => withChallenge(reject(), service)
 }
 
-function rejectCredential(service: Service, incoming: RequestContext, why: Unverified): Reply {
+/** Creates the response for a credential that was not accepted. */
+export function rejectCredential(
+  service: Service,
+  incoming: RequestContext,
+  why: Unverified,
+): Reply {
   const code = why.kind === 'invalid' ? 'HF_UNAUTHENTICATED' : 'HF_AUTHENTICATION_UNAVAILABLE'
   const error = new HoldfastError(code, { detail: why.reason })
   const reply = problemReply(error, incoming.trace.traceId)

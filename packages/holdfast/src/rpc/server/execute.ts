@@ -10,7 +10,7 @@
  *   E3. An output or business error that violates the contract rolls the transaction back.
  */
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Handler } from '../../model/index.ts'
+import type { Handler, Streaming } from '../../model/index.ts'
 import { holdsSecret } from '../../model/serialization/index.ts'
 import {
   type Claim,
@@ -20,6 +20,7 @@ import {
   findStoredResponse,
   fingerprint,
   type HandlerResult,
+  isKeyUsed,
   openExecutor,
   openHandlerScope,
   slowFingerprint,
@@ -36,7 +37,12 @@ import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
 import { routeRequest, scatterRows } from './shard-routing.ts'
 import { runPreparePhase } from './prepare-phase.ts'
+import { sendDownload } from './streaming/download.ts'
+import { sendEventStream } from './streaming/event-stream.ts'
+import type { Upload } from './streaming/upload.ts'
+import { runUploadPhase } from './streaming/upload-phase.ts'
 import {
+  runForRequest,
   operationNameOf,
   operationOf,
   type ServerContext,
@@ -66,11 +72,27 @@ export function execution(shared: ServerContext): Interceptor {
           : handleCompensation(server, incoming, handler, compensates)
       return runWithPrincipal(incoming.principal, () =>
         operation.kind === 'query'
-          ? read(server, incoming, handler)
+          ? withStream(server, incoming, operation.streaming, read(server, incoming, handler))
           : trackWrite(server, incoming, write),
       )
     },
   }
+}
+
+/** Starts the streamed body of a query that has one, unless the query was refused. */
+function withStream(
+  server: ServerContext,
+  incoming: RequestContext,
+  streaming: Streaming | undefined,
+  pending: Promise<Reply>,
+): Promise<Reply> {
+  if (streaming === undefined) return pending
+  return pending.then((reply) => {
+    if (reply.status !== 200) return reply
+    return streaming.kind === 'events'
+      ? sendEventStream(server, incoming, reply)
+      : sendDownload(server, incoming, streaming, reply)
+  })
 }
 
 function isPublic({ route }: RequestContext): boolean {
@@ -79,8 +101,9 @@ function isPublic({ route }: RequestContext): boolean {
 
 function toReply(
   incoming: RequestContext,
-  { status, body: text, isReplayed }: CommandResponse,
+  { status, body: text, isReplayed, streamed }: CommandResponse & Pick<EncodedResult, 'streamed'>,
 ): Reply {
+  incoming.streamed = streamed
   const { degraded } = incoming
   const head = isPublic(incoming) ? headOf(text) : undefined
   const response = createReply(
@@ -136,6 +159,8 @@ async function handleCommand(
   const claim = await buildClaim(server, incoming)
   if (claim !== undefined && needsBinding(serviceContext, claim))
     await bindKey(serviceContext, incoming, claim)
+  if (incoming.files !== undefined)
+    return handleUpload(server, incoming, handler, { claim, files: incoming.files })
   if (claim !== undefined && handler.prepare !== undefined) {
     const stored = await findStoredResponse(serviceContext, claim, incoming.deadline.remainingMs())
     if (stored !== undefined) return toReply(incoming, stored)
@@ -144,6 +169,41 @@ async function handleCommand(
     handler.prepare === undefined
       ? undefined
       : await runTimedPrepare(server, incoming, handler, claim)
+  return commitCommand(server, incoming, handler, { claim, prepared })
+}
+
+/** The fingerprint covers the files, so the claim is complete only when they have been read. */
+async function handleUpload(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  { claim: partial, files }: { readonly claim: Claim | undefined; readonly files: Upload },
+): Promise<Reply> {
+  const { serviceContext } = server
+  const isRepeat =
+    partial !== undefined &&
+    (await isKeyUsed(serviceContext, partial, incoming.deadline.remainingMs()))
+  const prepared = await runUploadPhase(server, incoming, files, async () =>
+    isRepeat ? undefined : runPreparePhase(server, incoming, handler, partial),
+  )
+  const claim = await buildClaim(server, incoming)
+  if (claim === undefined || !isRepeat)
+    return runForRequest(incoming, () =>
+      commitCommand(server, incoming, handler, { claim, prepared }),
+    )
+  const stored = await findStoredResponse(serviceContext, claim, incoming.deadline.remainingMs())
+  if (stored !== undefined) return toReply(incoming, stored)
+  const detail = 'the stored response expired while the files were arriving. Send them again'
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_IN_PROGRESS', { detail })
+}
+
+async function commitCommand(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  { claim, prepared }: { readonly claim: Claim | undefined; readonly prepared: unknown },
+): Promise<Reply> {
+  const { serviceContext } = server
   const { onBegin, timeoutMs } = trackConnectionWait(server, incoming)
   const response = await executeCommand(serviceContext, { claim, timeoutMs }, async (tx) => {
     onBegin()
@@ -215,7 +275,7 @@ async function buildClaim(
   const origin = keyOriginOf(operation, incoming)
   // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
   if (operation.http?.webhook !== undefined) return { scope, id: key, origin, sharedBy }
-  const salt = `${scope}\0${key}\0`
+  const salt = `${scope}\0${key}\0${incoming.files?.digest ?? ''}`
   const digest = holdsSecret(operation.input, rawInput, input)
     ? await slowHashes.run(incoming.deadline, () => slowFingerprint(rawInput, input, salt))
     : fingerprint(rawInput, input, salt)

@@ -10,7 +10,7 @@ import { currentPrincipal } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { currentShareClaim, currentTransaction, findDatabaseError } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import type { Call } from '../../model/index.ts'
+import { type Call, DEADLINE_MS_MAX } from '../../model/index.ts'
 import type { Deadline } from '../../base/time/index.ts'
 
 /** Distinguishes errors of this service's database from those that a callee reports about its own. */
@@ -30,7 +30,7 @@ export async function runRead<T>(
   const { database, service } = serviceContext
   const { db } = service
   const principal = currentPrincipal()
-  const timeoutMs = deadline.remainingMs()
+  const timeoutMs = Math.min(deadline.remainingMs(), DEADLINE_MS_MAX)
   if (timeoutMs <= 0)
     throw new HoldfastError('HF_DEADLINE_EXPIRED', {
       detail: 'the deadline passed before `read` could begin',

@@ -30,6 +30,8 @@ export interface EncodedResult {
   readonly status: number
   readonly body: string
   readonly isRefused: boolean
+  /** The result of a handler with a streamed output. `body` then has only the head. */
+  readonly streamed?: unknown
 }
 
 type Refuse = Readonly<Record<string, (data: unknown) => Refusal>>
@@ -66,6 +68,10 @@ export class ResultEncoder {
   encode(result: unknown): EncodedResult | Promise<EncodedResult> {
     const operation = this.#operation
     const code = this.isRefusal(result) ? result['~refusal'] : undefined
+    if (code === undefined && operation.kind === 'query' && operation.streaming !== undefined) {
+      const body = ['', '', JSON.stringify(this.response.build(200))].join(SEPARATOR)
+      return { status: 200, body, isRefused: false, streamed: result }
+    }
     const serialized = this.isRefusal(result)
       ? serialize(refusalSchema(operation, result), result.data, 'business error')
       : serialize(operation.output, result, 'output')

@@ -14,6 +14,7 @@ import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
 import { createRouter } from './router.ts'
 import { SlowHashQueue } from './slow-hash-queue.ts'
+import { Transfers } from './streaming/transfers.ts'
 
 /** The receiving end of a service's edges. */
 export interface Server {
@@ -39,6 +40,7 @@ export interface Server {
   readonly calls: CallFactory
   /** Decides which internal requests the service accepts. */
   readonly accessControl: AccessControl
+  readonly transfers: Transfers
 }
 
 /** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
@@ -54,6 +56,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
     drainState,
     loadMonitor,
     slowHashes: new SlowHashQueue(),
+    transfers: new Transfers(serviceContext.world.timers),
     router: createRouter(serviceContext.service, 'internal', basePath),
     publicPolicy: publicPolicy(serviceContext.public),
     dependencies,
@@ -77,10 +80,13 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
       return pipeline(incoming)
     },
     drain: async () => {
+      await Promise.all([drainState.drain(), server.transfers.drain()])
+      // An upload that has just arrived has a new deadline for its transaction.
       await drainState.drain()
       loadMonitor.close()
     },
     calls: dependencies,
+    transfers: server.transfers,
     accessControl: server.accessControl,
     inFlight: () => drainState.inFlight,
     permits: () => dependencies.permits(),

@@ -27,6 +27,7 @@ const ALWAYS_ALLOWED = [
   header.deadline,
   header.position,
   header.traceparent,
+  'last-event-id',
   'tracestate',
   'baggage',
 ]
