@@ -146,6 +146,7 @@ export {
   type System,
   type WebhookScheme,
   withBasePath,
+  schemeName,
 } from './model/index.ts'
 export { serialize, toSchemaInput, validate } from './model/serialization/index.ts'
 export { parseAddressRange } from './policy/index.ts'

@@ -21,7 +21,7 @@
 export const clientRuntime: string = String.raw`/** The outcome of a call. */
 export type Outcome<Output, Refusal> =
   | { readonly kind: 'ok'; readonly value: Output }
-  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string }
+  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string; readonly body?: ErrorBody }
   /** The call definitely had no effect. */
   | { readonly kind: 'failed'; readonly failure: Failure; readonly idempotencyKey: string | undefined }
   /** The call may have taken effect. */
@@ -36,13 +36,17 @@ export interface Failure {
   readonly status: number | undefined
   /** Identifies the request in the service's log, if the response names a trace. */
   readonly traceId?: string
+  /** For an invalid input: the messages by field, such as 'items.0.sku'. '' is the input as a whole. */
+  readonly issues?: Readonly<Record<string, readonly string[]>>
+  /** The API's own error body, if it declares one and the response came from the API. */
+  readonly body?: ErrorBody
 }
 
 /** Options for all calls of a client. */
 export interface ClientOptions {
   /** The origin of the service, such as 'https://shop.example'. A path in it replaces the system's base path. */
   readonly origin: string
-  /** The bearer token. A function is called before each attempt, so it can refresh the token. */
+  /** The token for Authorization. A function is called before each attempt, so it can refresh the token. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>)
   /** 'include' makes a browser send cookies to another origin. @defaultValue 'same-origin' */
   readonly credentials?: 'omit' | 'same-origin' | 'include'
@@ -151,12 +155,14 @@ async function attempt(
     const { path, body, headers: fromInput } = encodeInput(operation, input)
     const headers = new Headers(client.headers)
     for (const [name, value] of fromInput) headers.set(name, value)
+    // The outcome is derived from problem details, which an API with its own error body sends on request.
+    if (!headers.has('accept')) headers.set('accept', 'application/problem+json, application/json')
     headers.set('holdfast-deadline-ms', String(Math.max(1, Math.floor(limitMs))))
     if (body !== undefined) headers.set('content-type', 'application/json')
     if (key !== undefined) headers.set('idempotency-key', key)
     stage = 'token'
     const token = typeof client.token === 'function' ? await untilAborted(client.token(), controller.signal) : client.token
-    if (token !== undefined) headers.set('authorization', 'Bearer ' + token)
+    if (token !== undefined) headers.set('authorization', TOKEN_SCHEME + ' ' + token)
     const sent = readPositions(client)
     if (sent.size > 0) headers.set(POSITION, formatPositions(sent, false))
     stage = 'sent'
@@ -335,10 +341,13 @@ function readResponse(response: Response, text: string, key: string | undefined)
   }
   const problem = new Map<string, unknown>(Object.entries(document?.value ?? {}))
   const traceId = problem.get('traceId')
-  const trace = typeof traceId === 'string' ? { traceId } : {}
+  const extras = {
+    ...(typeof traceId === 'string' ? { traceId } : {}),
+    ...(problem.has('body') ? { body: problem.get('body') as ErrorBody } : {}),
+  }
   const refusal = problem.get('refusal')
   if (typeof refusal === 'string')
-    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') }, ...trace }, mayRetry: false, retryAfterMs }
+    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') }, ...extras }, mayRetry: false, retryAfterMs }
   const effect = problem.get('effect')
   // A proxy can return 503 after it has forwarded the request, and 409 can mean that an earlier attempt is
   // still running. Without an explicit effect, neither status proves that nothing happened.
@@ -347,8 +356,18 @@ function readResponse(response: Response, text: string, key: string | undefined)
   const detail = String(problem.get('detail') ?? problem.get('title') ?? 'no detail')
   const code = problem.get('code')
   const mayRetry = (status >= 500 || status === 429 || status === 409) && headers.get('holdfast-retry') !== 'never'
-  const failure = { detail, code: typeof code === 'string' ? code : undefined, status, ...trace }
+  const failure = { detail, code: typeof code === 'string' ? code : undefined, status, ...extras, ...groupIssues(problem.get('issues')) }
   return { outcome: { kind, failure, idempotencyKey: key }, mayRetry, retryAfterMs }
+}
+
+function groupIssues(issues: unknown): Pick<Failure, 'issues'> {
+  if (!Array.isArray(issues)) return {}
+  const byField = new Map<string, readonly string[]>()
+  for (const issue of issues) {
+    const field = String(issue?.path ?? '')
+    byField.set(field, [...(byField.get(field) ?? []), String(issue?.message)])
+  }
+  return { issues: Object.fromEntries(byField) }
 }
 
 function tryParseJson(text: string): { readonly value: unknown } | undefined {

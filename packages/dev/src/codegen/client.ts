@@ -13,20 +13,23 @@
  *   L3. Types are derived from the schemas. A schema that cannot be converted to JSON Schema
  *       becomes `unknown`.
  */
-import type { Contract, Schema } from 'holdfast/internal'
+import { type Contract, type Schema, schemeName, type System } from 'holdfast/internal'
 import { clientRuntime } from './client-runtime.ts'
 import { toJsonSchema, type SchemaSide } from '../map/index.ts'
 import { inlineRef, omitFields, routeOf, type CallableOperation } from './openapi.ts'
 import { jsonSchemaToTs } from './json-schema-to-ts.ts'
 
 /**
- * Returns the source code of a client for a contract. `basePath` is that of its system.
+ * Returns the source code of a client for a contract. Its `system` supplies the base path, the error
+ * body and the scheme of tokens.
  *
  * @example
  * const source = generateClient(orders)
  */
-export function generateClient(contract: Contract, basePath = ''): string {
+export function generateClient(contract: Contract, system?: System): string {
   const { name, operations } = contract['~contract']
+  const { basePath = '', errorBody } = system?.http ?? {}
+  const { authenticators = [] } = system?.services.find((each) => each.name === name) ?? {}
   const publicOperations = Object.values(operations).filter(
     (each): each is CallableOperation =>
       each.kind !== 'event' && each.http !== undefined && each.http.webhook === undefined,
@@ -48,6 +51,10 @@ export function generateClient(contract: Contract, basePath = ''): string {
     '}',
     '',
     `const BASE_PATH = ${JSON.stringify(basePath)}`,
+    `const TOKEN_SCHEME = ${JSON.stringify(schemeName(authenticators))}`,
+    '',
+    "/** The API's own error body, if it declares one. */",
+    `export type ErrorBody = ${errorBody === undefined ? 'never' : renderType(errorBody.schema, 'output')}`,
     '',
     clientRuntime,
   ].join('\n')

@@ -31,6 +31,7 @@ import {
   stripUnusedDefs,
   keyName,
 } from '../map/index.ts'
+import { describeErrorSchemas, withDeclaredErrors } from './openapi-errors.ts'
 import { describeDenials, describeSecurity } from './openapi-security.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
@@ -72,7 +73,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
         ({ target, operation }) => target === each.contract && operation === each.name,
       )
       const described = {
-        ...buildOperation(service, each, path),
+        ...buildOperation(system, service, each, path),
         security: security.requirementsOf(service, each.name),
         ...(each.http === undefined
           ? { servers: [{ url: '/', description: 'The internal port.' }] }
@@ -93,7 +94,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
     tags: [...tags].map((name) => ({ name })),
     paths,
     components: {
-      schemas: { failure: failureSchema },
+      schemas: { failure: failureSchema, ...describeErrorSchemas(system) },
       securitySchemes: security.schemes,
       parameters: { deadline, key },
       responses: {
@@ -164,7 +165,12 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   DELETE: 'delete',
 }
 
-function buildOperation(service: Service, operation: CallableOperation, path: string): JsonObject {
+function buildOperation(
+  system: System,
+  service: Service,
+  operation: CallableOperation,
+  path: string,
+): JsonObject {
   const name = `${operation.contract}.${operation.name}`
   const { method, parameters } = routeOf(operation)
   const input = inlineRef(toEmbeddedSchema(operation.input, 'input', { name: `${name}:input` }))
@@ -176,6 +182,7 @@ function buildOperation(service: Service, operation: CallableOperation, path: st
   const content = Object.fromEntries(
     mediaTypes.map((type) => [type, { schema: asOwnSchema(rest, type) }]),
   )
+  const responses = buildResponses(service, operation, name)
   return {
     operationId: name,
     ...(summary === undefined ? {} : { summary }),
@@ -191,7 +198,7 @@ function buildOperation(service: Service, operation: CallableOperation, path: st
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
     ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
-    responses: buildResponses(service, operation, name),
+    responses: operation.http === undefined ? responses : withDeclaredErrors(system, responses),
     ...buildExtensions(operation),
   }
 }

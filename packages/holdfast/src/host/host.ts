@@ -138,10 +138,10 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
-      rpcServer.verify()
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open(serviceContext)
+      rpcServer.verify()
       const migrated = await databases.prepare()
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
@@ -167,11 +167,11 @@ function createHandlers(
       (await (isConsumerProbe(request)
         ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: withCors(
-      { services: [service], http: system.http },
-      async (request) =>
-        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
-    ),
+    handlePublic: withCors({ services: [service], http: system.http }, async (request) => {
+      const response = await serviceHealth.handle(request)
+      if (response === undefined) return await rpcServer.handlePublic(request)
+      return rpcServer.formatError?.(request, response) ?? response
+    }),
   }
 }
 

@@ -24,7 +24,12 @@ import { servesRequests, type ServiceContext } from '../execution/context/index.
 import { HoldfastError } from '../base/errors/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
 import { type Service, type System } from '../model/index.ts'
-import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
+import {
+  type LogSink,
+  reportError,
+  type TelemetryListener,
+  type Tracer,
+} from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Address, Listener, Network, WireHandler, World } from '../base/world/index.ts'
 import { type Config, toEnvName } from './config/config.ts'
@@ -130,6 +135,8 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     const gateway = createGateway({ ...system, services: localServices }, hosts, {
       isDevelopment,
       onUnknownRoute: options.onUnknownRoute,
+      onError: (error) => reportError({ ...options, service: system }, 'error body', error),
+      allServices: system.services,
     })
     const publicHandler = shutdownDelay.closingConnections(gateway)
     if (isDevelopment) publicListener = await listenPublic(options, publicHandler)

@@ -7,12 +7,21 @@ export {
   type AuthenticatorHost,
   type CredentialContext,
   readSetting,
+  schemeName,
   type SecurityScheme,
   type Setting,
   type ToPrincipal,
   Unverified,
   type Verifier,
 } from './authenticator.ts'
+export { type ErrorBody, errorBody, type PublicError } from './error-body.ts'
+export {
+  type CursorKey,
+  decodeCursor,
+  type Page,
+  type PageOptions,
+  readPage,
+} from './pagination.ts'
 export type {
   AuthorizationContext,
   AuthorizationRule,

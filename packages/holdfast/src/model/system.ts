@@ -101,7 +101,7 @@ export function system(
   options: {
     readonly services: readonly Service[]
     readonly external?: readonly ExternalService[]
-    /** The base path and CORS settings of all public routes. @defaultValue neither */
+    /** The base path, CORS settings and error format of all public routes. @defaultValue none */
     readonly http?: HttpApiOptions
     readonly clients?: readonly ClientDeclaration[]
   },

@@ -16,6 +16,7 @@ import {
   print,
   randomHex,
   readConfig,
+  schemeName,
   type RunningSystem,
   sleep,
   type System,
@@ -64,8 +65,10 @@ export async function serveWithConsole(
   const running = await serve(withAdminPort(environment, adminToken), {
     [WRAP_NETWORK]: faults.wrap,
   })
+  const authenticators = system.services.flatMap((each) => each.authenticators)
+  const scheme = schemeName(authenticators.filter(({ kind }) => kind === 'jwt'))
   const userHeaders = (): Record<string, string> => ({
-    authorization: `Bearer ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
+    authorization: `${scheme} ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
   })
   try {
     const token = readOrCreateToken()

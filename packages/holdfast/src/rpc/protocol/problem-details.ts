@@ -25,7 +25,7 @@ import { parseJson } from '../../model/serialization/index.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
 
 /** The media type of a problem document. */
-const PROBLEM = 'application/problem+json'
+export const PROBLEM = 'application/problem+json'
 
 /**
  * The HTTP status of a declared business error: the request was well formed, but the handler
@@ -107,6 +107,7 @@ export function problemReply(
     fix: isPublic && isHidden ? publicFix : fix,
     traceId,
     ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
+    ...(code === 'HF_UNAUTHENTICATED' ? { data: error.data } : {}),
   }
   const response = createReply(status, JSON.stringify(document), false)
   const retryAfterMs = error.retryAfterMs ?? (status === 503 ? RETRY_AFTER_MS_DEFAULT : undefined)

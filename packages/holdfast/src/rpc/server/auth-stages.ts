@@ -19,6 +19,7 @@ import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import {
   type AuthorizationRule,
   type RowMode,
+  schemeName,
   type Service,
   type SqlExecutor,
   Unverified,
@@ -223,6 +224,7 @@ function createReader(
 function prebuildAnonymousRejection(service: Service): () => Reply {
   const reject = prebuildRejection('HF_UNAUTHENTICATED', {
     detail: 'this operation requires a valid credential',
+    data: { credential: 'missing' },
   })
   return () => withChallenge(reject(), service)
 }
@@ -236,8 +238,9 @@ function rejectCredential(service: Service, incoming: RequestContext, why: Unver
 
 /** Adds `WWW-Authenticate`, which every 401 response needs (RFC 9110, section 15.5.2). */
 function withChallenge(reply: Reply, { name, authenticators }: Service, bearerError = ''): Reply {
-  const challenges = authenticators.map(({ securityScheme: scheme }) => {
-    if (scheme.type === 'http') return `Bearer realm="${name}"${bearerError}`
+  const challenges = authenticators.map((each) => {
+    const { securityScheme: scheme } = each
+    if (scheme.type === 'http') return `${schemeName([each])} realm="${name}"${bearerError}`
     return `${scheme.in === 'cookie' ? 'Cookie' : 'ApiKey'} realm="${name}"`
   })
   reply.headers['www-authenticate'] = [...new Set(challenges)].join(', ')
