@@ -62,6 +62,8 @@ export {
   subscribeBatch,
   system,
   unchecked,
+  type CallingQueryContext,
+  withCalls,
   withPrepare,
   type BasePrepareContext,
   type BatchContext,

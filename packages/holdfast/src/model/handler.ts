@@ -249,6 +249,8 @@ export interface QueryContext<Op, Tx> {
 export interface Handler<PrepareCtx, Context, Result> {
   readonly prepare: ((context: PrepareCtx) => Promise<unknown>) | undefined
   readonly run: (context: Context & { readonly prepared: unknown }) => Promise<Result> | Result
+  /** True if the handler is declared with `withCalls`. The result of `prepare` is its result. */
+  readonly isPrepareOnly?: boolean
   /** Present if the handler is declared with `scatterGather`. Its rows become `prepared`. */
   readonly scatter?: {
     readonly maxRowsPerShard: number
@@ -256,7 +258,7 @@ export interface Handler<PrepareCtx, Context, Result> {
   }
 }
 
-/** A handler as you write it: a plain function, or `withPrepare(prepare, run)`. */
+/** A handler as you write it: a plain function, or the result of `withPrepare` or `withCalls`. */
 export type HandlerDefinition<PrepareCtx, Context, Result> =
   | ((context: Context) => Promise<Result> | Result)
   | Handler<PrepareCtx, Context, Result>
@@ -305,6 +307,29 @@ export function withPrepare<PrepareCtx extends BasePrepareContext, Prepared, Con
 ): Handler<PrepareCtx, Context, Result> {
   // `run` only ever receives the result of this `prepare`.
   return { prepare, run: run as Handler<PrepareCtx, Context, Result>['run'] }
+}
+
+/** The context of `withCalls`: that of a prepare phase, with the query's `refuse` and `response`. */
+export type CallingQueryContext<PrepareCtx, Context> = PrepareCtx &
+  Pick<Context, keyof Context & ('refuse' | 'response')>
+
+/**
+ * Creates the handler of a query that both reads and calls other services, in any order. It holds a
+ * connection only during a `read`. Each `read` is a transaction of its own, on a server that the
+ * query's `freshness` allows.
+ *
+ * @throws HF_DECLARATION_INVALID from `service` if the operation is a command.
+ */
+export function withCalls<PrepareCtx extends BasePrepareContext, Context, Result>(
+  handler: (context: CallingQueryContext<PrepareCtx, Context>) => Promise<NoInfer<Result>>,
+): Handler<PrepareCtx, Context, Result> {
+  return {
+    isPrepareOnly: true,
+    // The server adds `refuse` and `response`.
+    prepare: handler as (context: PrepareCtx) => Promise<Result>,
+    // `prepared` is the result of `handler`.
+    run: ({ prepared }) => prepared as Result,
+  }
 }
 
 /** Converts a plain function to a handler without a prepare phase. */

@@ -110,6 +110,8 @@ export {
   type Refusal,
   type Refuse,
   type ResultOf,
+  type CallingQueryContext,
+  withCalls,
   withPrepare,
 } from './handler.ts'
 export {

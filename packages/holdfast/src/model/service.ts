@@ -25,7 +25,7 @@ import { assertJobsBelong, type Job } from './jobs/job.ts'
 import { assertLeadersFit, type Leader } from './leaders/leader.ts'
 import { findRouteProblems } from './http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
-import { assertKnownOptions, assertOneOf } from './options.ts'
+import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import { checkProjections, type Projection } from './event-sourcing/projection.ts'
 import type { Reconciliation } from './reconciliation/reconciliation.ts'
 import { toLeader } from './reconciliation/reconciliation-leader.ts'
@@ -219,9 +219,17 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
     objectives: resolveObjectives(contract, options.objectives ?? {}, options.subscriptions ?? []),
     ...(shardBy === undefined ? {} : { shardBy }),
   }
+  assertCommandsHaveTransactions(where, declared)
   assertShardable(where, declared)
   assertShardKeys(where, declared)
   return deepFreeze(declared)
+}
+
+function assertCommandsHaveTransactions(where: string, { contract, handlers }: Service): void {
+  for (const { kind, name } of Object.values(contract['~contract'].operations)) {
+    if (kind === 'command' && handlers[name]?.isPrepareOnly === true)
+      throw invalidDeclaration(where, `'${name}' is a command, so use withPrepare, not withCalls`)
+  }
 }
 
 function resolveQuota(where: string, quota: Quota): Required<Quota> {

@@ -28,13 +28,14 @@ import { currentShareClaim, findDatabaseError, type Transaction } from '../../db
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
 import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
-import { createLogger, runWithPrincipal } from '../../telemetry/index.ts'
+import { captureContext, createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf, keyOriginOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
 import { routeRequest, scatterRows } from './shard-routing.ts'
+import { runRead } from './prepare-read.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import {
   operationNameOf,
@@ -260,6 +261,7 @@ async function handleQuery(
   incoming: RequestContext,
   handler: AnyHandler,
 ): Promise<Reply> {
+  if (handler.isPrepareOnly === true) return handleQueryWithCalls(server, incoming, handler)
   const { serviceContext } = server
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
@@ -268,6 +270,43 @@ async function handleQuery(
     run: (tx) => runQueryHandler(serviceContext, incoming, handler, { tx, prepared }),
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
+}
+
+/** Runs a `withCalls` handler: a prepare phase whose reads are routed like a query's transaction. */
+async function handleQueryWithCalls(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+): Promise<Reply> {
+  const { serviceContext } = server
+  const { clock } = serviceContext.world
+  const { admitted, deadline, trace } = incoming
+  const sinceMs = clock.monotonicMs()
+  let hasRead = false
+  const awaitConnection = (): PendingTransaction => {
+    // The load monitor expects one wait for a connection per request.
+    if (hasRead) return { timeoutMs: deadline.remainingMs(), onBegin: () => {} }
+    hasRead = true
+    if (admitted !== undefined) admitted.prepareMs = clock.monotonicMs() - sinceMs
+    return trackConnectionWait(server, incoming)
+  }
+  const read = captureContext()((work: (tx: unknown) => unknown) =>
+    runRead(serviceContext, deadline, work, (run) =>
+      routeQuery(server, incoming, { awaitConnection, run }),
+    ),
+  )
+  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming), trace.traceId)
+  const members = { read, refuse: encoder.refuse, response: encoder.response }
+  const result = await runPreparePhase(server, incoming, {
+    ...handler,
+    // The handler was declared for this operation and this database.
+    prepare: async (context: object) => handler.prepare?.(Object.assign(context, members) as never),
+  })
+  try {
+    return toReply(incoming, { ...(await encoder.encode(result)), isReplayed: false })
+  } catch (cause) {
+    throw toRollbackError(cause)
+  }
 }
 
 async function handleScatterGather(
