@@ -13,15 +13,16 @@
  *       so.
  *   R4. A call makes at most `maxAttempts` attempts, and only one if a retry could take effect
  *       twice.
- *   R5. Each client keeps a position token, by the rules of the runtime's `PositionSession`.
+ *   R5. Each client keeps a position token and receipts, by the rules of the runtime's `PositionSession`.
  *
  * Each attempt except the last gets 60% of the remaining time, and backoff doubles from 50 ms to
  * 1 s with full jitter. These constants come from the RPC client.
  */
 export const clientRuntime: string = String.raw`/** The outcome of a call. */
 export type Outcome<Output, Refusal> =
-  | { readonly kind: 'ok'; readonly value: Output }
-  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string }
+  /** 'degraded' is present if the response is stale or a fallback, such as 'stale;age=3'. */
+  | { readonly kind: 'ok'; readonly value: Output; readonly degraded?: string }
+  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string; readonly degraded?: string }
   /** The call definitely had no effect. */
   | { readonly kind: 'failed'; readonly failure: Failure; readonly idempotencyKey: string | undefined }
   /** The call may have taken effect. */
@@ -159,6 +160,8 @@ async function attempt(
     if (token !== undefined) headers.set('authorization', 'Bearer ' + token)
     const sent = readPositions(client)
     if (sent.size > 0) headers.set(POSITION, formatPositions(sent, false))
+    const receipts = readReceipts(client)
+    if (receipts.length > 0) headers.set(RECEIPTS, receipts.join(','))
     stage = 'sent'
     const send = client.fetch ?? ((url, init) => fetch(url, init))
     const response = await send(baseUrl(client.origin) + path, {
@@ -170,10 +173,14 @@ async function attempt(
       signal: controller.signal,
     })
     advancePositions(client, sent, response.headers.get(POSITION))
+    updateReceipts(client, response.headers.get(RECEIPTS))
     const text = await response.text()
     if (response.type === 'opaqueredirect' || response.status === operation.redirectStatus)
       return { outcome: { kind: 'ok', value: null }, mayRetry: false, retryAfterMs: 0, response }
-    return { ...readResponse(response, text, key), response }
+    const read = readResponse(response, text, key)
+    const degraded = response.headers.get('holdfast-degraded')
+    if (degraded === null || 'failure' in read.outcome) return { ...read, response }
+    return { ...read, outcome: { ...read.outcome, degraded }, response }
   } catch (error) {
     if (stage === 'encoding')
       return { outcome: failed('failed', String(error), key, undefined, 'HF_INPUT_INVALID'), mayRetry: false, retryAfterMs: 0 }
@@ -199,8 +206,8 @@ function positionStoreOf(client: ClientOptions): PositionStore {
   const byOrigin: Map<string, string> = Reflect.get(globalThis, key) ?? new Map()
   Reflect.set(globalThis, key, byOrigin)
   return {
-    getItem: () => byOrigin.get(client.origin) ?? null,
-    setItem: (_name, value) => void byOrigin.set(client.origin, value),
+    getItem: (name) => byOrigin.get(name + ' ' + client.origin) ?? null,
+    setItem: (name, value) => void byOrigin.set(name + ' ' + client.origin, value),
   }
 }
 
@@ -254,6 +261,36 @@ function isLater(one: string, other: string): boolean {
   if (timeline !== otherTimeline) return Number(timeline) > Number(otherTimeline)
   const lsnOf = (position: string): string => position.replace(/.*\./, '').padStart(16, '0')
   return lsnOf(one) > lsnOf(other)
+}
+
+const RECEIPTS = 'holdfast-receipts'
+const isReceipt = (text: string): boolean => /^[0-9a-f]{40}$/.test(text)
+
+/** Receipts name the events of this client's commands that a read model may not have applied yet. */
+function readReceipts(client: ClientOptions): string[] {
+  try {
+    return (positionStoreOf(client).getItem(RECEIPTS) ?? '').split(',').filter(isReceipt)
+  } catch {
+    return []
+  }
+}
+
+/** Keeps the 32 youngest receipts. The others become one placeholder per reader, which then reports stale data. */
+function updateReceipts(client: ClientOptions, header: string | null): void {
+  if (header === null) return
+  const changes = header.split(',')
+  const remaining = readReceipts(client).filter((each) => !changes.includes('-' + each))
+  const all = Array.from(new Set(remaining.concat(changes.filter(isReceipt))))
+  all.sort()
+  const toPlaceholder = (each: string): string => each.slice(0, 12).padEnd(32, '0') + each.slice(32)
+  const kept = all.filter((each) => each !== toPlaceholder(each)).slice(-32)
+  const placeholders = new Map<string, string>()
+  for (const each of all) if (!kept.includes(each)) placeholders.set(each.slice(32), toPlaceholder(each))
+  try {
+    positionStoreOf(client).setItem(RECEIPTS, Array.from(placeholders.values()).concat(kept).join(','))
+  } catch {
+    // A full or disabled store must not hide the outcome of the call.
+  }
 }
 
 function untilAborted<T>(value: T | Promise<T>, signal: AbortSignal): Promise<T> {

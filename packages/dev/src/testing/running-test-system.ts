@@ -149,7 +149,7 @@ function createClient<C extends Contract>(
       `'${service}' does not run in this test. Call one of: ${runs.services.join(', ')}`,
     )
   // Either mistake would give a service's client, to which no rule in `authorize` applies.
-  assertKnownOptions('client', options ?? {}, ['deadline', 'principal'])
+  assertKnownOptions('client', options ?? {}, ['deadline', 'principal', 'session'])
   if (options !== undefined && 'principal' in options && options.principal === undefined)
     throw new TypeError(
       '`principal` is undefined. Omit it to call as a service, or use `fetch` for an anonymous request',

@@ -382,3 +382,4 @@ export {
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
 export { stepJobName } from './sagas/step-jobs.ts'
+export { awaitsEvents, findEventDependents } from './read-models.ts'

@@ -423,7 +423,7 @@ function createServiceMain(
     const costed = handlerUs === 0 ? service : withCpuCost(service, occupy)
     const { watch, ...parts } = options.features.reduce<ServiceParts>(
       (equipped, feature) => feature.equip?.(equipped, incarnation) ?? equipped,
-      { service: costed, world, connections: pool, watch: (handle) => handle },
+      { service: costed, system, world, connections: pool, watch: (handle) => handle },
     )
     const host = createServiceHost({
       ...parts,

@@ -39,6 +39,7 @@ export const REFUSED_STATUS = 422
  */
 export interface Reply extends WireResponse {
   readonly headers: Record<string, string>
+  cookies?: readonly string[] | undefined
   readonly code: string | undefined
   readonly isReplayed: boolean
 }

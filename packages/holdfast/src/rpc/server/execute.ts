@@ -35,6 +35,7 @@ import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
 import { routeRequest, scatterRows } from './shard-routing.ts'
+import { issuePlaceholders, withReceipts } from './receipts/issue.ts'
 import { runRead } from './prepare-read.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import {
@@ -83,7 +84,9 @@ function toReply(
   { status, body: text, isReplayed }: CommandResponse,
 ): Reply {
   const { degraded } = incoming
-  const head = isPublic(incoming) ? headOf(text) : undefined
+  const stored = headOf(text)
+  if (stored?.receipts !== undefined) incoming.positions.receipts.add(stored.receipts)
+  const head = isPublic(incoming) ? stored : undefined
   const response = createReply(
     head?.status ?? status,
     bodyFor(text, isPublic(incoming)),
@@ -176,6 +179,9 @@ async function handleCompensation(
     run: (each, tx, prepared) =>
       runCommandHandler(serviceContext, incoming, each, { tx, prepared }),
   })
+  // A compensation stores no response.
+  if (response.isReplayed && response.isUndone)
+    incoming.positions.receipts.add(issuePlaceholders(serviceContext))
   const reply = toReply(incoming, response)
   reply.headers[header.undone] = String(response.isUndone)
   return reply
@@ -250,7 +256,8 @@ async function runCommandHandler(
     // The handler was declared for this operation, this contract and this database.
     const result = await handler.run(context as never)
     const events = await scope.collect({ isDiscarded: encoder.isRefusal(result) })
-    return { ...(await encoder.encode(result)), events }
+    const encoded = await encoder.encode(result)
+    return withReceipts(serviceContext, incoming.positions.receipts, { ...encoded, events })
   } catch (cause) {
     throw toRollbackError(cause)
   }

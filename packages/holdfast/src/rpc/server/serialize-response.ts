@@ -148,6 +148,16 @@ export function headOf(reply: string): ResponseHead | undefined {
   return head === undefined ? undefined : (JSON.parse(head) as ResponseHead)
 }
 
+/** Returns the `body` of an `EncodedResult` with these receipts in its head. */
+export function storeReceipts(
+  { status, body }: EncodedResult,
+  receipts: readonly string[],
+): string {
+  if (receipts.length === 0) return body
+  const head: ResponseHead = { status, ...headOf(body), receipts }
+  return [bodyFor(body, false), bodyFor(body, true), JSON.stringify(head)].join(SEPARATOR)
+}
+
 /** `code` names the business error, and is `undefined` for an output. */
 function buildStoredBody(
   operation: CallableOperation,

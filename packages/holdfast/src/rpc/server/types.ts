@@ -73,7 +73,7 @@ export interface RequestContext {
   client: PublicClient | undefined
   /** The name of the caller. Set by the `identity` stage. */
   caller: string
-  /** The request with all of its headers. Only authentication and `http/` may read it. */
+  /** The request with all of its headers. Only authentication, `http/` and `receipts/` may read it. */
   unrestricted: IncomingRequest
   /** The end user's credentials, if there are any. Set by the `credentials` stage. */
   credentials: PresentedCredentials | undefined

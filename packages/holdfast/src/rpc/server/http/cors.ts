@@ -26,6 +26,7 @@ const ALWAYS_ALLOWED = [
   header.key,
   header.deadline,
   header.position,
+  header.receipts,
   header.traceparent,
   'tracestate',
   'baggage',
