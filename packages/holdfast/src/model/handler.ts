@@ -321,7 +321,7 @@ export type CallingQueryContext<PrepareCtx, Context> = PrepareCtx &
  * @throws HF_DECLARATION_INVALID from `service` if the operation is a command.
  */
 export function withCalls<PrepareCtx extends BasePrepareContext, Context, Result>(
-  handler: (context: CallingQueryContext<PrepareCtx, Context>) => Promise<NoInfer<Result>>,
+  handler: (context: CallingQueryContext<PrepareCtx, Context>) => Promise<Result>,
 ): Handler<PrepareCtx, Context, Result> {
   return {
     isPrepareOnly: true,

@@ -26,6 +26,7 @@ import { assertLeadersFit, type Leader } from './leaders/leader.ts'
 import { findRouteProblems } from './http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
+import type { CheckedHandlers } from './output-check.ts'
 import { checkProjections, type Projection } from './event-sourcing/projection.ts'
 import type { Reconciliation } from './reconciliation/reconciliation.ts'
 import { toLeader } from './reconciliation/reconciliation-leader.ts'
@@ -43,7 +44,11 @@ import { checkStreams, type Stream } from './event-sourcing/stream.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */
-export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions<C> {
+export interface ServiceOptions<
+  C extends Contract,
+  Tx,
+  Handlers = HandlersOf<C, Tx>,
+> extends AuthenticationOptions<C> {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
   /**
@@ -72,7 +77,7 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
    */
   readonly team?: string
   /** One handler for each command and query of the contract. */
-  readonly handlers: HandlersOf<C, Tx>
+  readonly handlers: Handlers
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
   /** The sagas that this service runs. It subscribes to the events that they wait for. */
@@ -167,11 +172,11 @@ export interface Service extends ServiceAuth {
  *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`,
  *   or if `tenancy` does not cover a webhook, an `'anyone'` route, a schedule or a leader.
  */
-export function service<C extends Contract, Tx, IsSharded extends boolean = false>(
+export function service<C extends Contract, Tx, Handlers, IsSharded extends boolean = false>(
   contract: C,
   db: MaybeSharded<Tx, IsSharded>,
-  options: ServiceOptions<C, Tx> &
-    AuthorizeOption<NoInfer<C>> &
+  options: ServiceOptions<C, Tx, CheckedHandlers<HandlersOf<C, Tx>, Handlers>> &
+    AuthorizeOption<NoInfer<C>, NoInfer<Tx>> &
     ShardByOption<NoInfer<C>, NoInfer<IsSharded>>,
 ): Service {
   const where = `service '${contract['~contract'].name}'`
@@ -181,8 +186,10 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
   assertOneOf(where, 'durability', db.durability ?? 'server', ['server', 'quorum'])
   assertOneOf(where, 'migratedBy', db.migratedBy ?? 'holdfast', ['holdfast', 'external'])
   assertDistinctSchedules(where, options.schedules ?? [])
-  const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
-    options.handlers
+  // No value has any of the other types that `CheckedHandlers` can be.
+  const definitions = options.handlers as Readonly<
+    Record<string, HandlerDefinition<never, never, unknown>>
+  >
   assertImplementsContract(contract, Object.keys(definitions))
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
   const { sagas = [], jobs = [] } = options

@@ -148,12 +148,13 @@ export function authorize(server: ServerContext): Interceptor | undefined {
     rule: Exclude<AuthorizationRule, string>,
   ): Promise<Reply | undefined> => {
     const { principal, input } = incoming
-    const db = createReader(
+    const reader = createReader(
       routeRequest(server.serviceContext, incoming),
       incoming,
       service.tenancy,
     )
     try {
+      const db = service.db.wrapExecutor({ ...reader, defer: rejectDeferred })
       // The rule was declared for this contract's principal and this operation's input.
       const verdict: unknown = await rule({ principal, input: copyForAttempt(input), db } as never)
       return verdict === true ? undefined : reject()
@@ -179,6 +180,10 @@ export function authorize(server: ServerContext): Interceptor | undefined {
       return rule === 'authenticated' ? undefined : decide(incoming, rule)
     },
   }
+}
+
+function rejectDeferred(): never {
+  throw new TypeError('an authorization rule cannot write. Move `defer` to the handler')
 }
 
 function isOnDeclaredRoute({ route }: RequestContext): boolean {

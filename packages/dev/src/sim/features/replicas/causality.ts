@@ -62,6 +62,8 @@ export interface ServedRequest {
   readonly requiredEvents: readonly string[]
   /** The IDs of the events of the request and of the calls that it has made. */
   readonly emitted: Set<string>
+  /** True while its rule runs. A rule reads the primary, and the caller does not see what it read. */
+  isAuthorizing?: boolean
   /** True once its own transaction has committed an event. */
   hasEmitted?: boolean
   /** The latest commit that a query has seen. */
@@ -124,7 +126,7 @@ export class Causality {
     const { db } = service
     const record = (params: readonly unknown[]): readonly unknown[] => {
       const context = currentContext()
-      if (context === undefined) return params
+      if (context === undefined || this.request?.isAuthorizing === true) return params
       const { operation, trace } = context
       this.#senders.set(params, {
         operation,
@@ -141,9 +143,28 @@ export class Causality {
         executor.query<Row>(text, Array.isArray(params) ? record([...params]) : params, rowMode),
       defer: (text, params = []) => executor.defer(text, record(copyParams(params))),
     })
+    const rules = Object.entries(service.authorize).map(([name, rule]) => [
+      name,
+      this.#watchRule(rule),
+    ])
     return {
       ...service,
+      authorize: Object.fromEntries(rules),
       db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(watch(executor)) },
+    }
+  }
+
+  #watchRule(rule: Service['authorize'][string]): typeof rule {
+    if (typeof rule === 'string') return rule
+    return async (context) => {
+      const { request } = this
+      if (request === undefined) return rule(context)
+      request.isAuthorizing = true
+      try {
+        return await rule(context)
+      } finally {
+        request.isAuthorizing = false
+      }
     }
   }
 
