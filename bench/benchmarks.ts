@@ -13,6 +13,7 @@ import { sagas } from './sagas/bench.ts'
 import { scale } from './scale/bench.ts'
 import { shards } from './shards/bench.ts'
 import { sim } from './sim/bench.ts'
+import { readModel } from './streams/read-model.ts'
 import { replicaReads } from './streams/replica-reads.ts'
 import { install, memory, startup } from './startup/bench.ts'
 import { streams } from './streams/bench.ts'
@@ -34,6 +35,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     rebuild,
     pooler,
     'replica-reads': replicaReads,
+    'read-model': readModel,
     shards,
     overload,
     neighbor,

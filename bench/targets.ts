@@ -116,6 +116,14 @@ export const targets: readonly Target[] = [
     bound: { atMost: 1.3 },
   },
   {
+    description: 'Latency of the first query of a read model after a write, relative to eventual',
+    benchmark: 'read-model',
+    metric: 'latencyUs',
+    subject: 'first-read',
+    reference: 'baseline',
+    bound: { atMost: 1.3 },
+  },
+  {
     description: 'Sagas of three local steps per second, relative to DBOS',
     benchmark: 'sagas',
     metric: 'localRate',

@@ -168,6 +168,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/sim-interrupt.test.ts',
   'test/conformance/nats-replicas.test.ts',
   'test/conformance/nats-start.test.ts',
+  'test/core/read-your-writes/faults.test.ts',
   'test/core/events/dead-letters-cli.test.ts',
   'test/core/events/queued-broker.test.ts',
   'test/core/operations/audit.test.ts',

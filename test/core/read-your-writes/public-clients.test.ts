@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { stripTypeScriptTypes } from 'node:module'
-import { after, test } from 'node:test'
+import { test } from 'node:test'
 import type { Contract } from 'holdfast'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -11,10 +11,8 @@ import { CookieJar } from '../../support/read-model/cookie-jar.ts'
 import { startBlog } from '../../support/read-model/running.ts'
 import { articles, buildBlog } from '../../support/read-model/system.ts'
 
-const blog = await startBlog(freshPostgresUrl, 'read-your-writes')
-after(() => blog[Symbol.asyncDispose]())
-
 test('a client that only keeps cookies reads its write, and then has no cookie left', async () => {
+  await using blog = await startBlog(freshPostgresUrl, 'read-your-writes')
   const jar = new CookieJar()
   const posted = await fetch(`${blog.origin}/articles`, {
     method: 'POST',
@@ -34,14 +32,18 @@ test('a client that only keeps cookies reads its write, and then has no cookie l
   assert.equal(jar.header, '')
 })
 
-async function connect(contract: Contract) {
+async function connect(origin: string, contract: Contract) {
   const source = stripTypeScriptTypes(generateClient(contract))
   const module = await import(`data:text/javascript,${encodeURIComponent(source)}`)
-  return module[`${contract['~contract'].name}Client`]({ origin: blog.origin, deadlineMs: 60_000 })
+  return module[`${contract['~contract'].name}Client`]({ origin, deadlineMs: 60_000 })
 }
 
 test('generated clients share their receipts, and report those that they could not keep', async () => {
-  const [writer, reader] = [await connect(articles), await connect(buildBlog().feed)]
+  await using blog = await startBlog(freshPostgresUrl, 'read-your-writes')
+  const [writer, reader] = [
+    await connect(blog.origin, articles),
+    await connect(blog.origin, buildBlog().feed),
+  ]
   const postTwelve = (prefix: string) =>
     writer.post({ names: Array.from({ length: 12 }, (_, index) => prefix + index) })
 
