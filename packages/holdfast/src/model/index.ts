@@ -119,6 +119,8 @@ export {
   type Refusal,
   type Refuse,
   type ResultOf,
+  type CallingQueryContext,
+  withCalls,
   withPrepare,
 } from './handler.ts'
 export {
@@ -389,3 +391,4 @@ export {
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
 export { stepJobName } from './sagas/step-jobs.ts'
+export { awaitsEvents, findEventDependents } from './read-models.ts'
