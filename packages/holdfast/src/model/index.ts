@@ -7,12 +7,21 @@ export {
   type AuthenticatorHost,
   type CredentialContext,
   readSetting,
+  schemeName,
   type SecurityScheme,
   type Setting,
   type ToPrincipal,
   Unverified,
   type Verifier,
 } from './authenticator.ts'
+export { type ErrorBody, errorBody, type PublicError } from './error-body.ts'
+export {
+  type CursorKey,
+  decodeCursor,
+  type Page,
+  type PageOptions,
+  readPage,
+} from './pagination.ts'
 export type {
   AuthorizationContext,
   AuthorizationRule,
@@ -110,6 +119,8 @@ export {
   type Refusal,
   type Refuse,
   type ResultOf,
+  type CallingQueryContext,
+  withCalls,
   withPrepare,
   withUpload,
 } from './handler.ts'
@@ -403,3 +414,4 @@ export {
   type UploadOptions,
   uploadTimeoutMs,
 } from './streaming/upload.ts'
+export { awaitsEvents, findEventDependents } from './read-models.ts'

@@ -25,7 +25,7 @@ import { parseJson } from '../../model/serialization/index.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
 
 /** The media type of a problem document. */
-const PROBLEM = 'application/problem+json'
+export const PROBLEM = 'application/problem+json'
 
 /**
  * The HTTP status of a declared business error: the request was well formed, but the handler
@@ -39,6 +39,7 @@ export const REFUSED_STATUS = 422
  */
 export interface Reply extends WireResponse {
   readonly headers: Record<string, string>
+  cookies?: readonly string[] | undefined
   readonly code: string | undefined
   readonly isReplayed: boolean
 }
@@ -107,6 +108,7 @@ export function problemReply(
     fix: isPublic && isHidden ? publicFix : fix,
     traceId,
     ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
+    ...(code === 'HF_UNAUTHENTICATED' ? { data: error.data } : {}),
   }
   const response = createReply(status, JSON.stringify(document), false)
   const retryAfterMs = error.retryAfterMs ?? (status === 503 ? RETRY_AFTER_MS_DEFAULT : undefined)

@@ -29,13 +29,15 @@ import { currentShareClaim, findDatabaseError, type Transaction } from '../../db
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
 import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
-import { createLogger, runWithPrincipal } from '../../telemetry/index.ts'
+import { captureContext, createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf, keyOriginOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
 import { routeRequest, scatterRows } from './shard-routing.ts'
+import { issuePlaceholders, withReceipts } from './receipts/issue.ts'
+import { runRead } from './prepare-read.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { sendDownload } from './streaming/download.ts'
 import { sendEventStream } from './streaming/event-stream.ts'
@@ -105,7 +107,9 @@ function toReply(
 ): Reply {
   incoming.streamed = streamed
   const { degraded } = incoming
-  const head = isPublic(incoming) ? headOf(text) : undefined
+  const stored = headOf(text)
+  if (stored?.receipts !== undefined) incoming.positions.receipts.add(stored.receipts)
+  const head = isPublic(incoming) ? stored : undefined
   const response = createReply(
     head?.status ?? status,
     bodyFor(text, isPublic(incoming)),
@@ -235,6 +239,9 @@ async function handleCompensation(
     run: (each, tx, prepared) =>
       runCommandHandler(serviceContext, incoming, each, { tx, prepared }),
   })
+  // A compensation stores no response.
+  if (response.isReplayed && response.isUndone)
+    incoming.positions.receipts.add(issuePlaceholders(serviceContext))
   const reply = toReply(incoming, response)
   reply.headers[header.undone] = String(response.isUndone)
   return reply
@@ -309,7 +316,8 @@ async function runCommandHandler(
     // The handler was declared for this operation, this contract and this database.
     const result = await handler.run(context as never)
     const events = await scope.collect({ isDiscarded: encoder.isRefusal(result) })
-    return { ...(await encoder.encode(result)), events }
+    const encoded = await encoder.encode(result)
+    return withReceipts(serviceContext, incoming.positions.receipts, { ...encoded, events })
   } catch (cause) {
     throw toRollbackError(cause)
   }
@@ -320,6 +328,7 @@ async function handleQuery(
   incoming: RequestContext,
   handler: AnyHandler,
 ): Promise<Reply> {
+  if (handler.isPrepareOnly === true) return handleQueryWithCalls(server, incoming, handler)
   const { serviceContext } = server
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
@@ -328,6 +337,43 @@ async function handleQuery(
     run: (tx) => runQueryHandler(serviceContext, incoming, handler, { tx, prepared }),
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
+}
+
+/** Runs a `withCalls` handler: a prepare phase whose reads are routed like a query's transaction. */
+async function handleQueryWithCalls(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+): Promise<Reply> {
+  const { serviceContext } = server
+  const { clock } = serviceContext.world
+  const { admitted, deadline, trace } = incoming
+  const sinceMs = clock.monotonicMs()
+  let hasRead = false
+  const awaitConnection = (): PendingTransaction => {
+    // The load monitor expects one wait for a connection per request.
+    if (hasRead) return { timeoutMs: deadline.remainingMs(), onBegin: () => {} }
+    hasRead = true
+    if (admitted !== undefined) admitted.prepareMs = clock.monotonicMs() - sinceMs
+    return trackConnectionWait(server, incoming)
+  }
+  const read = captureContext()((work: (tx: unknown) => unknown) =>
+    runRead(serviceContext, deadline, work, (run) =>
+      routeQuery(server, incoming, { awaitConnection, run }),
+    ),
+  )
+  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming), trace.traceId)
+  const members = { read, refuse: encoder.refuse, response: encoder.response }
+  const result = await runPreparePhase(server, incoming, {
+    ...handler,
+    // The handler was declared for this operation and this database.
+    prepare: async (context: object) => handler.prepare?.(Object.assign(context, members) as never),
+  })
+  try {
+    return toReply(incoming, { ...(await encoder.encode(result)), isReplayed: false })
+  } catch (cause) {
+    throw toRollbackError(cause)
+  }
 }
 
 async function handleScatterGather(
