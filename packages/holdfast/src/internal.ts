@@ -342,4 +342,4 @@ export {
   userName,
   writeOutputFile,
 } from './cli/index.ts'
-export { isStreamed, uploadBodyBytesMax, uploadTimeoutMs } from './model/index.ts'
+export { isStreamed, type Streaming, uploadBodyBytesMax, uploadTimeoutMs } from './model/index.ts'

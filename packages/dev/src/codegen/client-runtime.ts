@@ -96,6 +96,10 @@ interface Operation {
   readonly headers?: Readonly<Record<string, string>>
   /** Set if the operation reports success with a redirect. */
   readonly redirectStatus?: number
+  /** True if the caller reads the body, which the deadline then does not cover. */
+  readonly isStreamed?: boolean
+  /** Its time replaces the client's deadline, and one attempt may use all of it. */
+  readonly upload?: { readonly timeoutMs: number; readonly toBody: (json?: string) => FormData }
 }
 
 interface Attempt {
@@ -112,7 +116,7 @@ async function invoke<Output, Refusal>(
   input: unknown,
   options: KeyedCallOptions = {},
 ): Promise<Outcome<Output, Refusal>> {
-  const untilMs = performance.now() + (options.deadlineMs ?? client.deadlineMs ?? 5_000)
+  const untilMs = performance.now() + (options.deadlineMs ?? operation.upload?.timeoutMs ?? client.deadlineMs ?? 5_000)
   const maxAttempts = operation.isRepeatable ? (client.maxAttempts ?? 3) : 1
   const key = operation.isKeyed ? (options.idempotencyKey ?? crypto.randomUUID()) : undefined
   let last: Outcome<unknown, unknown> = failed('failed', 'the call expired or was aborted before it was sent', key)
@@ -120,7 +124,7 @@ async function invoke<Output, Refusal>(
   for (let number = 1; number <= maxAttempts; number += 1) {
     const remainingMs = untilMs - performance.now()
     if (remainingMs < 1 || options.signal?.aborted === true) break
-    const limitMs = number < maxAttempts ? remainingMs * 0.6 : remainingMs
+    const limitMs = number < maxAttempts && operation.upload === undefined ? remainingMs * 0.6 : remainingMs
     const { outcome, mayRetry, retryAfterMs, response } = await attempt(client, operation, input, {
       key,
       limitMs,
@@ -153,13 +157,14 @@ async function attempt(
   signal?.addEventListener('abort', abort)
   let stage: 'encoding' | 'token' | 'sent' = 'encoding'
   try {
-    const { path, body, headers: fromInput } = encodeInput(operation, input)
+    const { path, body: json, headers: fromInput } = encodeInput(operation, input)
+    const body = operation.upload?.toBody(json) ?? json
     const headers = new Headers(client.headers)
     for (const [name, value] of fromInput) headers.set(name, value)
     // The outcome is derived from problem details, which an API with its own error body sends on request.
     if (!headers.has('accept')) headers.set('accept', 'application/problem+json, application/json')
     headers.set('holdfast-deadline-ms', String(Math.max(1, Math.floor(limitMs))))
-    if (body !== undefined) headers.set('content-type', 'application/json')
+    if (typeof body === 'string') headers.set('content-type', 'application/json')
     if (key !== undefined) headers.set('idempotency-key', key)
     stage = 'token'
     const token = typeof client.token === 'function' ? await untilAborted(client.token(), controller.signal) : client.token
@@ -176,10 +181,11 @@ async function attempt(
       ...(body === undefined ? {} : { body }),
       ...(client.credentials === undefined ? {} : { credentials: client.credentials }),
       ...(operation.redirectStatus === undefined ? {} : { redirect: 'manual' }),
-      signal: controller.signal,
+      signal: operation.isStreamed && signal ? AbortSignal.any([controller.signal, signal]) : controller.signal,
     })
     advancePositions(client, sent, response.headers.get(POSITION))
     updateReceipts(client, response.headers.get(RECEIPTS))
+    if (operation.isStreamed && response.ok) return { outcome: { kind: 'ok', value: response }, mayRetry: false, retryAfterMs: 0, response }
     const text = await response.text()
     if (response.type === 'opaqueredirect' || response.status === operation.redirectStatus)
       return { outcome: { kind: 'ok', value: null }, mayRetry: false, retryAfterMs: 0, response }
@@ -427,11 +433,13 @@ function failed(
 
 function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms)
-    signal?.addEventListener('abort', () => {
+    const wake = (): void => {
       clearTimeout(timer)
+      signal?.removeEventListener('abort', wake)
       resolve()
-    })
+    }
+    const timer = setTimeout(wake, ms)
+    signal?.addEventListener('abort', wake)
   })
 }
 `

@@ -13,8 +13,15 @@
  *   L3. Types are derived from the schemas. A schema that cannot be converted to JSON Schema
  *       becomes `unknown`.
  */
-import { type Contract, type Schema, schemeName, type System } from 'holdfast/internal'
+import {
+  type Contract,
+  type Schema,
+  schemeName,
+  type System,
+  uploadTimeoutMs,
+} from 'holdfast/internal'
 import { clientRuntime } from './client-runtime.ts'
+import { eventsRuntime, uploadRuntime } from './client-streaming.ts'
 import { toJsonSchema, type SchemaSide } from '../map/index.ts'
 import { inlineRef, omitFields, routeOf, type CallableOperation } from './openapi.ts'
 import { jsonSchemaToTs } from './json-schema-to-ts.ts'
@@ -57,6 +64,8 @@ export function generateClient(contract: Contract, system?: System): string {
     `export type ErrorBody = ${errorBody === undefined ? 'never' : renderType(errorBody.schema, 'output')}`,
     '',
     clientRuntime,
+    ...(publicOperations.some((each) => styleOf(each) === 'upload') ? [uploadRuntime] : []),
+    ...(publicOperations.some((each) => styleOf(each) === 'events') ? [eventsRuntime] : []),
   ].join('\n')
 }
 
@@ -80,10 +89,20 @@ function renderTypes(operation: CallableOperation): readonly string[] {
   )
   return [
     `export type ${title}Input = ${renderInputType(operation)}`,
-    `export type ${title}Output = ${hasNoOutput(operation) ? 'null' : renderType(operation.output, 'output')}`,
+    `export type ${title}Output = ${renderOutputType(operation)}`,
     `export type ${title}Refusal = ${refusals.join(' | ') || 'never'}`,
     '',
   ]
+}
+
+function styleOf(operation: CallableOperation): 'json' | 'upload' | 'download' | 'events' {
+  if (operation.kind === 'query') return operation.streaming?.kind ?? 'json'
+  return operation.http?.upload === undefined ? 'json' : 'upload'
+}
+
+function renderOutputType(operation: CallableOperation): string {
+  if (styleOf(operation) === 'download') return 'Response'
+  return hasNoOutput(operation) ? 'null' : renderType(operation.output, 'output')
 }
 
 /** A browser sends cookies by itself, so the fields that come from cookies are not arguments. */
@@ -111,10 +130,16 @@ function renderSignature(operation: CallableOperation): readonly string[] {
   const summary = http?.summary === undefined ? '' : `${http.summary.replace(/\.?$/, '.')} `
   const comment = `${summary}\`${http?.route}\`: ${kind === 'query' ? 'read-only' : describeEffect(operation)}.`
   const options = keySource(operation) === 'caller' ? 'KeyedCallOptions' : 'CallOptions'
+  const files = styleOf(operation) === 'upload' ? ', files: Blob | readonly Blob[]' : ''
+  const types = `${title}Output, ${title}Refusal`
+  const result =
+    styleOf(operation) === 'events'
+      ? `AsyncGenerator<StreamMessage<${types}>, undefined>`
+      : `Promise<Outcome<${types}>>`
   return [
     // A route such as `/files/*/parts` would end the comment.
     `  /** ${comment.replaceAll('*/', String.raw`*\/`)} */`,
-    `  ${name}(input: ${title}Input, options?: ${options}): Promise<Outcome<${title}Output, ${title}Refusal>>`,
+    `  ${name}(input: ${title}Input${files}, options?: ${options}): ${result}`,
   ]
 }
 
@@ -129,7 +154,8 @@ function renderMethod(operation: CallableOperation): readonly string[] {
   const { method, path } = routeOf(operation)
   const isRepeatable = operation.kind === 'query' || operation.keyed
   const isKeyed = keySource(operation) === 'caller'
-  const { headers, status = 200 } = operation.http ?? {}
+  const style = styleOf(operation)
+  const { headers, upload, status = 200 } = operation.http ?? {}
   const fields = [
     `method: '${method.toUpperCase()}'`,
     `path: ${JSON.stringify(path)}`,
@@ -137,10 +163,14 @@ function renderMethod(operation: CallableOperation): readonly string[] {
     `isKeyed: ${isKeyed}`,
     ...(headers === undefined ? [] : [`headers: ${JSON.stringify(headers)}`]),
     ...(status >= 300 ? [`redirectStatus: ${status}`] : []),
+    ...(style === 'download' || style === 'events' ? ['isStreamed: true'] : []),
+    ...(upload
+      ? [`upload: { timeoutMs: ${uploadTimeoutMs(upload)}, toBody: (json) => toForm(files, json) }`]
+      : []),
   ]
   return [
-    `    ${operation.name}: (input, call) =>`,
-    `      invoke(options, { ${fields.join(', ')} }, input, call),`,
+    `    ${operation.name}: (input, ${upload ? 'files, ' : ''}call) =>`,
+    `      ${style === 'events' ? 'listen' : 'invoke'}(options, { ${fields.join(', ')} }, input, call),`,
   ]
 }
 

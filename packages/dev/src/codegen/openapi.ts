@@ -33,6 +33,7 @@ import {
 } from '../map/index.ts'
 import { describeErrorSchemas, withDeclaredErrors } from './openapi-errors.ts'
 import { describeDenials, describeSecurity } from './openapi-security.ts'
+import { describeStream, describeUpload } from './openapi-streaming.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
 /** A command or a query. */
@@ -198,6 +199,7 @@ function buildOperation(
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
     ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
+    ...(operation.http?.upload && { requestBody: describeUpload(operation.http.upload, rest) }),
     responses: operation.http === undefined ? responses : withDeclaredErrors(system, responses),
     ...buildExtensions(operation),
   }
@@ -349,6 +351,9 @@ function buildResponses(service: Service, operation: CallableOperation, name: st
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       ...(status === 204 || status === 205 ? {} : { content: { 'application/json': { schema } } }),
     },
+    ...(operation.kind === 'query' &&
+      operation.streaming &&
+      describeStream(operation.streaming, schema)),
     ...Object.fromEntries(denials.map(([denied, text]) => [denied, failureResponse(text)])),
     ...Object.fromEntries(refusals),
     default: { $ref: '#/components/responses/failure' },

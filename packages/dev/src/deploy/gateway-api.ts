@@ -3,7 +3,7 @@
  *
  * @see https://gateway-api.sigs.k8s.io/reference/spec/#httproute
  */
-import { HoldfastError, type System } from 'holdfast/internal'
+import { HoldfastError, isStreamed, type System } from 'holdfast/internal'
 import { headerFor, toYaml } from './generated-files.ts'
 import { listProxyPaths, overlapOf, type ProxyPath } from './proxy-paths.ts'
 import type { DeploySettings } from './settings.ts'
@@ -37,13 +37,16 @@ export function generateHttpRoutes(
   const documents = system.services.flatMap((service) => {
     const name = toDnsLabel(service.name)
     const all = paths.flatMap((path) => matchesOf(path, service.name))
+    // A gateway's default timeout would cut streams off. The service has its own limits.
+    const hasStreams = Object.values(service.contract['~contract'].operations).some(isStreamed)
+    const timeouts = hasStreams ? { request: '0s' } : undefined
     return Array.from({ length: Math.ceil(all.length / MATCHES_MAX) }, (_, index) => {
       const matches = all.slice(index * MATCHES_MAX, (index + 1) * MATCHES_MAX)
       return {
         apiVersion: 'gateway.networking.k8s.io/v1',
         kind: 'HTTPRoute',
         metadata: { name: `${name}-${index + 1}`, ...metadata },
-        spec: { ...attachment, rules: [{ matches, backendRefs: [{ name, port: 80 }] }] },
+        spec: { ...attachment, rules: [{ matches, timeouts, backendRefs: [{ name, port: 80 }] }] },
       }
     })
   })

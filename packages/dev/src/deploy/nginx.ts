@@ -1,7 +1,7 @@
 /**
  * Generates the nginx locations that send each public route to its service (docs/operate/deploy.md).
  */
-import type { System } from 'holdfast/internal'
+import { isStreamed, type System, uploadBodyBytesMax, uploadTimeoutMs } from 'holdfast/internal'
 import { listProxyPaths, type ProxyPath } from './proxy-paths.ts'
 import { toDnsLabel } from './workloads.ts'
 
@@ -45,9 +45,22 @@ function directivesOf(
   return [
     `# ${operations.map(({ contract, name }) => `${contract}.${name}`).join(', ')}`,
     passTo(service),
+    ...streamingDirectivesOf(operations),
     ...[...exceptions].map(
       ([method, name]) => `if ($request_method = ${method}) { ${passTo(name)} }`,
     ),
+  ]
+}
+
+/** nginx would store bodies on its disk, an upload even before it has been authorized. */
+function streamingDirectivesOf(operations: ProxyPath['operations']): readonly string[] {
+  const uploads = operations.flatMap(({ http }) => http?.upload ?? [])
+  if (uploads.length === 0) return operations.some(isStreamed) ? ['proxy_buffering off;'] : []
+  return [
+    'proxy_buffering off;',
+    'proxy_request_buffering off;',
+    `client_max_body_size ${Math.max(...uploads.map(uploadBodyBytesMax))};`,
+    `proxy_read_timeout ${60 + Math.ceil(Math.max(...uploads.map(uploadTimeoutMs)) / 1_000)}s;`,
   ]
 }
 

@@ -34,7 +34,8 @@ export function awaitEvents({ serviceContext }: ServerContext): Interceptor | un
     onRequest: (incoming) => (isSessionRead(incoming) ? barrier?.pass(incoming) : undefined),
     onResponse: (incoming, reply) => {
       if (reply === undefined || !isSessionRead(incoming)) return
-      reply.headers['cache-control'] = 'no-store'
+      if (reply.headers['cache-control']?.startsWith('no-store') !== true)
+        reply.headers['cache-control'] = 'no-store'
       // A denial by a rule may also rest on stale data.
       if (incoming.degraded !== undefined) reply.headers[header.degraded] = incoming.degraded
     },
