@@ -16,6 +16,7 @@ import { sim } from './sim/bench.ts'
 import { readModel } from './streams/read-model.ts'
 import { replicaReads } from './streams/replica-reads.ts'
 import { install, memory, startup } from './startup/bench.ts'
+import { streaming } from './streaming/bench.ts'
 import { streams } from './streams/bench.ts'
 import { testKit } from './test-kit/bench.ts'
 import { transfer } from './transfer/bench.ts'
@@ -33,6 +34,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     'old-snapshot': oldSnapshot,
     streams,
     rebuild,
+    streaming,
     pooler,
     'replica-reads': replicaReads,
     'read-model': readModel,

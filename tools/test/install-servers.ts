@@ -5,8 +5,12 @@ import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs
 import { join } from 'node:path'
 import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
 
-/** Debian has no API server, and only version 1 of Compose. */
-const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set(['kubernetes-server', 'docker-compose'])
+/** Debian has no API server and no SeaweedFS, and only version 1 of Compose. */
+const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set([
+  'kubernetes-server',
+  'docker-compose',
+  'seaweedfs',
+])
 
 /** Installs each missing server from Debian or conda-forge. Throws if neither can provide it. */
 export function installServers(servers: readonly Server[]): void {
@@ -86,6 +90,7 @@ if (import.meta.main) {
     'etcd-server',
     'chromium',
     'nginx',
+    'seaweedfs',
     'prometheus',
     'kubernetes-server',
     'docker-compose',

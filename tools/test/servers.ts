@@ -19,6 +19,7 @@ export type Server =
   | 'etcd-server'
   | 'chromium'
   | 'nginx'
+  | 'seaweedfs'
   | 'prometheus'
   | 'kubernetes-server'
   | 'docker-compose'
@@ -26,6 +27,7 @@ export type Server =
 /** The programs that are not named after their package. */
 const PROGRAMS: Partial<Record<Server, string>> = {
   'etcd-server': 'etcd',
+  seaweedfs: 'weed',
   'kubernetes-server': 'kube-apiserver',
 }
 

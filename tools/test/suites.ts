@@ -47,6 +47,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
+  ['seaweedfs-server.ts', /./, 'seaweedfs'],
   ['nginx-server.ts', /./, 'nginx'],
   ['prometheus-server.ts', /./, 'prometheus'],
   ['kubernetes-server.ts', /./, 'kubernetes-server'],
@@ -99,6 +100,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       'chromium',
       'pgbouncer',
       'nginx',
+      'seaweedfs',
       'prometheus',
       'kubernetes-server',
       'docker-compose',
@@ -155,6 +157,7 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
   'examples/homegrown/homegrown.test.ts',
+  'examples/recipes/s3/s3.test.ts',
   'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',
   'test/chaos/console-attached.test.ts',
@@ -196,6 +199,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/features/sharding/moves/dry-run.test.ts',
   'test/features/sharding/moves/held.test.ts',
   'test/features/sharding/moves/streams.test.ts',
+  'test/features/streaming/simulation.test.ts',
   'test/injected-bugs/search.test.ts',
 ]
 

@@ -139,7 +139,7 @@ inSystem('downloads', () => {
 inSystem('server-sent events', () => {
   test("a client gets only its tenant's committed events, until its key must be checked again", async () => {
     const events = readEvents(await get('/comments/a'))
-    const texts = Array.from({ length: 70 }, (_, index) => `${index}\n\ndata: \u2028`)
+    const texts = ['first', ...Array.from({ length: 70 }, (_, index) => `${index}\n\ndata: \u2028`)]
     await say(['rude'])
     await say(['foreign'], { 'x-tenant': 'two' })
     await assert.rejects(say(['valid', '']), /violates the contract/)

@@ -46,7 +46,10 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
       const id = `${service.name}.${name}`
       const found = routes.find(({ described }) => described['operationId'] === id)
       const requiresAuthentication = found !== undefined && needsUser(service, name)
-      const example = found && buildExample(context, { ...found, document }, sampleOf)
+      // The explorer sends text and waits for a whole response.
+      const isSendable =
+        http?.upload === undefined && (kind === 'command' || operation.streaming?.kind !== 'events')
+      const example = isSendable && found && buildExample(context, { ...found, document }, sampleOf)
       const user = requiresAuthentication ? context.userHeaders?.() : undefined
       return {
         id,

@@ -318,7 +318,7 @@ export function edge<C extends Contract, Only extends keyof Callable<C> = keyof 
   const callable = selected.flatMap((key) => {
     const operation = operations[key]
     if (operation === undefined || operation.kind === 'event') return []
-    if (isStreamed(operation))
+    if (isStreamed(operation) && options.only !== 'all')
       throwInvalidEdge(
         name,
         `'${key}' streams files or events, so only its public route can be used. Leave it out of \`only\``,
