@@ -342,4 +342,10 @@ export {
   userName,
   writeOutputFile,
 } from './cli/index.ts'
-export { isStreamed, type Streaming, uploadBodyBytesMax, uploadTimeoutMs } from './model/index.ts'
+export {
+  bodyStyleOf,
+  isStreamed,
+  type Streaming,
+  uploadBodyBytesMax,
+  uploadTimeoutMs,
+} from './model/index.ts'

@@ -14,6 +14,7 @@
  *       becomes `unknown`.
  */
 import {
+  bodyStyleOf,
   type Contract,
   type Schema,
   schemeName,
@@ -64,8 +65,8 @@ export function generateClient(contract: Contract, system?: System): string {
     `export type ErrorBody = ${errorBody === undefined ? 'never' : renderType(errorBody.schema, 'output')}`,
     '',
     clientRuntime,
-    ...(publicOperations.some((each) => styleOf(each) === 'upload') ? [uploadRuntime] : []),
-    ...(publicOperations.some((each) => styleOf(each) === 'events') ? [eventsRuntime] : []),
+    ...(publicOperations.some((each) => bodyStyleOf(each) === 'upload') ? [uploadRuntime] : []),
+    ...(publicOperations.some((each) => bodyStyleOf(each) === 'events') ? [eventsRuntime] : []),
   ].join('\n')
 }
 
@@ -95,13 +96,8 @@ function renderTypes(operation: CallableOperation): readonly string[] {
   ]
 }
 
-function styleOf(operation: CallableOperation): 'json' | 'upload' | 'download' | 'events' {
-  if (operation.kind === 'query') return operation.streaming?.kind ?? 'json'
-  return operation.http?.upload === undefined ? 'json' : 'upload'
-}
-
 function renderOutputType(operation: CallableOperation): string {
-  if (styleOf(operation) === 'download') return 'Response'
+  if (bodyStyleOf(operation) === 'download') return 'Response'
   return hasNoOutput(operation) ? 'null' : renderType(operation.output, 'output')
 }
 
@@ -130,10 +126,10 @@ function renderSignature(operation: CallableOperation): readonly string[] {
   const summary = http?.summary === undefined ? '' : `${http.summary.replace(/\.?$/, '.')} `
   const comment = `${summary}\`${http?.route}\`: ${kind === 'query' ? 'read-only' : describeEffect(operation)}.`
   const options = keySource(operation) === 'caller' ? 'KeyedCallOptions' : 'CallOptions'
-  const files = styleOf(operation) === 'upload' ? ', files: Blob | readonly Blob[]' : ''
+  const files = bodyStyleOf(operation) === 'upload' ? ', files: Blob | readonly Blob[]' : ''
   const types = `${title}Output, ${title}Refusal`
   const result =
-    styleOf(operation) === 'events'
+    bodyStyleOf(operation) === 'events'
       ? `AsyncGenerator<StreamMessage<${types}>, undefined>`
       : `Promise<Outcome<${types}>>`
   return [
@@ -154,7 +150,7 @@ function renderMethod(operation: CallableOperation): readonly string[] {
   const { method, path } = routeOf(operation)
   const isRepeatable = operation.kind === 'query' || operation.keyed
   const isKeyed = keySource(operation) === 'caller'
-  const style = styleOf(operation)
+  const style = bodyStyleOf(operation)
   const { headers, upload, status = 200 } = operation.http ?? {}
   const fields = [
     `method: '${method.toUpperCase()}'`,

@@ -1,7 +1,7 @@
 /**
  * The API explorer: lists the operations of the contracts, and sends requests to the public port.
  */
-import { randomHex, type Service, withDeadline } from 'holdfast/internal'
+import { bodyStyleOf, randomHex, type Service, withDeadline } from 'holdfast/internal'
 import { generateOpenApi } from '../codegen/index.ts'
 import { asArray, isObject, type JsonObject, resolvePointer, toJsonSchema } from '../map/index.ts'
 import type { ExplorerRequest, ExplorerResponse, Operation } from './api.ts'
@@ -47,8 +47,7 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
       const found = routes.find(({ described }) => described['operationId'] === id)
       const requiresAuthentication = found !== undefined && needsUser(service, name)
       // The explorer sends text and waits for a whole response.
-      const isSendable =
-        http?.upload === undefined && (kind === 'command' || operation.streaming?.kind !== 'events')
+      const isSendable = ['json', 'download'].includes(bodyStyleOf(operation))
       const example = isSendable && found && buildExample(context, { ...found, document }, sampleOf)
       const user = requiresAuthentication ? context.userHeaders?.() : undefined
       return {

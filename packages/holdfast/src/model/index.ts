@@ -406,7 +406,7 @@ export {
   watchJob,
   type Streaming,
 } from './streaming/streamed-output.ts'
-export { isStreamed } from './streaming/streamed-routes.ts'
+export { bodyStyleOf, isStreamed } from './streaming/streamed-routes.ts'
 export {
   uploadBodyBytesMax,
   type UploadContext,

@@ -6,8 +6,13 @@ import { findUploadProblem } from './upload.ts'
 
 /** Returns true if the operation can be used only through its public route. */
 export function isStreamed(operation: Operation): boolean {
-  if (operation.kind === 'query') return operation.streaming !== undefined
-  return operation.kind === 'command' && operation.http?.upload !== undefined
+  return bodyStyleOf(operation) !== 'json'
+}
+
+/** Says what an operation streams, if anything. */
+export function bodyStyleOf(operation: Operation): 'json' | 'upload' | 'download' | 'events' {
+  if (operation.kind === 'query') return operation.streaming?.kind ?? 'json'
+  return operation.kind === 'command' && operation.http?.upload !== undefined ? 'upload' : 'json'
 }
 
 /** Lists what is wrong with the streamed operations of a service. */
