@@ -26,7 +26,7 @@ const SILENCE_MS_MAX = 30_000
 /** The files of one request. */
 export class Upload {
   readonly options: UploadOptions
-  readonly #context: ServiceContext
+  readonly #context: Pick<ServiceContext, 'world' | 'parseMultipart'>
   readonly #hash: Hash | undefined
   /** Rejects each pending read. */
   readonly #waits = new Set<(error: HoldfastError) => void>()
@@ -37,7 +37,7 @@ export class Upload {
   #failure: HoldfastError | undefined
 
   constructor(
-    context: ServiceContext,
+    context: Pick<ServiceContext, 'world' | 'parseMultipart'>,
     options: UploadOptions,
     { isKeyed }: { readonly isKeyed: boolean },
   ) {
