@@ -79,7 +79,7 @@ async function start(format = ({ code }: PublicError) => ({ error: code })) {
 }
 
 test('refusals, invalid inputs and bugs have the declared body', async () => {
-  const { check, seen } = await start()
+  const { check, seen, telemetry } = await start()
 
   assert.deepEqual(await check('B1'), [200, 'free'])
   assert.deepEqual(await check('A1'), [409, { error: 'taken' }])
@@ -89,6 +89,7 @@ test('refusals, invalid inputs and bugs have the declared body', async () => {
     { kind: 'refusal', data: { by: 'ben' } },
     { kind: 'failure', status: 422, issues: [{ path: 'seat', message: 'short' }] },
   ])
+  assert.partialDeepStrictEqual(telemetry, [{ type: 'request.completed', status: 422 }])
   assert.doesNotMatch(JSON.stringify(seen), /secret/)
 })
 
@@ -102,7 +103,7 @@ test('a prebuilt rejection is formatted once and keeps its headers', async () =>
   assert.partialDeepStrictEqual(headers, {
     'content-type': 'application/json',
     'www-authenticate': 'Token realm="seats"',
-    vary: 'authorization, accept',
+    vary: 'accept',
   })
   assert.deepEqual(
     seen.map(({ data }) => data),

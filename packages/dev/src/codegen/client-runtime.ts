@@ -155,9 +155,9 @@ async function attempt(
   try {
     const { path, body, headers: fromInput } = encodeInput(operation, input)
     const headers = new Headers(client.headers)
-    for (const [name, value] of fromInput) headers.set(name, value)
     // The outcome is derived from problem details, which an API with its own error body sends on request.
-    if (!headers.has('accept')) headers.set('accept', 'application/problem+json, application/json')
+    headers.set('accept', 'application/problem+json, ' + (headers.get('accept') ?? 'application/json'))
+    for (const [name, value] of fromInput) headers.set(name, value)
     headers.set('holdfast-deadline-ms', String(Math.max(1, Math.floor(limitMs))))
     if (body !== undefined) headers.set('content-type', 'application/json')
     if (key !== undefined) headers.set('idempotency-key', key)

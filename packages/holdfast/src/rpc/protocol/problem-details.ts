@@ -83,6 +83,7 @@ export function problemReply(
     effect = error.effect,
     isSecret = false,
     isPublic = false,
+    status = catalog[error.code].status,
   }: {
     readonly kind?: string | undefined
     readonly effect?: Effect
@@ -90,10 +91,11 @@ export function problemReply(
     readonly isSecret?: boolean
     /** True if the caller is a client of the public port. */
     readonly isPublic?: boolean
+    readonly status?: number | undefined
   } = {},
 ): Reply {
   const { code, fix, retryHint } = error
-  const { status, title } = catalog[code]
+  const { title } = catalog[code]
   const isHidden = isSecret || isOperatorOnly(code)
   const publicFix = status === 500 ? PUBLIC_INTERNAL_ERROR_FIX : PUBLIC_FIX
   const document = {

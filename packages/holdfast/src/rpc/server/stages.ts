@@ -10,6 +10,7 @@ import { FairSlots } from '../../policy/index.ts'
 import { TimedSignal, timerAt } from '../../base/world/index.ts'
 import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
+import { invalidInputReply } from './http/invalid-input.ts'
 import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
 import {
   accountOf,
@@ -142,6 +143,8 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
         })
       }
       const effect = incoming.hasCalledCommand ? 'unknown' : failure.effect
+      const invalid = invalidInputReply(serviceContext.system.http, incoming, failure, effect)
+      if (invalid !== undefined) return invalid
       const reply = problemReply(failure, traceId, {
         effect,
         isPublic,

@@ -1,11 +1,11 @@
 /**
- * Gives the errors of public routes the body and the validation status that the system declares.
+ * Gives the errors of public routes the body that the system declares.
  *
  * It converts finished problem details, so the inbox, telemetry and calls between services know only
  * one format, and the application's function cannot see what is hidden from the client (ADR 0091).
  *
  * Invariants:
- *   F1. A response keeps its headers and cookies, and its status unless that is the validation status.
+ *   F1. A response keeps its status, headers and cookies.
  *   F2. A client whose `Accept` starts with problem details receives them, with the API's own body
  *       in the member `body`. Generated clients derive their outcomes from them.
  *   F3. A prebuilt rejection is converted once, so shedding load stays cheap.
@@ -36,50 +36,44 @@ interface ProblemDocument extends Partial<Omit<PublicError, 'kind'>> {
   readonly refusal?: string
 }
 
-interface Converted {
-  readonly status: number
+interface Bodies {
   readonly problem: Uint8Array
-  readonly own: Uint8Array | undefined
+  readonly own: Uint8Array
 }
 
 const PREFERS_PROBLEM = /^application\/problem\+json\s*(?:,|$)/i
 
-/** Returns `undefined` if the system uses the defaults. `report` logs a failure of `errorBody`. */
+/** Returns `undefined` if the system uses problem details. `report` logs a failure of `errorBody`. */
 export function createErrorFormatter(
-  { errorBody, validationStatus }: HttpApi,
+  { errorBody }: HttpApi,
   report?: (error: HoldfastError) => void,
 ): ErrorFormatter | undefined {
-  if (errorBody === undefined && validationStatus === undefined) return undefined
-  const convert = async (response: WireResponse): Promise<Converted> => {
-    const document: ProblemDocument = JSON.parse(Buffer.from(response.body).toString())
-    const isInvalid = document.code === 'HF_INPUT_INVALID'
-    const status = (isInvalid ? validationStatus : undefined) ?? response.status
+  if (errorBody === undefined) return undefined
+  const convert = async ({ status, body }: WireResponse): Promise<Bodies | undefined> => {
+    const document: ProblemDocument = JSON.parse(Buffer.from(body).toString())
     try {
-      const body = errorBody && (await buildBody(errorBody, toPublicError(document, status)))
-      const own = body === undefined ? undefined : encode(body)
-      return { status, problem: encode({ ...document, status, body }), own }
+      const own = await buildBody(errorBody, toPublicError(document, status))
+      return { own: encode(own), problem: encode({ ...document, body: own }) }
     } catch (cause) {
       const detail = `http.errorBody failed for ${document.code}, so problem details were sent`
       const fix = 'Make its function return a value of its schema for every error.'
       report?.(new HoldfastError('HF_HANDLER_FAILED', { detail, fix, cause }))
-      return { status, problem: encode({ ...document, status }), own: undefined }
+      return undefined
     }
   }
-  const byBody = new WeakMap<Uint8Array, Promise<Converted>>()
-  return (request, response) => {
+  const byBody = new WeakMap<Uint8Array, Promise<Bodies | undefined>>()
+  return async (request, response) => {
     if (response.status < 400 || response.headers[header.contentType] !== PROBLEM) return response
-    const converted = byBody.get(response.body) ?? convert(response)
-    byBody.set(response.body, converted)
-    return converted.then(({ status, problem, own }) => {
-      if (own === undefined) return { ...response, status, body: problem }
-      const wantsProblem = PREFERS_PROBLEM.test(request.headers['accept'] ?? '')
-      const headers = {
-        ...response.headers,
-        [header.contentType]: wantsProblem ? PROBLEM : 'application/json',
-        vary: addToList(response.headers['vary'], ['accept']),
-      }
-      return { ...response, status, headers, body: wantsProblem ? problem : own }
-    })
+    if (!byBody.has(response.body)) byBody.set(response.body, convert(response))
+    const bodies = await byBody.get(response.body)
+    if (bodies === undefined) return response
+    const wantsProblem = PREFERS_PROBLEM.test(request.headers['accept'] ?? '')
+    const headers = {
+      ...response.headers,
+      [header.contentType]: wantsProblem ? PROBLEM : 'application/json',
+      vary: addToList(response.headers['vary'], ['accept']),
+    }
+    return { ...response, headers, body: wantsProblem ? bodies.problem : bodies.own }
   }
 }
 
