@@ -154,6 +154,7 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
 
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
+  'examples/conduit/conduit.test.ts',
   'examples/homegrown/homegrown.test.ts',
   'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',

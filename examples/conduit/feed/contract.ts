@@ -1,0 +1,20 @@
+/**
+ * The feed contract: the articles of the authors whom a user follows.
+ */
+import { contract, query } from 'holdfast'
+import { ArticleList } from '../articles/contract.ts'
+import { Paging, Principal } from '../fields.ts'
+
+export const feed = contract(
+  'feed',
+  {
+    /** A user who has just followed an author must see that author's articles. */
+    list: query({
+      input: Paging,
+      output: ArticleList,
+      freshness: 'read-your-writes',
+      http: { route: 'GET /articles/feed' },
+    }),
+  },
+  { principal: Principal },
+)
