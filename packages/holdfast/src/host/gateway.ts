@@ -26,7 +26,8 @@ export type UnknownRouteListener = (method: string, path: string) => void
 
 type PublicHosts = ReadonlyMap<string, Pick<ServiceHost, 'health' | 'handlePublic'>>
 
-interface GatewayOptions {
+/** Options for `createGateway`. */
+export interface GatewayOptions {
   readonly isDevelopment?: boolean
   readonly onUnknownRoute?: UnknownRouteListener | undefined
   /** Receives a failure of the system's `errorBody`. */

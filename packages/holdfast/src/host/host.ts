@@ -169,7 +169,7 @@ function createHandlers(
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
     handlePublic: withCors({ services: [service], http: system.http }, async (request) => {
       const response = await serviceHealth.handle(request)
-      if (response === undefined) return await rpcServer.handlePublic(request)
+      if (response === undefined) return rpcServer.handlePublic(request)
       return rpcServer.formatError?.(request, response) ?? response
     }),
   }

@@ -34,7 +34,7 @@ import type { ConnectionPool } from '../db/index.ts'
 import type { Address, Listener, Network, WireHandler, World } from '../base/world/index.ts'
 import { type Config, toEnvName } from './config/config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
-import { createGateway, type UnknownRouteListener } from './gateway.ts'
+import { createGateway, type GatewayOptions, type UnknownRouteListener } from './gateway.ts'
 import type { HostOptions, ServiceHost } from './host.ts'
 import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
@@ -134,9 +134,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   try {
     const gateway = createGateway({ ...system, services: localServices }, hosts, {
       isDevelopment,
-      onUnknownRoute: options.onUnknownRoute,
-      onError: (error) => reportError({ ...options, service: system }, 'error body', error),
-      allServices: system.services,
+      ...gatewayOptions(options),
     })
     const publicHandler = shutdownDelay.closingConnections(gateway)
     if (isDevelopment) publicListener = await listenPublic(options, publicHandler)
@@ -373,4 +371,13 @@ function drainCallersFirst(
     return drained
   }
   return [...hosts].map(([name, host]) => drain(name, host))
+}
+
+function gatewayOptions({ system, onUnknownRoute, onTelemetry }: SystemOptions): GatewayOptions {
+  return {
+    onUnknownRoute,
+    // The gateway belongs to no service, so the log names the system.
+    onError: (error) => reportError({ service: system, onTelemetry }, 'error body', error),
+    allServices: system.services,
+  }
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { toDate } from '../base/world/index.ts'
 import { type CursorKey, decodeCursor, readPage } from './pagination.ts'
 
 function pageOf(keys: readonly CursorKey[], limit = 1) {
@@ -16,7 +17,7 @@ test('a page has a cursor only if another row follows', async () => {
 
 test('a page whose successor could skip rows is an error', async () => {
   await assert.rejects(pageOf([[1], [1]]), /same key/)
-  await assert.rejects(pageOf([[new Date(0) as never], [2]]), /timestamp as text/)
+  await assert.rejects(pageOf([[toDate(0) as never], [2]]), /timestamp as text/)
   await assert.rejects(pageOf([['x'.repeat(4_000)], [2]]), /exceeds/)
   await assert.rejects(pageOf([[1]], 0), /limit must be/)
 })
