@@ -156,6 +156,7 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
 
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
+  'examples/conduit/conduit.test.ts',
   'examples/homegrown/homegrown.test.ts',
   'examples/recipes/s3/s3.test.ts',
   'test/chaos/bad-input.test.ts',

@@ -160,9 +160,9 @@ async function attempt(
     const { path, body: json, headers: fromInput } = encodeInput(operation, input)
     const body = operation.upload?.toBody(json) ?? json
     const headers = new Headers(client.headers)
-    for (const [name, value] of fromInput) headers.set(name, value)
     // The outcome is derived from problem details, which an API with its own error body sends on request.
-    if (!headers.has('accept')) headers.set('accept', 'application/problem+json, application/json')
+    headers.set('accept', 'application/problem+json, ' + (headers.get('accept') ?? 'application/json'))
+    for (const [name, value] of fromInput) headers.set(name, value)
     headers.set('holdfast-deadline-ms', String(Math.max(1, Math.floor(limitMs))))
     if (typeof body === 'string') headers.set('content-type', 'application/json')
     if (key !== undefined) headers.set('idempotency-key', key)
