@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { startTestSystem } from 'holdfast-dev/testing'
+import { readEvents, startTestSystem } from 'holdfast-dev/testing'
 import { conduit } from './system.ts'
 
 const app = await startTestSystem(conduit)
@@ -109,4 +109,39 @@ test('a cursor continues after a comment that has been removed', async () => {
   const second = await hal(`GET ${path}?limit=1&cursor=${first.nextCursor}`)
 
   assert.deepEqual([second.comments[0].body, second.nextCursor], ['two', undefined])
+})
+
+async function headersOf(username: string) {
+  const [user] = await app.sql('users')`select id from users where username = ${username}`
+  return { authorization: `Token ${app.token({ sub: String(user?.['id']) })}` }
+}
+
+test('an avatar becomes the image of the profile', async () => {
+  const ida = await signIn('ida')
+  const body = new Blob(['picture'], { type: 'image/png' })
+  await app.fetch('/api/user/avatar', { method: 'PUT', headers: await headersOf('ida'), body })
+
+  const { image } = (await anonymous('GET /profiles/ida')).profile
+  assert.equal(await (await app.fetch(image)).text(), 'picture')
+  assert.equal((await ida('PUT /user', { user: { image } })).status, 200)
+})
+
+test('a follower hears of a new article, and only its author gets the export', async () => {
+  const [jo, kim] = [await signIn('jo'), await signIn('kim')]
+  await kim('POST /profiles/jo/follow')
+  await app.settle()
+  const live = readEvents(
+    await app.fetch('/api/articles/feed/live', { headers: await headersOf('kim') }),
+  )
+  await live.next()
+  const { slug } = (await jo('POST /articles', { article: { ...DRAFT, body: '="a"' } })).article
+  assert.deepEqual((await live.next()).value?.data, { slug })
+
+  const path = `/exports/${(await jo('POST /exports')).id}`
+  const get = async (suffix: string) =>
+    (await app.fetch(`/api${path}${suffix}`, { headers: await headersOf('jo') })).text()
+  assert.match(await get('/progress'), /{"status":"completed","articles":1}/)
+  assert.equal((await get('')).split('\r\n')[1], `"${slug}","On engines","Notes","'=""a"""`)
+  for (const suffix of ['', '/progress'])
+    assert.equal((await kim(`GET ${path}${suffix}`)).status, 404)
 })

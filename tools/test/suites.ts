@@ -167,6 +167,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
   'test/chaos/leader-etcd.test.ts',
+  'test/chaos/live-browser.test.ts',
   'test/chaos/nats.test.ts',
   'test/chaos/shards-command.test.ts',
   'test/chaos/sim-interrupt.test.ts',

@@ -1,7 +1,7 @@
 /**
  * The articles contract: articles with their tags, favorites and comments.
  */
-import { command, contract, decodeCursor, event, query } from 'holdfast'
+import { command, contract, decodeCursor, download, event, query, serverSentEvents } from 'holdfast'
 import { z } from 'zod'
 import { About } from '../errors.ts'
 import { PAGE_SIZE_MAX, Paging, Principal, text } from '../fields.ts'
@@ -32,6 +32,8 @@ const Draft = z.object({
 
 const BySlug = z.object({ slug: z.string() })
 const onArticle = { input: BySlug, output: OneArticle, refuses: { notFound: About } }
+
+const ById = z.object({ id: z.uuid() })
 
 const Change = z.object({ articleId: z.int(), authorId: z.uuid() })
 
@@ -115,13 +117,34 @@ export const articles = contract(
       },
     }),
 
+    startExport: command({
+      input: z.object({}),
+      output: ById,
+      http: { route: 'POST /exports', status: 202 },
+    }),
+    exportProgress: query({
+      input: ById,
+      output: serverSentEvents(z.object({ status: z.string(), articles: z.int() })),
+      refuses: { notFound: About },
+      http: { route: 'GET /exports/:id/progress', errorStatus: { notFound: 404 } },
+    }),
+    exportFile: query({
+      input: ById,
+      output: download({ contentType: 'text/csv; charset=utf-8' }),
+      refuses: { notFound: About },
+      http: { route: 'GET /exports/:id', errorStatus: { notFound: 404 } },
+    }),
+
     /** For other services: those of the articles that still exist, newest first. */
     previews: query({
       input: z.object({ ids: z.array(z.int32()).min(1).max(PAGE_SIZE_MAX) }),
       output: z.array(Preview),
     }),
 
-    published: event({ payload: Change, orderingKey: (change) => change.authorId }),
+    published: event({
+      payload: Change.extend(BySlug.shape),
+      orderingKey: (change) => change.authorId,
+    }),
     removed: event({ payload: Change, orderingKey: (change) => change.authorId }),
   },
   { principal: Principal },

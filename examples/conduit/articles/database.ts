@@ -16,6 +16,12 @@ interface Tables {
     readonly created_at: Generated<Date>
     readonly updated_at: Generated<Date>
   }
+  readonly export_parts: {
+    readonly user_id: string
+    readonly export_id: string
+    readonly position: number
+    readonly csv: string
+  }
   readonly favorites: { readonly article_id: number; readonly user_id: string }
   readonly comments: {
     readonly id: Generated<number>

@@ -8,6 +8,7 @@ import {
   readPage,
   requirePrincipal,
   service,
+  watchJob,
   withCalls,
   withPrepare,
 } from 'holdfast'
@@ -25,12 +26,15 @@ import {
   selectPreviews,
   type Tx,
 } from './database.ts'
+import { exportArticles, selectPart, streamExport } from './exports.ts'
 
 const ARTICLE = { subject: 'article' }
 const COMMENT = { subject: 'comment' }
+const EXPORT = { subject: 'export' }
 
 export const articlesService = service(articles, database, {
   uses: [toUsers],
+  jobs: [exportArticles],
   authenticate,
   // The handlers check ownership, in the transaction that makes the change.
   authorize: {
@@ -45,6 +49,9 @@ export const articlesService = service(articles, database, {
     comments: 'anyone',
     addComment: 'authenticated',
     removeComment: 'authenticated',
+    startExport: 'authenticated',
+    exportProgress: 'authenticated',
+    exportFile: 'authenticated',
   },
 
   handlers: {
@@ -84,7 +91,7 @@ export const articlesService = service(articles, database, {
           .values({ ...draft, slug, tags: [...new Set(tagList)], author_id: authorId })
           .returning('id')
           .executeTakeFirstOrThrow()
-        emit.published({ articleId: id, authorId })
+        emit.published({ articleId: id, authorId, slug })
         const article = await selectArticle(tx, slug, authorId).executeTakeFirstOrThrow()
         return { article: { ...article, author } }
       },
@@ -201,6 +208,32 @@ export const articlesService = service(articles, database, {
       if (comment === undefined) return refuse.notFound(COMMENT)
       // A refusal rolls the deletion back.
       return comment.author_id === principal?.id ? undefined : refuse.forbidden(COMMENT)
+    },
+
+    startExport: ({ jobs, principal }) =>
+      jobs.enqueue(exportArticles, {}, { uniqueKey: requirePrincipal(principal).id }),
+
+    exportProgress: async ({ jobs, input, principal, refuse }) => {
+      const found = await jobs.get(exportArticles, input.id)
+      if (found?.enqueuedBy !== requirePrincipal(principal).id) return refuse.notFound(EXPORT)
+      return watchJob(exportArticles, input.id, ({ status, progress }) => ({
+        status,
+        articles: progress?.done ?? 0,
+      }))
+    },
+
+    exportFile: async ({ tx, jobs, input: { id }, principal, refuse }) => {
+      const userId = requirePrincipal(principal).id
+      const found = await jobs.get(exportArticles, id)
+      if (found?.enqueuedBy !== userId || found.result === undefined) return refuse.notFound(EXPORT)
+      const { parts } = found.result
+      const isReplaced =
+        parts > 0 && (await selectPart(tx, userId, id, 0).executeTakeFirst()) === undefined
+      if (isReplaced) return refuse.notFound(EXPORT)
+      return {
+        fileName: 'articles.csv',
+        body: (context) => streamExport(context, userId, id, parts),
+      }
     },
   },
 })

@@ -1,7 +1,8 @@
 /**
  * The feed contract: the articles of the authors whom a user follows.
  */
-import { contract, query } from 'holdfast'
+import { contract, query, serverSentEvents } from 'holdfast'
+import { z } from 'zod'
 import { ArticleList } from '../articles/contract.ts'
 import { Paging, Principal } from '../fields.ts'
 
@@ -14,6 +15,12 @@ export const feed = contract(
       output: ArticleList,
       freshness: 'read-your-writes',
       http: { route: 'GET /articles/feed' },
+    }),
+    /** Announces each new article of the user's feed. */
+    live: query({
+      input: z.object({}),
+      output: serverSentEvents(z.object({ slug: z.string() })),
+      http: { route: 'GET /articles/feed/live' },
     }),
   },
   { principal: Principal },

@@ -3,7 +3,8 @@
  *
  * It copies only IDs from the events, so an edit, a favorite or a new bio needs no event.
  */
-import { edge, requirePrincipal, service, sql, subscribe, withCalls } from 'holdfast'
+import { edge, job, requirePrincipal, service, sql, subscribe, withCalls } from 'holdfast'
+import { z } from 'zod'
 import { articles } from '../articles/contract.ts'
 import { authenticate } from '../tokens.ts'
 import { users } from '../users/contract.ts'
@@ -13,10 +14,33 @@ const toArticles = edge(articles, { only: ['previews'], deadline: '3s' })
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
+/** An author can have more followers than fit in a transaction. Each page commits with its checkpoint. */
+const announce = job(feed, database, {
+  name: 'announce',
+  input: z.object({ authorId: z.uuid(), slug: z.string() }),
+  checkpoint: z.uuid(),
+  async run({ input: { authorId, slug }, checkpoint, transaction }) {
+    let after = checkpoint
+    do {
+      after = await transaction(async ({ tx, push, saveCheckpoint }) => {
+        const { rows } = await tx.query<{ id: string }>(
+          `select follower_id as id from follows where author_id = $1 and follower_id > $2 order by 1 limit 500`,
+          [authorId, after ?? '0'.repeat(32)],
+        )
+        for (const { id } of rows) push.live(id, { slug })
+        const last = rows.at(-1)?.id
+        if (last !== undefined) await saveCheckpoint(last)
+        return last
+      })
+    } while (after !== undefined)
+  },
+})
+
 export const feedService = service(feed, database, {
   uses: [toArticles],
+  jobs: [announce],
   authenticate,
-  authorize: { list: 'authenticated' },
+  authorize: { list: 'authenticated', live: 'authenticated' },
 
   handlers: {
     list: withCalls(async ({ input, principal, read, call }) => {
@@ -34,6 +58,8 @@ export const feedService = service(feed, database, {
       const previews = ids.length === 0 ? [] : await call(toArticles.previews, { ids })
       return { articles: previews, articlesCount: count }
     }),
+
+    live: ({ principal }) => ({ channel: requirePrincipal(principal).id }),
   },
 
   subscriptions: [
@@ -46,8 +72,9 @@ export const feedService = service(feed, database, {
         authorId,
       ])
     }),
-    subscribe(articles.published, ({ tx, event: { articleId, authorId } }) => {
+    subscribe(articles.published, async ({ tx, jobs, event: { articleId, authorId, slug } }) => {
       tx.defer('insert into entries values ($1, $2)', [articleId, authorId])
+      await jobs.enqueue(announce, { authorId, slug })
     }),
     subscribe(articles.removed, ({ tx, event: { articleId } }) => {
       tx.defer('delete from entries where article_id = $1', [articleId])

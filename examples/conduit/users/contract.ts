@@ -1,7 +1,7 @@
 /**
  * The users contract: accounts, profiles, and who follows whom.
  */
-import { command, contract, event, query } from 'holdfast'
+import { command, contract, download, event, query } from 'holdfast'
 import { z } from 'zod'
 import { About } from '../errors.ts'
 import { PAGE_SIZE_MAX, Principal, text } from '../fields.ts'
@@ -14,6 +14,8 @@ export const Profile = z.object({
   following: z.boolean(),
 })
 export type Profile = z.infer<typeof Profile>
+
+export const AVATARS_PATH = '/api/avatars/'
 
 const Email = text(254).check(z.email('is invalid')).toLowerCase()
 const Password = text(200)
@@ -30,6 +32,7 @@ const Changes = Registration.extend({
   image: z
     .url({ protocol: /^https?$/ })
     .max(1_000)
+    .or(z.templateLiteral([AVATARS_PATH, z.uuid()]))
     .or(z.literal(''))
     .nullable(),
 }).partial()
@@ -67,6 +70,21 @@ export const users = contract(
       output: Session,
       refuses: { taken: About },
       http: { route: 'PUT /user', errorStatus: { taken: 409 } },
+    }),
+
+    setAvatar: command({
+      input: z.object({}),
+      output: z.object({ image: z.string() }),
+      http: {
+        route: 'PUT /user/avatar',
+        upload: { maxBytes: 500_000, contentTypes: ['image/png', 'image/jpeg', 'image/webp'] },
+      },
+    }),
+    avatar: query({
+      input: z.object({ id: z.uuid() }),
+      output: download(),
+      refuses: { notFound: About },
+      http: { route: 'GET /avatars/:id', errorStatus: { notFound: 404 } },
     }),
 
     profile: query({

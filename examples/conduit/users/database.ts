@@ -15,6 +15,12 @@ export interface User {
 
 interface Tables {
   readonly users: User
+  readonly avatars: {
+    readonly user_id: string
+    readonly id: string
+    readonly content_type: string
+    readonly bytes: Uint8Array
+  }
   readonly follows: { readonly follower_id: string; readonly author_id: string }
 }
 

@@ -3,9 +3,10 @@
  *
  * A response has only the fields of its output schema, so a handler can return a row with an ID.
  */
-import { requirePrincipal, service, type Use, withCalls, withPrepare } from 'holdfast'
+import { buffer } from 'node:stream/consumers'
+import { requirePrincipal, service, type Use, withCalls, withPrepare, withUpload } from 'holdfast'
 import { authenticate, issueToken, tokenSettings } from '../tokens.ts'
-import { users } from './contract.ts'
+import { AVATARS_PATH, users } from './contract.ts'
 import {
   database,
   findProfile,
@@ -25,6 +26,8 @@ export const usersService = service(users, database, {
     logIn: 'anyone',
     current: 'authenticated',
     update: 'authenticated',
+    setAvatar: 'authenticated',
+    avatar: 'anyone',
     profile: 'anyone',
     follow: 'authenticated',
     unfollow: 'authenticated',
@@ -82,6 +85,34 @@ export const usersService = service(users, database, {
         return toSession(use, user)
       },
     ),
+
+    // An avatar is small enough for the database, where it commits together with the profile.
+    setAvatar: withUpload(
+      async ({ file }) => ({ content_type: file.contentType, bytes: await buffer(file.stream) }),
+      async ({ tx, principal, prepared }) => {
+        const avatar = {
+          ...prepared,
+          id: crypto.randomUUID(),
+          user_id: requirePrincipal(principal).id,
+        }
+        const image = AVATARS_PATH + avatar.id
+        await tx.updateTable('users').set({ image }).where('id', '=', avatar.user_id).execute()
+        await tx.deleteFrom('avatars').where('user_id', '=', avatar.user_id).execute()
+        await tx.insertInto('avatars').values(avatar).execute()
+        return { image }
+      },
+    ),
+
+    avatar: async ({ tx, input, refuse, response }) => {
+      const avatar = await tx
+        .selectFrom('avatars')
+        .selectAll()
+        .where('id', '=', input.id)
+        .executeTakeFirst()
+      if (avatar === undefined) return refuse.notFound({ subject: 'avatar' })
+      response.setHeader('Cache-Control', 'public, max-age=86400, immutable')
+      return { body: avatar.bytes, contentType: avatar.content_type }
+    },
 
     profile: async ({ tx, input, principal, refuse }) => {
       const profile = await findProfile(tx, input.username, principal?.id)

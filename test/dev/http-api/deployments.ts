@@ -84,7 +84,8 @@ async function startDatabase(stack: AsyncDisposableStack): Promise<string> {
   return stack.adopt(await startPostgres(), (server) => server.stop()).url
 }
 
-async function startProcess(
+/** Starts a Node.js program, and returns its origin when it is ready. */
+export async function startProcess(
   stack: AsyncDisposableStack,
   args: readonly string[],
   port: number,

@@ -44,6 +44,8 @@ await runTool(
     `--header=Authorization: ${authorization}`,
     `--header=${DEADLINE}`,
     `--checks=${CHECKS.join()}`,
+    // Its response does not end.
+    '--exclude-operation-id=feed.live',
     '--max-examples=15',
     '--suppress-health-check=too_slow',
     ...options,
