@@ -44,13 +44,13 @@ export async function sendDownload(
     deadline: Deadline.in(server.serviceContext.world.clock, timeoutMs),
   }
   async function* open(timed: TimedSignal): AsyncGenerator<Uint8Array> {
-    if (incoming.request.method === 'HEAD') return
+    if (incoming.request.method === 'HEAD') return undefined
     if (typeof body !== 'function') return yield* toBytes([body], size)
     const handler = { prepare: async (context: never) => body(context) }
     // The prepare phase returns the result of `body`.
     const chunks = (await runPreparePhase(server, { ...request, timed }, handler)) as Chunks
     destroyOnAbort(chunks, timed.signal)
-    yield* toBytes(chunks, size)
+    return yield* toBytes(chunks, size)
   }
   const stream = await runForRequest(request, () =>
     BodyStream.open(server, incoming, { kind: 'downloads', timeoutMs, open }),
