@@ -13,7 +13,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   'Get started': inFolder('start', 'install tutorial concepts market comparison limitations'),
   Build: inFolder(
     'build',
-    'services http-api files live-updates call-edge event-edge background-work jobs sagas compensation schedules leaders dependencies external-services openapi-import serialization',
+    'services http-api call-edge event-edge background-work jobs sagas compensation schedules leaders dependencies external-services openapi-import serialization',
   ),
   Test: inFolder(
     'test',

@@ -47,7 +47,6 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['redis-server.ts', /./, 'redis-server'],
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
-  ['seaweedfs-server.ts', /./, 'seaweedfs'],
   ['nginx-server.ts', /./, 'nginx'],
   ['prometheus-server.ts', /./, 'prometheus'],
   ['kubernetes-server.ts', /./, 'kubernetes-server'],
@@ -100,7 +99,6 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       'chromium',
       'pgbouncer',
       'nginx',
-      'seaweedfs',
       'prometheus',
       'kubernetes-server',
       'docker-compose',
@@ -156,9 +154,7 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
 
 /** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
 export const FULL_ONLY: readonly string[] = [
-  'examples/conduit/conduit.test.ts',
   'examples/homegrown/homegrown.test.ts',
-  'examples/recipes/s3/s3.test.ts',
   'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',
   'test/chaos/console-attached.test.ts',
@@ -167,13 +163,11 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
   'test/chaos/leader-etcd.test.ts',
-  'test/chaos/live-browser.test.ts',
   'test/chaos/nats.test.ts',
   'test/chaos/shards-command.test.ts',
   'test/chaos/sim-interrupt.test.ts',
   'test/conformance/nats-replicas.test.ts',
   'test/conformance/nats-start.test.ts',
-  'test/core/read-your-writes/faults.test.ts',
   'test/core/events/dead-letters-cli.test.ts',
   'test/core/events/queued-broker.test.ts',
   'test/core/operations/audit.test.ts',
@@ -201,7 +195,6 @@ export const FULL_ONLY: readonly string[] = [
   'test/features/sharding/moves/dry-run.test.ts',
   'test/features/sharding/moves/held.test.ts',
   'test/features/sharding/moves/streams.test.ts',
-  'test/features/streaming/simulation.test.ts',
   'test/injected-bugs/search.test.ts',
 ]
 

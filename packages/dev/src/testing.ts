@@ -12,8 +12,6 @@ export {
 } from './stubs/index.ts'
 export {
   type DeliverOptions,
-  readEvents,
-  type ServerSentEvent,
   startTestSystem,
   type TestRequest,
   type TestSystem,

@@ -43,7 +43,6 @@ export {
   type Timers,
   toDate,
   type WireHandler,
-  type ResponseStream,
   type WireResponse,
   withDeadline,
   type World,
@@ -147,7 +146,6 @@ export {
   type System,
   type WebhookScheme,
   withBasePath,
-  schemeName,
 } from './model/index.ts'
 export { serialize, toSchemaInput, validate } from './model/serialization/index.ts'
 export { parseAddressRange } from './policy/index.ts'
@@ -342,10 +340,3 @@ export {
   userName,
   writeOutputFile,
 } from './cli/index.ts'
-export {
-  bodyStyleOf,
-  isStreamed,
-  type Streaming,
-  uploadBodyBytesMax,
-  uploadTimeoutMs,
-} from './model/index.ts'

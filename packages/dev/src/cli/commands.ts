@@ -269,47 +269,17 @@ function addDeploymentCommands(cli: Command): void {
   }
 }
 
-function append(value: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, value]
-}
-
-function addRouteCommands(cli: Command): void {
-  cli
-    .command('nginx')
-    .description('export the public routes as nginx locations')
-    .argument(...FOLDER_ARGUMENT)
-    .action(async (folder) => (await import('./export.ts')).exportNginx(folder))
-  cli
-    .command('gateway-api')
-    .description('export the public routes as HTTPRoutes of the Kubernetes Gateway API')
-    .argument(...FOLDER_ARGUMENT)
-    .requiredOption('--gateway <name>', 'the Gateway to attach to, as NAME or NAMESPACE/NAME')
-    .option(
-      '--hostname <name>',
-      "a host name of the API (repeatable; default: the Gateway's)",
-      append,
-    )
-    .action(async (folder, options) =>
-      (await import('./export.ts')).exportGatewayApi(folder, options),
-    )
-  cli
-    .command('reference')
-    .description('export an API reference as one HTML page')
-    .argument(...FOLDER_ARGUMENT)
-    .option('--server <origin>', 'an origin of the API (repeatable)', append)
-    .action(async (folder, options) =>
-      (await import('./export.ts')).exportReference(folder, options),
-    )
-}
-
 function addExportCommands(cli: Command): void {
   addDeploymentCommands(cli)
-  addRouteCommands(cli)
   cli
     .command('openapi')
     .description('export public operations as OpenAPI 3.1')
     .argument(...FOLDER_ARGUMENT)
-    .option('--server <origin>', 'an origin of the API (repeatable)', append)
+    .option(
+      '--server <origin>',
+      'an origin of the API (repeatable)',
+      (origin, earlier: readonly string[] | undefined) => [...(earlier ?? []), origin],
+    )
     .option('--internal', 'also describe internal operations and their callers')
     .action(async (folder, options) =>
       (await import('./export.ts')).exportDocument('openapi', folder, options),

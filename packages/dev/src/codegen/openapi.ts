@@ -31,9 +31,7 @@ import {
   stripUnusedDefs,
   keyName,
 } from '../map/index.ts'
-import { describeErrorSchemas, withDeclaredErrors } from './openapi-errors.ts'
 import { describeDenials, describeSecurity } from './openapi-security.ts'
-import { describeStream, describeUpload } from './openapi-streaming.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
 /** A command or a query. */
@@ -74,7 +72,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
         ({ target, operation }) => target === each.contract && operation === each.name,
       )
       const described = {
-        ...buildOperation(system, service, each, path),
+        ...buildOperation(service, each, path),
         security: security.requirementsOf(service, each.name),
         ...(each.http === undefined
           ? { servers: [{ url: '/', description: 'The internal port.' }] }
@@ -95,7 +93,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
     tags: [...tags].map((name) => ({ name })),
     paths,
     components: {
-      schemas: { failure: failureSchema, ...describeErrorSchemas(system) },
+      schemas: { failure: failureSchema },
       securitySchemes: security.schemes,
       parameters: { deadline, key },
       responses: {
@@ -166,12 +164,7 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   DELETE: 'delete',
 }
 
-function buildOperation(
-  system: System,
-  service: Service,
-  operation: CallableOperation,
-  path: string,
-): JsonObject {
+function buildOperation(service: Service, operation: CallableOperation, path: string): JsonObject {
   const name = `${operation.contract}.${operation.name}`
   const { method, parameters } = routeOf(operation)
   const input = inlineRef(toEmbeddedSchema(operation.input, 'input', { name: `${name}:input` }))
@@ -183,7 +176,6 @@ function buildOperation(
   const content = Object.fromEntries(
     mediaTypes.map((type) => [type, { schema: asOwnSchema(rest, type) }]),
   )
-  const responses = buildResponses(service, operation, name)
   return {
     operationId: name,
     ...(summary === undefined ? {} : { summary }),
@@ -199,8 +191,7 @@ function buildOperation(
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
     ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
-    ...(operation.http?.upload && { requestBody: describeUpload(operation.http.upload, rest) }),
-    responses: operation.http === undefined ? responses : withDeclaredErrors(system, responses),
+    responses: buildResponses(service, operation, name),
     ...buildExtensions(operation),
   }
 }
@@ -351,9 +342,6 @@ function buildResponses(service: Service, operation: CallableOperation, name: st
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       ...(status === 204 || status === 205 ? {} : { content: { 'application/json': { schema } } }),
     },
-    ...(operation.kind === 'query' &&
-      operation.streaming &&
-      describeStream(operation.streaming, schema)),
     ...Object.fromEntries(denials.map(([denied, text]) => [denied, failureResponse(text)])),
     ...Object.fromEntries(refusals),
     default: { $ref: '#/components/responses/failure' },

@@ -1,7 +1,7 @@
 /**
  * The API explorer: lists the operations of the contracts, and sends requests to the public port.
  */
-import { bodyStyleOf, randomHex, type Service, withDeadline } from 'holdfast/internal'
+import { randomHex, type Service, withDeadline } from 'holdfast/internal'
 import { generateOpenApi } from '../codegen/index.ts'
 import { asArray, isObject, type JsonObject, resolvePointer, toJsonSchema } from '../map/index.ts'
 import type { ExplorerRequest, ExplorerResponse, Operation } from './api.ts'
@@ -46,9 +46,7 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
       const id = `${service.name}.${name}`
       const found = routes.find(({ described }) => described['operationId'] === id)
       const requiresAuthentication = found !== undefined && needsUser(service, name)
-      // The explorer sends text and waits for a whole response.
-      const isSendable = ['json', 'download'].includes(bodyStyleOf(operation))
-      const example = isSendable && found && buildExample(context, { ...found, document }, sampleOf)
+      const example = found && buildExample(context, { ...found, document }, sampleOf)
       const user = requiresAuthentication ? context.userHeaders?.() : undefined
       return {
         id,

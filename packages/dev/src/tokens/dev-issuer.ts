@@ -26,6 +26,5 @@ export function openDevIssuer(system: Pick<System, 'services'>, directory: strin
   } finally {
     rmSync(draft)
   }
-  const sharedSecret = process.env['HOLDFAST_JWT_SECRET'] || undefined
-  return createTestIssuer({ system, sharedSecret, secret: readFileSync(file, 'utf8') })
+  return createTestIssuer({ system, secret: readFileSync(file, 'utf8') })
 }

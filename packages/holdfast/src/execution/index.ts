@@ -24,7 +24,6 @@ export {
   executeEventHandler,
   executeTransaction,
   findStoredResponse,
-  isKeyUsed,
 } from './idempotent-transaction.ts'
 export { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 export type { Claim } from './inbox.ts'

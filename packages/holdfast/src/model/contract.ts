@@ -29,7 +29,6 @@ import { assertKnownOptions, assertOneOf } from './options.ts'
 import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './principal.ts'
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
-import { type Streaming, unwrapOutput } from './streaming/streamed-output.ts'
 
 /**
  * The business errors that an operation declares: the schema of each error's data, by error code.
@@ -113,8 +112,6 @@ export interface Query<
   readonly output: O
   readonly refuses: R
   readonly freshness: Freshness
-  /** Present if the output is a download, or the schema of server-sent events. */
-  readonly streaming?: Streaming
   readonly http: HttpRoute | undefined
 }
 
@@ -354,7 +351,7 @@ export function query<
 >(options: {
   /** The schema of the input, from any Standard Schema library. */
   readonly input: I
-  /** The schema of the output, or `download()`, or `serverSentEvents(schema)`. */
+  /** The schema of the output. */
   readonly output: O
   /**
    * The business errors that the query can return: the schema of each error's data, by error code.
@@ -374,10 +371,10 @@ export function query<
 }): Query<I, O, R> & Routed<Route> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)
-  const declared: Query<I, Schema, R> = {
+  const declared: Query<I, O, R> = {
     kind: 'query',
     input: options.input,
-    ...unwrapOutput(options.output),
+    output: options.output,
     refuses: options.refuses ?? ({} as R),
     freshness: parseFreshness(options.freshness),
     http: options.http,

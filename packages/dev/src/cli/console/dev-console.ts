@@ -16,7 +16,6 @@ import {
   print,
   randomHex,
   readConfig,
-  schemeName,
   type RunningSystem,
   sleep,
   type System,
@@ -65,10 +64,8 @@ export async function serveWithConsole(
   const running = await serve(withAdminPort(environment, adminToken), {
     [WRAP_NETWORK]: faults.wrap,
   })
-  const authenticators = system.services.flatMap((each) => each.authenticators)
-  const scheme = schemeName(authenticators.filter(({ kind }) => kind === 'jwt'))
   const userHeaders = (): Record<string, string> => ({
-    authorization: `${scheme} ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
+    authorization: `Bearer ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
   })
   try {
     const token = readOrCreateToken()

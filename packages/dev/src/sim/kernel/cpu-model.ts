@@ -76,13 +76,10 @@ export function withCpuCost(service: Service, occupy: () => Promise<void>): Serv
 
 function wrapHandler<Subject, Context, Result>(
   occupy: () => Promise<void>,
-  handler: Handler<Subject, Context, Result>,
+  { prepare, run }: Handler<Subject, Context, Result>,
 ): Handler<Subject, Context, Result> {
-  const { prepare, run } = handler
-  if (handler.isPrepareOnly === true)
-    return { ...handler, prepare: (context) => occupy().then(() => prepare?.(context)) }
   return {
-    ...handler,
+    prepare,
     run: async (context) => {
       await occupy()
       return run(context)

@@ -15,7 +15,6 @@ export type {
   SagaAttempt,
   Transport,
   WireHandler,
-  ResponseStream,
   WireResponse,
 } from './network.ts'
 export {

@@ -6,7 +6,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   type Authenticator,
-  type AuthenticatorHost,
+  type Environment,
   invalidDeclaration,
   readSetting,
   type SecurityScheme,
@@ -62,9 +62,9 @@ export function sessionCookie(options: SessionCookieOptions): Authenticator {
   return {
     kind: 'sessionCookie',
     securityScheme: named('sessionCookie', 'cookie', options.name),
-    start: (host) => ({
+    start: ({ environment }) => ({
       verify: options.toPrincipal,
-      trustedOrigins: readOrigins('sessionCookie', options.trustedOrigins, host),
+      trustedOrigins: readOrigins('sessionCookie', options.trustedOrigins, environment),
     }),
   }
 }
@@ -118,9 +118,9 @@ export function applicationUser(options: ApplicationUserOptions = {}): Authentic
   return {
     kind,
     securityScheme,
-    start: (host) => ({
+    start: ({ environment }) => ({
       verify: ({ credential }): object => JSON.parse(credential),
-      trustedOrigins: readOrigins(kind, options.trustedOrigins, host),
+      trustedOrigins: readOrigins(kind, options.trustedOrigins, environment),
     }),
   }
 }
@@ -128,9 +128,9 @@ export function applicationUser(options: ApplicationUserOptions = {}): Authentic
 function readOrigins(
   where: string,
   setting: Setting<readonly string[]> | undefined,
-  host: AuthenticatorHost,
+  environment: Environment,
 ): readonly string[] {
-  const origins = readSetting(setting ?? [], host) ?? []
+  const origins = readSetting(setting ?? [], environment) ?? []
   const invalid = origins.find((each) => URL.parse(each)?.origin !== each)
   if (invalid === undefined) return origins
   throw new HoldfastError('HF_CONFIG_INVALID', {

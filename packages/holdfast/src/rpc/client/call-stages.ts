@@ -91,7 +91,7 @@ export function startCall(
     positions:
       session === undefined || caller.isExternal(reference.target)
         ? undefined
-        : { session, sent: session.token, receipts: session.receipts.all },
+        : { session, sent: session.token },
   })
 }
 

@@ -300,7 +300,6 @@ export type CallResult =
   | {
       readonly kind: 'refused'
       readonly refusal: { readonly code: string; readonly data: unknown }
-      readonly degraded?: Degradation
       readonly attempts: number
     }
   | CallFailure

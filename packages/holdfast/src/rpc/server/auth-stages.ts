@@ -19,7 +19,6 @@ import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import {
   type AuthorizationRule,
   type RowMode,
-  schemeName,
   type Service,
   type SqlExecutor,
   Unverified,
@@ -149,13 +148,12 @@ export function authorize(server: ServerContext): Interceptor | undefined {
     rule: Exclude<AuthorizationRule, string>,
   ): Promise<Reply | undefined> => {
     const { principal, input } = incoming
-    const reader = createReader(
+    const db = createReader(
       routeRequest(server.serviceContext, incoming),
       incoming,
       service.tenancy,
     )
     try {
-      const db = service.db.wrapExecutor({ ...reader, defer: rejectDeferred })
       // The rule was declared for this contract's principal and this operation's input.
       const verdict: unknown = await rule({ principal, input: copyForAttempt(input), db } as never)
       return verdict === true ? undefined : reject()
@@ -181,10 +179,6 @@ export function authorize(server: ServerContext): Interceptor | undefined {
       return rule === 'authenticated' ? undefined : decide(incoming, rule)
     },
   }
-}
-
-function rejectDeferred(): never {
-  throw new TypeError('an authorization rule cannot write. Move `defer` to the handler')
 }
 
 function isOnDeclaredRoute({ route }: RequestContext): boolean {
@@ -229,17 +223,11 @@ function createReader(
 function prebuildAnonymousRejection(service: Service): () => Reply {
   const reject = prebuildRejection('HF_UNAUTHENTICATED', {
     detail: 'this operation requires a valid credential',
-    data: { credential: 'missing' },
   })
   return () => withChallenge(reject(), service)
 }
 
-/** Creates the response for a credential that was not accepted. */
-export function rejectCredential(
-  service: Service,
-  incoming: RequestContext,
-  why: Unverified,
-): Reply {
+function rejectCredential(service: Service, incoming: RequestContext, why: Unverified): Reply {
   const code = why.kind === 'invalid' ? 'HF_UNAUTHENTICATED' : 'HF_AUTHENTICATION_UNAVAILABLE'
   const error = new HoldfastError(code, { detail: why.reason })
   const reply = problemReply(error, incoming.trace.traceId)
@@ -248,9 +236,8 @@ export function rejectCredential(
 
 /** Adds `WWW-Authenticate`, which every 401 response needs (RFC 9110, section 15.5.2). */
 function withChallenge(reply: Reply, { name, authenticators }: Service, bearerError = ''): Reply {
-  const challenges = authenticators.map((each) => {
-    const { securityScheme: scheme } = each
-    if (scheme.type === 'http') return `${schemeName([each])} realm="${name}"${bearerError}`
+  const challenges = authenticators.map(({ securityScheme: scheme }) => {
+    if (scheme.type === 'http') return `Bearer realm="${name}"${bearerError}`
     return `${scheme.in === 'cookie' ? 'Cookie' : 'ApiKey'} realm="${name}"`
   })
   reply.headers['www-authenticate'] = [...new Set(challenges)].join(', ')

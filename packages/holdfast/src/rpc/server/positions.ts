@@ -15,7 +15,6 @@ import {
 import { assert } from '../../base/errors/index.ts'
 import { hasReadYourWrites } from '../../model/index.ts'
 import {
-  EMPTY_TOKEN,
   formatToken,
   invalidTokenError,
   parseToken,
@@ -25,7 +24,6 @@ import { servicesWithPositions } from '../client/positions.ts'
 import { header } from '../protocol/headers.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 import { addToList } from './http/response-head.ts'
-import { readReceipts, reportReceipts } from './receipts/exchange.ts'
 import {
   type Interceptor,
   operationNameOf,
@@ -34,16 +32,15 @@ import {
   type ServerContext,
 } from './types.ts'
 
-/** Reads the request's position token and receipts. @throws HF_POSITION_INVALID (effect none) */
-export function positionToken({ serviceContext }: ServerContext): Interceptor {
+/** Reads the request's position token. @throws HF_POSITION_INVALID (effect none) */
+export function positionToken(): Interceptor {
   return {
     onRequest: (incoming) => {
-      const text = incoming.request.headers[header.position] ?? ''
-      const receipts = readReceipts(incoming, serviceContext.world.clock)
-      if (text === '' && receipts === undefined) return undefined
-      const token = text === '' ? EMPTY_TOKEN : parseToken(text)
+      const text = incoming.request.headers[header.position]
+      if (text === undefined || text === '') return undefined
+      const token = parseToken(text)
       if (token === undefined) throw invalidTokenError(`${header.position} is not a position token`)
-      incoming.positions = new PositionSession(token, receipts)
+      incoming.positions = new PositionSession(token)
       return undefined
     },
   }
@@ -55,7 +52,6 @@ export function positionReport(): Interceptor {
     onResponse: (incoming, reply) => {
       if (reply === undefined) return
       const isStorable = mayBeStored(incoming, reply)
-      if (!isStorable) reportReceipts(incoming, reply)
       const { route } = incoming
       const operation = route.kind === 'operation' ? route.operation : undefined
       if (isStorable && operation?.kind === 'query' && operation.freshness === 'read-your-writes')

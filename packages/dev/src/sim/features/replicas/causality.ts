@@ -12,8 +12,6 @@
  *   K2. A subscription or a saga knows the commits that its trace has already made.
  *   K3. Any response may tell a caller that a failover lost a commit, so afterward the caller no
  *       longer expects to read it.
- *   K4. A caller knows events as it knows commits. A query passes them on to its calls only if it is
- *       read-your-writes itself.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import {
@@ -56,16 +54,6 @@ export interface ServedRequest {
   readonly required: ReadonlyMap<string, Known>
   /** The commits of the request and of the calls that it has made. */
   readonly written: Knowledge
-  /** The system as the instance declares it, which can differ during a rolling deploy. */
-  readonly release: System
-  /** The IDs of the events that the caller knew of when it made the call. */
-  readonly requiredEvents: readonly string[]
-  /** The IDs of the events of the request and of the calls that it has made. */
-  readonly emitted: Set<string>
-  /** True while its rule runs. A rule reads the primary, and the caller does not see what it read. */
-  isAuthorizing?: boolean
-  /** True once its own transaction has committed an event. */
-  hasEmitted?: boolean
   /** The latest commit that a query has seen. */
   seen?: Commit | undefined
 }
@@ -74,8 +62,6 @@ export interface ServedRequest {
 export interface Sender {
   readonly operation: string
   readonly traceId: string
-  /** Identifies one run of the handler. */
-  readonly span: object
   /** `undefined` for a handler that no call started. */
   readonly request: ServedRequest | undefined
 }
@@ -84,11 +70,12 @@ const RECORD_HEADER = 'holdfast-simulated-record'
 
 /** The knowledge of all callers in one run. */
 export class Causality {
+  readonly #system: System
   readonly #scheduler: Scheduler
   readonly #current = new AsyncLocalStorage<ServedRequest | undefined>()
   /** A statement is recognized by its array of parameters, which reaches the server unchanged. */
   readonly #senders = new WeakMap<readonly unknown[], Sender>()
-  readonly #calls = new Map<string, Pick<ServedRequest, 'required' | 'requiredEvents'>>()
+  readonly #calls = new Map<string, Knowledge>()
   readonly #responses = new Map<
     string,
     { readonly request: ServedRequest; readonly body: Uint8Array }
@@ -99,7 +86,8 @@ export class Causality {
   readonly #triggers = new WeakMap<object, Knowledge>()
   #records = 0
 
-  constructor(scheduler: Scheduler) {
+  constructor(system: System, scheduler: Scheduler) {
+    this.#system = system
     this.#scheduler = scheduler
   }
 
@@ -126,14 +114,9 @@ export class Causality {
     const { db } = service
     const record = (params: readonly unknown[]): readonly unknown[] => {
       const context = currentContext()
-      if (context === undefined || this.request?.isAuthorizing === true) return params
+      if (context === undefined) return params
       const { operation, trace } = context
-      this.#senders.set(params, {
-        operation,
-        traceId: trace.traceId,
-        span: trace,
-        request: this.request,
-      })
+      this.#senders.set(params, { operation, traceId: trace.traceId, request: this.#request })
       return params
     }
     const watch = (executor: HandlerExecutor): HandlerExecutor => ({
@@ -143,38 +126,20 @@ export class Causality {
         executor.query<Row>(text, Array.isArray(params) ? record([...params]) : params, rowMode),
       defer: (text, params = []) => executor.defer(text, record(copyParams(params))),
     })
-    const rules = Object.entries(service.authorize).map(([name, rule]) => [
-      name,
-      this.#watchRule(rule),
-    ])
     return {
       ...service,
-      authorize: Object.fromEntries(rules),
       db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(watch(executor)) },
     }
   }
 
-  #watchRule(rule: Service['authorize'][string]): typeof rule {
-    if (typeof rule === 'string') return rule
-    return async (context) => {
-      const { request } = this
-      if (request === undefined) return rule(context)
-      request.isAuthorizing = true
-      try {
-        return await rule(context)
-      } finally {
-        request.isAuthorizing = false
-      }
-    }
-  }
-
-  /** Wraps the handler of a service. `onResponse` is called before it sends a response. */
+  /** Wraps the handler of a service. `onSuccess` is called before it sends a successful response. */
   watchRequests(
-    { service, system: release }: { readonly service: Service; readonly system: System },
+    service: Service,
     handle: WireHandler,
-    onResponse: (request: ServedRequest, response: WireResponse) => void,
+    onSuccess: (request: ServedRequest) => void,
   ): WireHandler {
-    const system = { ...release, services: [service] }
+    // During a rolling deploy, this version may declare other levels than the system's.
+    const system = { ...this.#system, services: [service] }
     return async (incoming) => {
       const callId = findCallId(incoming) ?? ''
       const operation = findOperationByRoute(system, service.name, incoming)
@@ -183,22 +148,18 @@ export class Causality {
         operation,
         caller: incoming.caller ?? 'client',
         arrivedAtUs: this.#scheduler.nowUs,
-        ...(this.#calls.get(callId) ?? { required: new Map(), requiredEvents: [] }),
-        release,
-        emitted: new Set(),
+        required: this.#calls.get(callId) ?? new Map(),
         written: new Map(),
       }
       const attempts = [...(this.#attempts.get(callId) ?? []), request]
       if (callId !== '') setBounded(this.#attempts, callId, attempts)
       const response = await this.#current.run(request, handle, incoming)
-      onResponse(request, response)
-      if (response.status >= 300 || callId === '') return response
+      if (response.status >= 300) return response
+      onSuccess(request)
+      if (callId === '') return response
       if (response.headers[header.replayed] === 'true') {
         for (const known of attempts.flatMap(({ written }) => written.get(service.name) ?? []))
           learn(request.written, service.name, known)
-        // Other attempts may have called commands, but the stored response is not theirs.
-        for (const event of attempts.findLast((each) => each.hasEmitted)?.emitted ?? [])
-          request.emitted.add(event)
       }
       const id = String((this.#records += 1))
       setBounded(this.#responses, id, { request, body: response.body })
@@ -209,12 +170,10 @@ export class Causality {
   /** Wraps the network of one workload client, which keeps a session. */
   watchClient(network: Network): Network {
     const session: Knowledge = new Map()
-    const events = new Set<string>()
     return this.#watchCalls(network, () => ({
       known: [session],
       learned: session,
       learnsReads: true,
-      events: { known: [...events], learned: events },
     }))
   }
 
@@ -224,12 +183,10 @@ export class Causality {
    */
   watchService(network: Network): Network {
     return this.#watchCalls(network, () => {
-      const request = this.request
-      if (request === undefined) return { known: [this.#findTriggers()], learned: new Map() }
-      const { operation, required, written, requiredEvents, emitted } = request
-      const passesOn = operation.kind !== 'query' || operation.freshness === 'read-your-writes'
-      const events = { known: passesOn ? [...requiredEvents, ...emitted] : [], learned: emitted }
-      return { known: [required, written], learned: written, events }
+      const request = this.#request
+      if (request !== undefined)
+        return { known: [request.required, request.written], learned: request.written }
+      return { known: [this.#findTriggers()], learned: new Map() }
     })
   }
 
@@ -247,7 +204,7 @@ export class Causality {
   }
 
   /** The request that the running code handles. A worker that a request has woken handles none. */
-  get request(): ServedRequest | undefined {
+  get #request(): ServedRequest | undefined {
     const request = this.#current.getStore()
     const name = request && `${request.operation.contract}.${request.operation.name}`
     return name === currentContext()?.operation ? request : undefined
@@ -258,11 +215,7 @@ export class Causality {
       const callId = findCallId(request)
       if (callId === undefined) return network.send(origin, request)
       const caller = findCaller()
-      if (!this.#calls.has(callId))
-        setBounded(this.#calls, callId, {
-          required: combine(caller.known),
-          requiredEvents: caller.events?.known ?? [],
-        })
+      if (!this.#calls.has(callId)) setBounded(this.#calls, callId, combine(caller.known))
       const response = await network.send(origin, request)
       this.#onResponse(caller, response)
       return response
@@ -270,14 +223,10 @@ export class Causality {
     return { listen: async (address, handler) => network.listen(address, handler), send }
   }
 
-  #onResponse(
-    { known, learned, learnsReads, events }: Caller,
-    { headers, body }: WireResponse,
-  ): void {
+  #onResponse({ known, learned, learnsReads }: Caller, { headers, body }: WireResponse): void {
     const sent = this.#responses.get(headers[RECORD_HEADER] ?? '')
     if (sent !== undefined && Buffer.compare(sent.body, body) === 0) {
-      const { written, seen, operation, emitted } = sent.request
-      for (const id of emitted) events?.learned.add(id)
+      const { written, seen, operation } = sent.request
       for (const [service, each] of written) learn(learned, service, each)
       const isSessionRead = operation.kind === 'query' && operation.freshness === 'read-your-writes'
       if (learnsReads === true && isSessionRead && seen !== undefined)
@@ -293,7 +242,6 @@ interface Caller {
   readonly known: readonly ReadonlyMap<string, Known>[]
   readonly learned: Knowledge
   readonly learnsReads?: boolean
-  readonly events?: { readonly known: readonly string[]; readonly learned: Set<string> }
 }
 
 /** Returns the span ID of a call's first attempt, unless the call leaves the system. */

@@ -1,1 +1,0 @@
-create index on follows (author_id, follower_id);

@@ -1,1 +1,0 @@
-create table title (name text primary key);
