@@ -22,7 +22,7 @@ import {
 } from '../../model/index.ts'
 import { toDate, utf8 } from '../../base/world/index.ts'
 import { KeysUnavailable, parseKeySet, RemoteKeySet } from './key-set.ts'
-import { openSecrets, type VerifyToken } from './shared-secret.ts'
+import { openSecrets, type VerifyToken } from './hmac.ts'
 
 /** The claims of a verified token. */
 export interface JwtClaims {
