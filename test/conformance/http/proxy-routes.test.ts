@@ -32,7 +32,7 @@ function systemOf(routesByService: Readonly<Record<string, readonly string[]>>):
 
 const overlapping = systemOf({
   one: ['GET /a/:x', 'PUT /a/:x', 'GET /:x/b/c', 'POST /a/:x/:y'],
-  two: ['GET /a/b', 'POST /a/:x', 'PUT /a/:x/c', 'GET /a/b/:x', 'PUT /:x/:y/:z'],
+  two: ['GET /a/b', 'POST /a/:x', 'PUT /a/:x/c', 'GET /a/b/:x', 'DELETE /:x/:y/:z'],
 })
 
 test('nginx sends each request to the service that the gateway chooses', async () => {
