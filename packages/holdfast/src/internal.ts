@@ -19,7 +19,9 @@ export {
   type Abort,
   type AbortListener,
   afterUnref,
+  type BorrowedSession,
   type Clock,
+  devHooks,
   fnv1aBytes,
   fnv1aStep,
   fnv1aString,
@@ -31,6 +33,7 @@ export {
   nodeClock,
   nodeRandom,
   nodeTimers,
+  type ObservedValues,
   type OutgoingRequest,
   parseDateMs,
   parseTimestamp,
@@ -39,6 +42,7 @@ export {
   randomInteger,
   type SagaAttempt,
   sleep,
+  type SpanIds,
   TimedSignal,
   type Timers,
   toDate,
@@ -147,7 +151,7 @@ export {
   type WebhookScheme,
   withBasePath,
 } from './model/index.ts'
-export { serialize, toSchemaInput, validate } from './model/serialization/index.ts'
+export { isSecretName, serialize, toSchemaInput, validate } from './model/serialization/index.ts'
 export { parseAddressRange } from './policy/index.ts'
 export {
   addFrameworkFolder,
@@ -158,6 +162,8 @@ export {
   LocalTracer,
   type LogListener,
   type LogRecord,
+  redactText,
+  SECRET_NAME,
   type SpanListener,
   type TelemetryEvent,
   type TelemetryListener,
@@ -294,6 +300,7 @@ export { formatBuckets } from './features/sharding/rebalancing/index.ts'
 export { type BucketTable, bucketTablesOf } from './features/sharding/routing/index.ts'
 export {
   assembleHost as createServiceHost,
+  FileLock,
   formatOrigin,
   generateNatsPermissions,
   generateRedisPermissions,
@@ -301,6 +308,7 @@ export {
   guardPgPools,
   httpNetwork,
   installExtensions,
+  interceptServe,
   type InternalServeOptions,
   librariesFor,
   natsGuarantees,
@@ -310,6 +318,7 @@ export {
   pgliteVersion,
   REDIS_STREAMS,
   serve,
+  type ServeOptions,
   toLineFields,
   WRAP_NETWORK,
 } from './adapters/index.ts'

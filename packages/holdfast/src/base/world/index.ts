@@ -37,3 +37,4 @@ export {
 } from './timestamp.ts'
 export { type TimeoutReason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
 export type { Clock, Network, Random, Timers, World } from './world.ts'
+export { type BorrowedSession, devHooks, type ObservedValues, type SpanIds } from './dev-hooks.ts'

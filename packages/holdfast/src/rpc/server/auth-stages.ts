@@ -36,6 +36,7 @@ import {
 import { addToList } from './http/response-head.ts'
 import { deriveWebhookPrincipal } from './http/webhook-principal.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
+import { devHooks } from '../../base/world/index.ts'
 
 /** Finds the credentials of a request, and rejects it if that needs no verification. */
 export function credentials(server: ServerContext): Interceptor | undefined {
@@ -117,8 +118,14 @@ export function authenticate(server: ServerContext): Interceptor | undefined {
       db: createReader(withoutShardKey(server), incoming, undefined),
       signal: timed.signal,
     }
+    devHooks.onValues?.(incoming.span, {
+      credentials: found.presented.flatMap(({ kind, credential }) =>
+        kind === 'gatewayHeader' ? [] : credential,
+      ),
+    })
     const result = await server.authentication.verify(found, addressOf(incoming), lookup)
     if (result instanceof Unverified) return rejectCredential(service, incoming, result)
+    devHooks.onValues?.(incoming.span, { user: result ?? null })
     incoming.principal = result
     incoming.account = result && accountOfPrincipal(result)
     const isAllowed = result !== undefined || ruleOf(service, incoming) === 'anyone'

@@ -7,7 +7,7 @@ import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/in
 import { describeIssues } from '../../model/index.ts'
 import { formatTraceparent, runInContext, type TelemetryEvent } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
-import { TimedSignal, timerAt } from '../../base/world/index.ts'
+import { devHooks, TimedSignal, timerAt } from '../../base/world/index.ts'
 import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
 import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
@@ -65,6 +65,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
       if (span?.isRecording === true) {
         // A request that was rejected before the `timeout` stage may have no deadline yet.
         const remainingMs = incoming.timed && Math.round(incoming.deadline.atMs - startedMs)
+        devHooks.onValues?.(span, { response: reply })
         endRequestSpan(span, reply, { caller: callerOf(incoming), remainingMs })
       }
       if (reply === undefined) return
@@ -374,6 +375,7 @@ function storeRawInput(incoming: RequestContext, rawInput: unknown): undefined {
 export function input(): Interceptor {
   return {
     onRequest: (incoming) => {
+      devHooks.onValues?.(incoming.span, { input: incoming.rawInput })
       const result = validate(operationOf(incoming).input, incoming.rawInput)
       if (result instanceof Promise)
         return result.then((settled) => applyValidation(incoming, settled))
