@@ -137,16 +137,17 @@ export function parseExplorerRequest(
 /** Sends a request to the public port. @throws RequestError */
 export async function sendRequest(
   { world }: ConsoleContext,
-  origin: string,
+  baseUrl: string,
   { method, path, headers, body }: ExplorerRequest,
 ): Promise<ExplorerResponse> {
   const { clock, timers, network } = world
+  const { origin, pathname } = new URL(baseUrl)
   const startedMs = clock.monotonicMs()
   const timed = withDeadline(timers, TIMEOUT_MS, () => new Error('the request timed out'))
   try {
     const response = await network.send(origin, {
       method,
-      path,
+      path: pathname.replace(/\/$/, '') + path,
       signal: timed.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,
       headers,
