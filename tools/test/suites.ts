@@ -159,6 +159,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/commands-during-dev.test.ts',
   'test/chaos/console-attached.test.ts',
   'test/chaos/console-pages.test.ts',
+  'test/chaos/dev-application.test.ts',
   'test/chaos/dev-reload.test.ts',
   'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
