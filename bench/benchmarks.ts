@@ -13,8 +13,10 @@ import { sagas } from './sagas/bench.ts'
 import { scale } from './scale/bench.ts'
 import { shards } from './shards/bench.ts'
 import { sim } from './sim/bench.ts'
+import { readModel } from './streams/read-model.ts'
 import { replicaReads } from './streams/replica-reads.ts'
 import { install, memory, startup } from './startup/bench.ts'
+import { streaming } from './streaming/bench.ts'
 import { streams } from './streams/bench.ts'
 import { testKit } from './test-kit/bench.ts'
 import { transfer } from './transfer/bench.ts'
@@ -32,8 +34,10 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     'old-snapshot': oldSnapshot,
     streams,
     rebuild,
+    streaming,
     pooler,
     'replica-reads': replicaReads,
+    'read-model': readModel,
     shards,
     overload,
     neighbor,

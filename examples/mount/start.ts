@@ -16,6 +16,7 @@ const frameworks = new Map<string, (settings: Settings) => Promise<Application>>
 const start = frameworks.get(process.argv[2] ?? '')
 if (start === undefined) throw new Error(`Name one of: ${[...frameworks.keys()].join(', ')}`)
 const environment = { HOLDFAST_WEBHOOK_SECRET_ORDERS_PAID: 'only-for-this-example', ...process.env }
-const application = await start({ port: 3000, prices: new Prices(), environment })
+const port = Number(process.env['PORT'] ?? 3000)
+const application = await start({ port, prices: new Prices(), environment })
 console.log(`Listening on http://127.0.0.1:${application.port}`)
 for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => void application.stop())

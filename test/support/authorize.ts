@@ -4,10 +4,10 @@
 import type { AuthorizationRules, Contract } from '../../packages/holdfast/src/model/index.ts'
 
 /** Returns the rule `'anyone'` for each public route of the contract. */
-export function openToAnyone<C extends Contract>(contract: C): AuthorizationRules<C> {
+export function openToAnyone<C extends Contract>(contract: C): AuthorizationRules<C, unknown> {
   const rules = Object.values(contract['~contract'].operations).flatMap((operation) =>
     operation.kind === 'event' || operation.http === undefined ? [] : [[operation.name, 'anyone']],
   )
   // The entries are exactly the operations that have a route.
-  return Object.fromEntries(rules) as AuthorizationRules<C>
+  return Object.fromEntries(rules) as AuthorizationRules<C, unknown>
 }

@@ -1,7 +1,7 @@
 /** A temporary nginx that balances requests over upstream ports. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { requireServer } from '../../tools/test/servers.ts'
@@ -25,6 +25,8 @@ export async function startNginx(
 ): Promise<Nginx> {
   const program = requireServer('nginx')
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-nginx-'))
+  // Under root, the workers run as another user, and buffer large bodies in this directory.
+  await chmod(directory, 0o755)
   const port = await freePorts(2)
   const origin = `http://127.0.0.1:${port}`
   const file = join(directory, 'nginx.conf')

@@ -10,10 +10,13 @@ type Item = DefaultTheme.SidebarItem
 
 /** The guides, by section. Each is listed under its own title. */
 const GUIDES: Readonly<Record<string, readonly string[]>> = {
-  'Get started': inFolder('start', 'install tutorial concepts market comparison limitations'),
+  'Get started': inFolder(
+    'start',
+    'install tutorial development concepts market comparison limitations',
+  ),
   Build: inFolder(
     'build',
-    'services http-api call-edge event-edge background-work jobs sagas compensation schedules leaders dependencies external-services openapi-import serialization',
+    'services http-api files live-updates call-edge event-edge background-work jobs sagas compensation schedules leaders dependencies external-services openapi-import serialization',
   ),
   Test: inFolder(
     'test',

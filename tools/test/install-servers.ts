@@ -5,8 +5,12 @@ import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs
 import { join } from 'node:path'
 import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
 
-/** Debian has no API server, and only version 1 of Compose. */
-const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set(['kubernetes-server', 'docker-compose'])
+/** Debian has no API server and no SeaweedFS, and only version 1 of Compose. */
+const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set([
+  'kubernetes-server',
+  'docker-compose',
+  'seaweedfs',
+])
 
 /** Installs each missing server from Debian or conda-forge. Throws if neither can provide it. */
 export function installServers(servers: readonly Server[]): void {
@@ -29,6 +33,40 @@ export function installServers(servers: readonly Server[]): void {
       )
     }
   }
+}
+
+/** Installs a missing tool from its makers' package, and returns its path. Throws if that fails. */
+export function installTool(tool: keyof typeof TOOLS): string {
+  if (findServer(tool) === undefined) {
+    console.log(`Installing ${tool}`)
+    installInto(tool, TOOLS[tool].install)
+  }
+  const program = findServer(tool)
+  if (program !== undefined) return program
+  throw new Error(
+    `Could not install ${tool}. That takes ${TOOLS[tool].needs}. You can also install it yourself and add it to PATH.`,
+  )
+}
+
+const TOOLS = {
+  hurl: {
+    needs: 'Cargo, libclang, and the development packages of OpenSSL and libxml2',
+    // A debug build takes a fraction of the time, and is fast enough.
+    install: (directory: string) =>
+      run(['cargo', 'install', 'hurl@8.0.1', '--locked', '--debug', '--root', directory]),
+  },
+  schemathesis: {
+    needs: 'Python 3 with venv',
+    install: (directory: string) =>
+      run(['python3', '-m', 'venv', directory]) &&
+      run([
+        join(directory, 'bin/pip'),
+        'install',
+        '--quiet',
+        '--no-compile',
+        'schemathesis==4.32.5',
+      ]),
+  },
 }
 
 /** Installs a Debian package. Returns false if that fails. */
@@ -86,6 +124,7 @@ if (import.meta.main) {
     'etcd-server',
     'chromium',
     'nginx',
+    'seaweedfs',
     'prometheus',
     'kubernetes-server',
     'docker-compose',

@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path'
 /** The major versions that the integration suite covers, newest first. */
 export const POSTGRES_VERSIONS = ['18', '15'] as const
 
-/** A server, by the name of its Debian or conda-forge package. */
+/** A server or a test tool, by the name of its package. */
 export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
   | 'nats-server'
@@ -19,13 +19,17 @@ export type Server =
   | 'etcd-server'
   | 'chromium'
   | 'nginx'
+  | 'seaweedfs'
   | 'prometheus'
   | 'kubernetes-server'
   | 'docker-compose'
+  | 'hurl'
+  | 'schemathesis'
 
 /** The programs that are not named after their package. */
 const PROGRAMS: Partial<Record<Server, string>> = {
   'etcd-server': 'etcd',
+  seaweedfs: 'weed',
   'kubernetes-server': 'kube-apiserver',
 }
 

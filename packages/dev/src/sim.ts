@@ -103,4 +103,10 @@ export async function explain(
   const { seed, faults, clients, isMinimal, runs, token } = shrunk
   return { seed, faults, clients, isMinimal, runs, token, summary: summarizeFailure(shrunk) }
 }
-export { signWebhook, SIMULATED_WEBHOOK_SECRET, type WebhookToSign } from './sim/index.ts'
+export {
+  readEvents,
+  type ServerSentEvent,
+  signWebhook,
+  SIMULATED_WEBHOOK_SECRET,
+  type WebhookToSign,
+} from './sim/index.ts'

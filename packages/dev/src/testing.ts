@@ -12,6 +12,8 @@ export {
 } from './stubs/index.ts'
 export {
   type DeliverOptions,
+  readEvents,
+  type ServerSentEvent,
   startTestSystem,
   type TestRequest,
   type TestSystem,

@@ -19,7 +19,9 @@ export {
   type Abort,
   type AbortListener,
   afterUnref,
+  type BorrowedSession,
   type Clock,
+  devHooks,
   fnv1aBytes,
   fnv1aStep,
   fnv1aString,
@@ -31,6 +33,7 @@ export {
   nodeClock,
   nodeRandom,
   nodeTimers,
+  type ObservedValues,
   type OutgoingRequest,
   parseDateMs,
   parseTimestamp,
@@ -39,10 +42,12 @@ export {
   randomInteger,
   type SagaAttempt,
   sleep,
+  type SpanIds,
   TimedSignal,
   type Timers,
   toDate,
   type WireHandler,
+  type ResponseStream,
   type WireResponse,
   withDeadline,
   type World,
@@ -146,8 +151,9 @@ export {
   type System,
   type WebhookScheme,
   withBasePath,
+  schemeName,
 } from './model/index.ts'
-export { serialize, toSchemaInput, validate } from './model/serialization/index.ts'
+export { isSecretName, serialize, toSchemaInput, validate } from './model/serialization/index.ts'
 export { parseAddressRange } from './policy/index.ts'
 export {
   addFrameworkFolder,
@@ -158,6 +164,8 @@ export {
   LocalTracer,
   type LogListener,
   type LogRecord,
+  redactText,
+  SECRET_NAME,
   type SpanListener,
   type TelemetryEvent,
   type TelemetryListener,
@@ -294,6 +302,7 @@ export { formatBuckets } from './features/sharding/rebalancing/index.ts'
 export { type BucketTable, bucketTablesOf } from './features/sharding/routing/index.ts'
 export {
   assembleHost as createServiceHost,
+  FileLock,
   formatOrigin,
   generateNatsPermissions,
   generateRedisPermissions,
@@ -301,6 +310,7 @@ export {
   guardPgPools,
   httpNetwork,
   installExtensions,
+  interceptServe,
   type InternalServeOptions,
   librariesFor,
   natsGuarantees,
@@ -310,6 +320,7 @@ export {
   pgliteVersion,
   REDIS_STREAMS,
   serve,
+  type ServeOptions,
   toLineFields,
   WRAP_NETWORK,
 } from './adapters/index.ts'
@@ -340,3 +351,10 @@ export {
   userName,
   writeOutputFile,
 } from './cli/index.ts'
+export {
+  bodyStyleOf,
+  isStreamed,
+  type Streaming,
+  uploadBodyBytesMax,
+  uploadTimeoutMs,
+} from './model/index.ts'

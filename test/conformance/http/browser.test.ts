@@ -15,7 +15,7 @@ describe('the generated client in Chromium', () => {
   const stack = new AsyncDisposableStack()
   const files = {
     '/': '<!doctype html><body>',
-    '/client.js': stripTypeScriptTypes(generateClient(notes, '/api')),
+    '/client.js': stripTypeScriptTypes(generateClient(notes, notesSystem('http://localhost'))),
   }
   let [api, app, otherOrigin] = ['', '', '']
   let page: Page

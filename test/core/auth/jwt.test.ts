@@ -197,7 +197,7 @@ test('a missing or insecure setting is reported at startup', async () => {
   await assert.rejects(start({ issuer: ({ MISSING }) => MISSING }), /issuer has no value/)
   await assert.rejects(start({ jwks: 'http://issuer.example/keys' }), /must be an https/)
   await assert.rejects(start({ jwks: 'keys.json' }), /neither a URL nor/)
-  assert.throws(() => jwt({ algorithms: ['HS256'] }), /an algorithm is 'HS256'/)
+  assert.throws(() => jwt({ algorithms: ['none'] }), /an algorithm is 'none'/)
 })
 
 test("another issuer's token does not fetch this issuer's keys", async () => {
@@ -207,4 +207,52 @@ test("another issuer's token does not fetch this issuer's keys", async () => {
 
   assert.equal(await statusOf(issuer.token({ sub: 'ada', iss: 'other' })), 401)
   assert.equal(world.network.sent.length, before)
+})
+
+test('a shared secret accepts only its own algorithm, under the declared scheme', async () => {
+  const [current, previous] = ['c'.repeat(32), 'p'.repeat(32)]
+  const { send, issuer, world } = await start({ scheme: 'Token', secret: [current, previous] })
+  const statusOf = async (authorization: string): Promise<number> =>
+    (await send('GET /me', { authorization })).status
+  const signed = (secret: string, bits = 256, exp = world.clock.wallMs() / 1_000 + 60): string => {
+    const text = `${encode({ alg: `HS${bits}` })}.${encode({ sub: 'ada', exp })}`
+    return `${text}.${createHmac(`sha${bits}`, secret).update(text).digest('base64url')}`
+  }
+
+  assert.equal(await statusOf(`Token ${signed(current)}`), 200)
+  assert.equal(await statusOf(`token ${signed(previous)}`), 200)
+  assert.equal(await statusOf(`Bearer ${signed(current)}`), 401)
+  for (const token of [
+    signed('x'.repeat(32)),
+    signed(current, 512),
+    signed(current, 256, -60),
+    issuer.token({ sub: 'ada' }),
+  ])
+    assert.equal(await statusOf(`Token ${token}`), 401)
+})
+
+test('with a shared secret, a declared issuer and audience are checked', async () => {
+  const options = { algorithms: ['HS512'], issuer: 'shop', audience: 'web' }
+  const { statusOf, world } = await start(options)
+  const own = service(profile, noDatabase, {
+    authenticate: jwt(options),
+    authorize: { me: 'anyone' },
+    handlers: { me: () => null },
+  })
+  const issuer = createTestIssuer({ system: { services: [own] }, clock: world.clock })
+
+  assert.equal(await statusOf(issuer.token({ sub: 'ada' })), 200)
+  assert.equal(await statusOf(issuer.token({ sub: 'ada', iss: 'other' })), 401)
+  assert.equal(await statusOf(issuer.token({ sub: 'ada', aud: 'other' })), 401)
+})
+
+test('a secret must be long, private, and the only kind of key', async () => {
+  await assert.rejects(start({ secret: 'x'.repeat(31) }), /at least 32 bytes/)
+  await assert.rejects(start({ secret: () => undefined }), /secret has no value/)
+  await assert.rejects(
+    start({ secret: (env) => env['HOLDFAST_JWT_SECRET']?.replace(/^/, '-----BEGIN') }),
+    /PEM/,
+  )
+  assert.throws(() => jwt({ algorithms: ['HS256', 'RS256'] }), /cannot be combined/)
+  assert.throws(() => jwt({ secret: 'x', jwks: '{}' }), /cannot be combined/)
 })

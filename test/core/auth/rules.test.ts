@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { apiKey, contract, query, service } from 'holdfast'
+import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
 import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
 import { ConnectionShare } from '../../../packages/holdfast/src/db/connection-share.ts'
@@ -19,6 +20,29 @@ const notes = contract(
 )
 const authenticate = apiKey({ toPrincipal: ({ credential: tenant }) => ({ id: 'ada', tenant }) })
 const handlers = { open: () => 'opened' }
+
+test("a rule's db is the service's SQL client", async (t) => {
+  const world = new ManualWorld()
+  const database = await manualDatabase(world, `create table member as select 'acme' as tenant`)
+  t.after(async () => database.close())
+  const own = service(
+    notes,
+    kysely<{ member: { tenant: string } }>({ migrations: noDatabase.migrations }),
+    {
+      authenticate,
+      authorize: {
+        open: async ({ db, principal }) =>
+          (await db.selectFrom('member').selectAll().executeTakeFirst())?.tenant ===
+          principal.tenant,
+      },
+      handlers,
+    },
+  )
+  const { send } = await startHarness(world, [own], { database })
+
+  assert.equal((await send('GET /open', bearer('acme'))).status, 200)
+  assert.equal((await send('GET /open', bearer('evil'))).status, 403)
+})
 
 test("a rule reads only the rows of its principal's tenant", async (t) => {
   const world = new ManualWorld()

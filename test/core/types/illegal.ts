@@ -101,7 +101,7 @@ export function services(): void {
   service(orders, database, { authorize, handlers: { place, get, cancel: place } })
   service(orders, database, {
     authorize,
-    // @ts-expect-error a handler returns the declared output type: "paid"
+    // @ts-expect-error a handler returns the declared output type: has the wrong type
     handlers: { get, place: async () => ({ status: 'paid' }) },
   })
   // @ts-expect-error a handler with a declared output returns a value: void

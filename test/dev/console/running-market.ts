@@ -83,7 +83,12 @@ export async function startMarket(
   }
 }
 
-async function callApi<Response>(url: string, name: string, parameters: object): Promise<Response> {
+/** Calls the API of the console at a printed URL, and fails unless it succeeds. */
+export async function callApi<Response>(
+  url: string,
+  name: string,
+  parameters: object,
+): Promise<Response> {
   const [method = '', path = ''] = name.split(' ')
   const search =
     method === 'GET' ? `?${new URLSearchParams(Object.entries(parameters)).toString()}` : ''

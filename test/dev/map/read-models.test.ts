@@ -17,6 +17,7 @@ import {
   sql,
   stream,
   streamHistory,
+  subscribe,
   system,
 } from 'holdfast'
 import { z } from 'zod'
@@ -32,6 +33,7 @@ import {
 interface Options {
   readonly mine?: Freshness
   readonly report?: Freshness
+  readonly isChained?: boolean
   readonly mode?: 'async' | 'inline'
 }
 
@@ -39,7 +41,12 @@ const Id = z.object({ id: z.string() })
 const databaseOf = (name: string) => sql({ migrations: new URL(`file:///${name}/`) })
 
 /** `loans.mine` reads a projection, and `reports` follows the stream as the guide describes. */
-function buildLibrary({ mine = 'primary', report = '30s', mode = 'async' }: Options): SystemMap {
+function buildLibrary({
+  mine = 'primary',
+  report = '30s',
+  mode = 'async',
+  isChained,
+}: Options): SystemMap {
   const loans = contract('loans', {
     mine: query({ input: Id, output: z.int(), freshness: mine }),
     history: streamHistory(),
@@ -50,6 +57,7 @@ function buildLibrary({ mine = 'primary', report = '30s', mode = 'async' }: Opti
   const loansService = service(loans, databaseOf('loans'), {
     streams: [loan],
     projections: [list],
+    subscriptions: isChained === true ? [subscribe(loans.borrowed, () => {})] : [],
     handlers: {
       mine: ({ projections }) => projections.version('list'),
       history: ({ streams, input }) => streams.feed(loan, input),
@@ -118,7 +126,11 @@ test('the diagrams and the JSON have the follower', () => {
 test('a level that promises the latest write is reported over a read model that lags', () => {
   assert.deepEqual(findWeakened({ mine: 'read-your-writes' }), ['warning loans.mine'])
   assert.deepEqual(findWeakened({ mine: 'linearizable' }), ['warning loans.mine'])
-  assert.deepEqual(findWeakened({ report: 'read-your-writes' }), ['note reports.all'])
+  assert.deepEqual(findWeakened({ report: 'linearizable' }), ['note reports.all'])
+  assert.deepEqual(findWeakened({ report: 'read-your-writes' }), [])
+  assert.deepEqual(findWeakened({ report: 'read-your-writes', isChained: true }), [
+    'note reports.all',
+  ])
   assert.deepEqual(findWeakened({ mine: 'read-your-writes', mode: 'inline' }), [])
   assert.deepEqual(findWeakened({ mine: 'eventual' }), [])
 })

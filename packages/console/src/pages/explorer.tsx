@@ -94,8 +94,9 @@ function Details({ operation }: { operation: Operation }) {
           {description !== null && <p>{description}</p>}
           {example === null ? (
             <p class="muted">
-              Only other services can call this operation. Give it an <code>http</code> route to
-              make it public.
+              {operation.route === null
+                ? 'Only other services can call this operation. Give it an http route to make it public.'
+                : 'This route streams files or events. Try it with curl or the generated client.'}
             </p>
           ) : (
             <RequestForm example={example} />

@@ -56,9 +56,17 @@ function TraceView({ trace }: { trace: Trace }) {
   const { spans, logs, linked } = trace
   const cause = findCause(spans, parameters['edge'])
   const selected = spans.find(({ spanId }) => spanId === parameters['span']) ?? cause ?? spans[0]
+  const databaseError = cause && trace.values[cause.spanId]?.databaseError
   return (
     <>
-      {cause !== undefined && <Cause span={cause} rootCause={findRootCause(spans, logs, cause)} />}
+      {cause !== undefined && (
+        <Cause
+          span={cause}
+          rootCause={
+            typeof databaseError === 'string' ? databaseError : findRootCause(spans, logs, cause)
+          }
+        />
+      )}
       {trace.spanCount > spans.length && (
         <Notice tone="warn">Only the first {formatCount(spans.length)} spans are shown.</Notice>
       )}

@@ -14,6 +14,7 @@ import { type Column, Table } from '../components/table.tsx'
 import { ServiceName, Time } from '../components/values.tsx'
 import { countOf, formatCount, formatDuration } from '../format.ts'
 import { oneOf, pageUrl, useAddress } from '../router.ts'
+import { hasOutcome, Outcome } from './trace/outcome.tsx'
 
 const SERVICES_SHOWN = 3
 const STATUSES = [
@@ -77,7 +78,7 @@ function TraceTable({
   const longestMs = Math.max(1, ...traces.map(({ durationMs }) => durationMs))
   const columns: readonly Column<TraceSummary>[] = [
     { title: 'Started', width: 140, cell: ({ startAtMs }) => <Time atMs={startAtMs} /> },
-    { title: 'Status', width: 116, cell: (trace) => <TraceStatus trace={trace} /> },
+    { title: 'Status', width: 170, cell: (trace) => <TraceStatus trace={trace} /> },
     {
       title: 'Trace',
       cell: ({ traceId, name }) => (
@@ -88,7 +89,7 @@ function TraceTable({
     },
     {
       title: 'Services',
-      width: 310,
+      width: 290,
       cell: ({ services }) => <Services names={services} />,
     },
     { title: 'Spans', width: 70, style: 'number', cell: ({ spanCount }) => formatCount(spanCount) },
@@ -140,10 +141,15 @@ function Services({ names }: { names: readonly string[] }) {
 }
 
 function TraceStatus({ trace }: { trace: TraceSummary }) {
-  if (trace.errorCount === 0) return <StatusBadge status="ok" />
+  if (trace.errorCount === 0 && !hasOutcome(trace)) return <StatusBadge status="ok" />
   return (
-    <Badge tone="bad" icon="bad">
-      {countOf(trace.errorCount, 'error')}
-    </Badge>
+    <span class="row wraps">
+      <Outcome statusCode={trace.statusCode} refusal={trace.refusal} />
+      {trace.errorCount > 0 && (
+        <Badge tone="bad" icon="bad">
+          {countOf(trace.errorCount, 'error')}
+        </Badge>
+      )}
+    </span>
   )
 }

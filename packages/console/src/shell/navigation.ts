@@ -91,3 +91,11 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
     { page: 'audit', label: 'Audit log', icon: 'shield', key: 'a' },
   ],
 }
+
+/** The page of an unused feature is listed only while something on it needs attention. */
+export function isListed(
+  { page, count }: NavigationItem,
+  { unusedPages, counts }: Status,
+): boolean {
+  return !unusedPages.includes(page) || (count !== undefined && counts[count] > 0)
+}

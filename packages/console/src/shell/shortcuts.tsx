@@ -2,11 +2,12 @@
  * Keyboard shortcuts, and the dialog that lists them.
  */
 import { useEffect } from 'preact/hooks'
+import { useStatus } from '../api/status.ts'
 import { isPaused } from '../api/use-query.ts'
 import { Dialog } from '../components/dialog.tsx'
 import { pageUrl } from '../router.ts'
 import { Store, useStore } from '../store.ts'
-import { SECTIONS } from './navigation.ts'
+import { isListed, SECTIONS } from './navigation.ts'
 
 /** Whether the list of shortcuts is showing. */
 export const isHelpOpen = new Store(false)
@@ -33,6 +34,7 @@ function moveFocus(offset: number): void {
 
 /** Listens for the shortcuts, except while the user types or a dialog is open. */
 export function Shortcuts() {
+  const status = useStatus()
   useEffect(() => {
     let previousKey = ''
     function onKeyDown(event: KeyboardEvent): void {
@@ -51,7 +53,8 @@ export function Shortcuts() {
   }, [])
 
   if (!useStore(isHelpOpen)) return null
-  const rows = [...ITEMS.map(({ key, label }) => ({ key: `g ${key}`, label })), ...ACTIONS]
+  const items = ITEMS.filter((item) => isListed(item, status))
+  const rows = [...items.map(({ key, label }) => ({ key: `g ${key}`, label })), ...ACTIONS]
   return (
     <Dialog title="Keyboard shortcuts" onClose={() => isHelpOpen.set(false)}>
       <ul class="shortcuts">

@@ -7,13 +7,17 @@ import { Badge } from '../components/badge.tsx'
 import { Icon, IconButton } from '../components/icon.tsx'
 import { pageUrl, useAddress } from '../router.ts'
 import { useStore } from '../store.ts'
-import { type NavigationItem, SECTIONS } from './navigation.ts'
+import { isListed, type NavigationItem, SECTIONS } from './navigation.ts'
 import { isHelpOpen } from './shortcuts.tsx'
 import { toggleTheme } from './theme.ts'
 
 /** `isConnected` is false while the server does not respond. */
 export function Sidebar({ isConnected }: { isConnected: boolean }) {
-  const { system, mode, isReadOnly } = useStatus()
+  const status = useStatus()
+  const { system, mode, isReadOnly } = status
+  const sections = Object.entries(SECTIONS)
+    .map(([title, items]) => [title, items.filter((item) => isListed(item, status))] as const)
+    .filter(([, items]) => items.length > 0)
   const paused = useStore(isPaused)
   const state = isConnected ? (paused ? 'Paused' : 'Live') : 'Offline'
   return (
@@ -26,7 +30,7 @@ export function Sidebar({ isConnected }: { isConnected: boolean }) {
         </div>
       </div>
       {isReadOnly && <Badge icon="lock">Read-only</Badge>}
-      {Object.entries(SECTIONS).map(([title, items]) => (
+      {sections.map(([title, items]) => (
         <div key={title} class="nav-section">
           <div class="eyebrow">{title}</div>
           {items.map((item) => (

@@ -7,6 +7,7 @@
  */
 import type { Command } from 'commander'
 import { addFrameworkFolder, FOLDER_ARGUMENT, JSON_OPTION } from 'holdfast/internal'
+import { parseAppUrl } from './dev/target.ts'
 
 addFrameworkFolder(new URL('..', import.meta.url))
 
@@ -41,14 +42,27 @@ export function addCommands(cli: Command): void {
   cli
     .command('dev')
     .description('run all services of a system, with embedded databases unless DATABASE_URL is set')
-    .argument(...FOLDER_ARGUMENT)
+    .argument(
+      '[path]',
+      'folder that contains system.ts, or an application that mounts a system',
+      '.',
+    )
+    .argument('[args...]', 'arguments for the application; put -- before its options')
+    .option(
+      '--app-url <url>',
+      'where the application serves the routes, with their prefix',
+      parseAppUrl,
+    )
     .option(...JSON_OPTION)
     .option('--no-watch', 'do not restart when a source file, a migration or .env changes')
     .option('--no-open', 'do not open the console in a browser')
     .option('--no-console', 'do not serve the web console, which the operator commands also need')
     .option('--console-port <port>', 'port of the console (default: 4900, or any free port)')
     .addHelpText('after', DEV_SETTINGS)
-    .action(async (folder, options) => (await import('./dev/run.ts')).runDev(folder, options))
+    .action(async (path, args, options) =>
+      (await import('./dev/run.ts')).runDev(path, args, options),
+    )
+  addDatabaseCommands(cli)
   cli
     .command('certs')
     .description('issue development certificates for mutual TLS, and print the settings for them')
@@ -68,6 +82,23 @@ export function addCommands(cli: Command): void {
   addConsoleCommands(cli)
   addTestingCommands(cli)
   addAnalysisCommands(cli)
+}
+
+function addDatabaseCommands(cli: Command): void {
+  const db = cli.command('db').description('work with the embedded databases of `holdfast dev`')
+  db.command('url')
+    .description('print the URL with which psql or another client connects, including its password')
+    .argument('[database]', 'a service, or service__shard (default: the only database)')
+    .action(async (name) => (await import('./db/db.ts')).printUrl(name))
+  db.command('seed')
+    .description('run a script or an SQL file against the running `holdfast dev`')
+    .argument('[file]', 'a script, which receives HOLDFAST_DEV_URL, or a .sql file', 'seed.ts')
+    .option('--database <name>', 'where an SQL file runs (default: the only database)')
+    .action(async (file, options) => (await import('./db/db.ts')).seed(file, options))
+  db.command('reset')
+    .description('delete all embedded databases and the state of the stubs')
+    .option('--yes', 'delete them; without it, only list them')
+    .action(async (options) => (await import('./db/db.ts')).reset(options))
 }
 
 const INSTANCE_OPTION = [
@@ -269,17 +300,47 @@ function addDeploymentCommands(cli: Command): void {
   }
 }
 
+function append(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value]
+}
+
+function addRouteCommands(cli: Command): void {
+  cli
+    .command('nginx')
+    .description('export the public routes as nginx locations')
+    .argument(...FOLDER_ARGUMENT)
+    .action(async (folder) => (await import('./export.ts')).exportNginx(folder))
+  cli
+    .command('gateway-api')
+    .description('export the public routes as HTTPRoutes of the Kubernetes Gateway API')
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption('--gateway <name>', 'the Gateway to attach to, as NAME or NAMESPACE/NAME')
+    .option(
+      '--hostname <name>',
+      "a host name of the API (repeatable; default: the Gateway's)",
+      append,
+    )
+    .action(async (folder, options) =>
+      (await import('./export.ts')).exportGatewayApi(folder, options),
+    )
+  cli
+    .command('reference')
+    .description('export an API reference as one HTML page')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--server <origin>', 'an origin of the API (repeatable)', append)
+    .action(async (folder, options) =>
+      (await import('./export.ts')).exportReference(folder, options),
+    )
+}
+
 function addExportCommands(cli: Command): void {
   addDeploymentCommands(cli)
+  addRouteCommands(cli)
   cli
     .command('openapi')
     .description('export public operations as OpenAPI 3.1')
     .argument(...FOLDER_ARGUMENT)
-    .option(
-      '--server <origin>',
-      'an origin of the API (repeatable)',
-      (origin, earlier: readonly string[] | undefined) => [...(earlier ?? []), origin],
-    )
+    .option('--server <origin>', 'an origin of the API (repeatable)', append)
     .option('--internal', 'also describe internal operations and their callers')
     .action(async (folder, options) =>
       (await import('./export.ts')).exportDocument('openapi', folder, options),

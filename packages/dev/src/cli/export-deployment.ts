@@ -88,7 +88,8 @@ function compare(file: string, text: string): OutputFile {
   return { path, text, state: current === text ? 'up to date' : 'out of date' }
 }
 
-function readSettings(folder: string, system: System): DeploySettings {
+/** Reads the deployment settings next to `system.ts`. @throws HF_USAGE (effect none) */
+export function readSettings(folder: string, system: System): DeploySettings {
   const path = join(folder, SETTINGS_FILE)
   const text = readText(path) ?? '{}'
   const value = accessFile(path, (): unknown => JSON.parse(text))

@@ -1,8 +1,14 @@
 /**
  * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client,
- * event edges as broker permissions, and objectives as alerts and dashboards.
+ * routes for proxies, event edges as broker permissions, and objectives as alerts and dashboards.
  */
-import { generateAsyncApi, generateClient, generateOpenApi } from '../codegen/index.ts'
+import {
+  generateAsyncApi,
+  generateClient,
+  generateOpenApi,
+  generateReferencePage,
+} from '../codegen/index.ts'
+import { generateHttpRoutes, generateNginxRoutes, type HttpRouteOptions } from '../deploy/index.ts'
 import { generateAlertRules, generateDashboard } from '../slo/index.ts'
 import {
   generateNatsPermissions,
@@ -11,6 +17,7 @@ import {
   loadSystem,
   print,
 } from 'holdfast/internal'
+import { readSettings } from './export-deployment.ts'
 
 /** Prints the operations of a system as OpenAPI 3.1, or its events as AsyncAPI 3. */
 export async function exportDocument(
@@ -24,6 +31,25 @@ export async function exportDocument(
       ? generateOpenApi(system, { internal, servers: server })
       : generateAsyncApi(system)
   print(JSON.stringify(document, undefined, 2))
+}
+
+/** Prints the API reference of a system as one HTML page. */
+export async function exportReference(
+  folder: string,
+  { server }: { readonly server?: readonly string[] },
+): Promise<void> {
+  print(generateReferencePage(await loadSystem(folder), server))
+}
+
+/** Prints the public routes as nginx locations. @throws HF_USAGE (effect none) */
+export async function exportNginx(folder: string): Promise<void> {
+  print(generateNginxRoutes(await loadSystem(folder)))
+}
+
+/** Prints the public routes as HTTPRoutes. @throws HF_USAGE (effect none) */
+export async function exportGatewayApi(folder: string, options: HttpRouteOptions): Promise<void> {
+  const system = await loadSystem(folder)
+  print(generateHttpRoutes(system, readSettings(folder, system), options).trimEnd())
 }
 
 /** Prints the Prometheus rule file of a system, or its Grafana dashboard. */
@@ -62,7 +88,8 @@ export async function exportPermissions(
  * @throws HF_USAGE (effect none) if the system has no service with that name.
  */
 export async function exportClient(name: string, folder: string): Promise<void> {
-  const { services, http } = await loadSystem(folder)
+  const system = await loadSystem(folder)
+  const { services } = system
   const found = services.find((each) => each.name === name)
   if (found === undefined) {
     throw new HoldfastError('HF_USAGE', {
@@ -70,5 +97,5 @@ export async function exportClient(name: string, folder: string): Promise<void> 
       fix: `Available services: ${services.map((each) => each.name).join(', ')}.`,
     })
   }
-  print(generateClient(found.contract, http.basePath).trimEnd())
+  print(generateClient(found.contract, system).trimEnd())
 }

@@ -17,16 +17,20 @@ const DUPLICATE_WINDOW_MS = 500
  * Calls `end` on the first signal. Returns a function that removes the listeners, unless a signal
  * has already arrived.
  */
-export function onSignal(signals: readonly NodeJS.Signals[], end: () => void): () => void {
+export function onSignal(
+  signals: readonly NodeJS.Signals[],
+  end: (signal: NodeJS.Signals) => void,
+): () => void {
   let firstSignalMs: number | undefined
-  const listener = (): void => {
+  const listener = (signal: NodeJS.Signals): void => {
     const nowMs = nodeClock.monotonicMs()
     if (firstSignalMs !== undefined && nowMs - firstSignalMs > DUPLICATE_WINDOW_MS)
       process.exit(INTERRUPTED)
-    if (firstSignalMs === undefined) end()
-    firstSignalMs ??= nowMs
+    if (firstSignalMs !== undefined) return
+    firstSignalMs = nowMs
+    end(signal)
   }
-  for (const signal of signals) process.on(signal, listener)
+  for (const signal of signals) process.prependListener(signal, listener)
   return () => {
     // A forwarded copy may still arrive, and without a listener it would kill the process before it
     // prints its results.

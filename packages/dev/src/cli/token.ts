@@ -31,8 +31,12 @@ export async function token(
  * Returns the variables that make the system trust `holdfast token`, unless it does not use `jwt`
  * or an issuer is configured.
  */
-export function devIssuerVariables(system: System, directory: string): Environment {
-  const isConfigured = process.env['HOLDFAST_JWT_ISSUER'] || process.env['HOLDFAST_JWT_JWKS']
+export function devIssuerVariables(
+  system: System,
+  directory: string,
+  variables: Environment,
+): Environment {
+  const isConfigured = variables['HOLDFAST_JWT_ISSUER'] || variables['HOLDFAST_JWT_JWKS']
   return usesJwt(system) && !isConfigured ? openIssuer(system, directory).environment : {}
 }
 

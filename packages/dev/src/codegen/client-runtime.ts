@@ -13,15 +13,16 @@
  *       so.
  *   R4. A call makes at most `maxAttempts` attempts, and only one if a retry could take effect
  *       twice.
- *   R5. Each client keeps a position token, by the rules of the runtime's `PositionSession`.
+ *   R5. Each client keeps a position token and receipts, by the rules of the runtime's `PositionSession`.
  *
  * Each attempt except the last gets 60% of the remaining time, and backoff doubles from 50 ms to
  * 1 s with full jitter. These constants come from the RPC client.
  */
 export const clientRuntime: string = String.raw`/** The outcome of a call. */
 export type Outcome<Output, Refusal> =
-  | { readonly kind: 'ok'; readonly value: Output }
-  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string }
+  /** 'degraded' is present if the response is stale or a fallback, such as 'stale;age=3'. */
+  | { readonly kind: 'ok'; readonly value: Output; readonly degraded?: string }
+  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly traceId?: string; readonly degraded?: string; readonly body?: ErrorBody }
   /** The call definitely had no effect. */
   | { readonly kind: 'failed'; readonly failure: Failure; readonly idempotencyKey: string | undefined }
   /** The call may have taken effect. */
@@ -36,13 +37,17 @@ export interface Failure {
   readonly status: number | undefined
   /** Identifies the request in the service's log, if the response names a trace. */
   readonly traceId?: string
+  /** For an invalid input: the messages by field, such as 'items.0.sku'. '' is the input as a whole. */
+  readonly issues?: Readonly<Record<string, readonly string[]>>
+  /** The API's own error body, if it declares one and the response came from the API. */
+  readonly body?: ErrorBody
 }
 
 /** Options for all calls of a client. */
 export interface ClientOptions {
   /** The origin of the service, such as 'https://shop.example'. A path in it replaces the system's base path. */
   readonly origin: string
-  /** The bearer token. A function is called before each attempt, so it can refresh the token. */
+  /** The token for Authorization. A function is called before each attempt, so it can refresh the token. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>)
   /** 'include' makes a browser send cookies to another origin. @defaultValue 'same-origin' */
   readonly credentials?: 'omit' | 'same-origin' | 'include'
@@ -91,6 +96,10 @@ interface Operation {
   readonly headers?: Readonly<Record<string, string>>
   /** Set if the operation reports success with a redirect. */
   readonly redirectStatus?: number
+  /** True if the caller reads the body, which the deadline then does not cover. */
+  readonly isStreamed?: boolean
+  /** Its time replaces the client's deadline, and one attempt may use all of it. */
+  readonly upload?: { readonly timeoutMs: number; readonly toBody: (json?: string) => FormData }
 }
 
 interface Attempt {
@@ -107,7 +116,7 @@ async function invoke<Output, Refusal>(
   input: unknown,
   options: KeyedCallOptions = {},
 ): Promise<Outcome<Output, Refusal>> {
-  const untilMs = performance.now() + (options.deadlineMs ?? client.deadlineMs ?? 5_000)
+  const untilMs = performance.now() + (options.deadlineMs ?? operation.upload?.timeoutMs ?? client.deadlineMs ?? 5_000)
   const maxAttempts = operation.isRepeatable ? (client.maxAttempts ?? 3) : 1
   const key = operation.isKeyed ? (options.idempotencyKey ?? crypto.randomUUID()) : undefined
   let last: Outcome<unknown, unknown> = failed('failed', 'the call expired or was aborted before it was sent', key)
@@ -115,7 +124,7 @@ async function invoke<Output, Refusal>(
   for (let number = 1; number <= maxAttempts; number += 1) {
     const remainingMs = untilMs - performance.now()
     if (remainingMs < 1 || options.signal?.aborted === true) break
-    const limitMs = number < maxAttempts ? remainingMs * 0.6 : remainingMs
+    const limitMs = number < maxAttempts && operation.upload === undefined ? remainingMs * 0.6 : remainingMs
     const { outcome, mayRetry, retryAfterMs, response } = await attempt(client, operation, input, {
       key,
       limitMs,
@@ -148,17 +157,22 @@ async function attempt(
   signal?.addEventListener('abort', abort)
   let stage: 'encoding' | 'token' | 'sent' = 'encoding'
   try {
-    const { path, body, headers: fromInput } = encodeInput(operation, input)
+    const { path, body: json, headers: fromInput } = encodeInput(operation, input)
+    const body = operation.upload?.toBody(json) ?? json
     const headers = new Headers(client.headers)
+    // The outcome is derived from problem details, which an API with its own error body sends on request.
+    headers.set('accept', 'application/problem+json, ' + (headers.get('accept') ?? 'application/json'))
     for (const [name, value] of fromInput) headers.set(name, value)
     headers.set('holdfast-deadline-ms', String(Math.max(1, Math.floor(limitMs))))
-    if (body !== undefined) headers.set('content-type', 'application/json')
+    if (typeof body === 'string') headers.set('content-type', 'application/json')
     if (key !== undefined) headers.set('idempotency-key', key)
     stage = 'token'
     const token = typeof client.token === 'function' ? await untilAborted(client.token(), controller.signal) : client.token
-    if (token !== undefined) headers.set('authorization', 'Bearer ' + token)
+    if (token !== undefined) headers.set('authorization', TOKEN_SCHEME + ' ' + token)
     const sent = readPositions(client)
     if (sent.size > 0) headers.set(POSITION, formatPositions(sent, false))
+    const receipts = readReceipts(client)
+    if (receipts.length > 0) headers.set(RECEIPTS, receipts.join(','))
     stage = 'sent'
     const send = client.fetch ?? ((url, init) => fetch(url, init))
     const response = await send(baseUrl(client.origin) + path, {
@@ -167,13 +181,18 @@ async function attempt(
       ...(body === undefined ? {} : { body }),
       ...(client.credentials === undefined ? {} : { credentials: client.credentials }),
       ...(operation.redirectStatus === undefined ? {} : { redirect: 'manual' }),
-      signal: controller.signal,
+      signal: operation.isStreamed && signal ? AbortSignal.any([controller.signal, signal]) : controller.signal,
     })
     advancePositions(client, sent, response.headers.get(POSITION))
+    updateReceipts(client, response.headers.get(RECEIPTS))
+    if (operation.isStreamed && response.ok) return { outcome: { kind: 'ok', value: response }, mayRetry: false, retryAfterMs: 0, response }
     const text = await response.text()
     if (response.type === 'opaqueredirect' || response.status === operation.redirectStatus)
       return { outcome: { kind: 'ok', value: null }, mayRetry: false, retryAfterMs: 0, response }
-    return { ...readResponse(response, text, key), response }
+    const read = readResponse(response, text, key)
+    const degraded = response.headers.get('holdfast-degraded')
+    if (degraded === null || 'failure' in read.outcome) return { ...read, response }
+    return { ...read, outcome: { ...read.outcome, degraded }, response }
   } catch (error) {
     if (stage === 'encoding')
       return { outcome: failed('failed', String(error), key, undefined, 'HF_INPUT_INVALID'), mayRetry: false, retryAfterMs: 0 }
@@ -199,8 +218,8 @@ function positionStoreOf(client: ClientOptions): PositionStore {
   const byOrigin: Map<string, string> = Reflect.get(globalThis, key) ?? new Map()
   Reflect.set(globalThis, key, byOrigin)
   return {
-    getItem: () => byOrigin.get(client.origin) ?? null,
-    setItem: (_name, value) => void byOrigin.set(client.origin, value),
+    getItem: (name) => byOrigin.get(name + ' ' + client.origin) ?? null,
+    setItem: (name, value) => void byOrigin.set(name + ' ' + client.origin, value),
   }
 }
 
@@ -254,6 +273,36 @@ function isLater(one: string, other: string): boolean {
   if (timeline !== otherTimeline) return Number(timeline) > Number(otherTimeline)
   const lsnOf = (position: string): string => position.replace(/.*\./, '').padStart(16, '0')
   return lsnOf(one) > lsnOf(other)
+}
+
+const RECEIPTS = 'holdfast-receipts'
+const isReceipt = (text: string): boolean => /^[0-9a-f]{40}$/.test(text)
+
+/** Receipts name the events of this client's commands that a read model may not have applied yet. */
+function readReceipts(client: ClientOptions): string[] {
+  try {
+    return (positionStoreOf(client).getItem(RECEIPTS) ?? '').split(',').filter(isReceipt)
+  } catch {
+    return []
+  }
+}
+
+/** Keeps the 32 youngest receipts. The others become one placeholder per reader, which then reports stale data. */
+function updateReceipts(client: ClientOptions, header: string | null): void {
+  if (header === null) return
+  const changes = header.split(',')
+  const remaining = readReceipts(client).filter((each) => !changes.includes('-' + each))
+  const all = Array.from(new Set(remaining.concat(changes.filter(isReceipt))))
+  all.sort()
+  const toPlaceholder = (each: string): string => each.slice(0, 12).padEnd(32, '0') + each.slice(32)
+  const kept = all.filter((each) => each !== toPlaceholder(each)).slice(-32)
+  const placeholders = new Map<string, string>()
+  for (const each of all) if (!kept.includes(each)) placeholders.set(each.slice(32), toPlaceholder(each))
+  try {
+    positionStoreOf(client).setItem(RECEIPTS, Array.from(placeholders.values()).concat(kept).join(','))
+  } catch {
+    // A full or disabled store must not hide the outcome of the call.
+  }
 }
 
 function untilAborted<T>(value: T | Promise<T>, signal: AbortSignal): Promise<T> {
@@ -335,10 +384,13 @@ function readResponse(response: Response, text: string, key: string | undefined)
   }
   const problem = new Map<string, unknown>(Object.entries(document?.value ?? {}))
   const traceId = problem.get('traceId')
-  const trace = typeof traceId === 'string' ? { traceId } : {}
+  const extras = {
+    ...(typeof traceId === 'string' ? { traceId } : {}),
+    ...(problem.has('body') ? { body: problem.get('body') as ErrorBody } : {}),
+  }
   const refusal = problem.get('refusal')
   if (typeof refusal === 'string')
-    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') }, ...trace }, mayRetry: false, retryAfterMs }
+    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') }, ...extras }, mayRetry: false, retryAfterMs }
   const effect = problem.get('effect')
   // A proxy can return 503 after it has forwarded the request, and 409 can mean that an earlier attempt is
   // still running. Without an explicit effect, neither status proves that nothing happened.
@@ -347,8 +399,18 @@ function readResponse(response: Response, text: string, key: string | undefined)
   const detail = String(problem.get('detail') ?? problem.get('title') ?? 'no detail')
   const code = problem.get('code')
   const mayRetry = (status >= 500 || status === 429 || status === 409) && headers.get('holdfast-retry') !== 'never'
-  const failure = { detail, code: typeof code === 'string' ? code : undefined, status, ...trace }
+  const failure = { detail, code: typeof code === 'string' ? code : undefined, status, ...extras, ...groupIssues(problem.get('issues')) }
   return { outcome: { kind, failure, idempotencyKey: key }, mayRetry, retryAfterMs }
+}
+
+function groupIssues(issues: unknown): Pick<Failure, 'issues'> {
+  if (!Array.isArray(issues)) return {}
+  const byField = new Map<string, readonly string[]>()
+  for (const issue of issues) {
+    const field = String(issue?.path ?? '')
+    byField.set(field, [...(byField.get(field) ?? []), String(issue?.message)])
+  }
+  return { issues: Object.fromEntries(byField) }
 }
 
 function tryParseJson(text: string): { readonly value: unknown } | undefined {
@@ -371,11 +433,13 @@ function failed(
 
 function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms)
-    signal?.addEventListener('abort', () => {
+    const wake = (): void => {
       clearTimeout(timer)
+      signal?.removeEventListener('abort', wake)
       resolve()
-    })
+    }
+    const timer = setTimeout(wake, ms)
+    signal?.addEventListener('abort', wake)
   })
 }
 `

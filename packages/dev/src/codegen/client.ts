@@ -13,20 +13,31 @@
  *   L3. Types are derived from the schemas. A schema that cannot be converted to JSON Schema
  *       becomes `unknown`.
  */
-import type { Contract, Schema } from 'holdfast/internal'
+import {
+  bodyStyleOf,
+  type Contract,
+  type Schema,
+  schemeName,
+  type System,
+  uploadTimeoutMs,
+} from 'holdfast/internal'
 import { clientRuntime } from './client-runtime.ts'
+import { eventsRuntime, uploadRuntime } from './client-streaming.ts'
 import { toJsonSchema, type SchemaSide } from '../map/index.ts'
 import { inlineRef, omitFields, routeOf, type CallableOperation } from './openapi.ts'
 import { jsonSchemaToTs } from './json-schema-to-ts.ts'
 
 /**
- * Returns the source code of a client for a contract. `basePath` is that of its system.
+ * Returns the source code of a client for a contract. Its `system` supplies the base path, the error
+ * body and the scheme of tokens.
  *
  * @example
  * const source = generateClient(orders)
  */
-export function generateClient(contract: Contract, basePath = ''): string {
+export function generateClient(contract: Contract, system?: System): string {
   const { name, operations } = contract['~contract']
+  const { basePath = '', errorBody } = system?.http ?? {}
+  const { authenticators = [] } = system?.services.find((each) => each.name === name) ?? {}
   const publicOperations = Object.values(operations).filter(
     (each): each is CallableOperation =>
       each.kind !== 'event' && each.http !== undefined && each.http.webhook === undefined,
@@ -48,8 +59,14 @@ export function generateClient(contract: Contract, basePath = ''): string {
     '}',
     '',
     `const BASE_PATH = ${JSON.stringify(basePath)}`,
+    `const TOKEN_SCHEME = ${JSON.stringify(schemeName(authenticators))}`,
+    '',
+    "/** The API's own error body, if it declares one. */",
+    `export type ErrorBody = ${errorBody === undefined ? 'never' : renderType(errorBody.schema, 'output')}`,
     '',
     clientRuntime,
+    ...(publicOperations.some((each) => bodyStyleOf(each) === 'upload') ? [uploadRuntime] : []),
+    ...(publicOperations.some((each) => bodyStyleOf(each) === 'events') ? [eventsRuntime] : []),
   ].join('\n')
 }
 
@@ -73,10 +90,15 @@ function renderTypes(operation: CallableOperation): readonly string[] {
   )
   return [
     `export type ${title}Input = ${renderInputType(operation)}`,
-    `export type ${title}Output = ${hasNoOutput(operation) ? 'null' : renderType(operation.output, 'output')}`,
+    `export type ${title}Output = ${renderOutputType(operation)}`,
     `export type ${title}Refusal = ${refusals.join(' | ') || 'never'}`,
     '',
   ]
+}
+
+function renderOutputType(operation: CallableOperation): string {
+  if (bodyStyleOf(operation) === 'download') return 'Response'
+  return hasNoOutput(operation) ? 'null' : renderType(operation.output, 'output')
 }
 
 /** A browser sends cookies by itself, so the fields that come from cookies are not arguments. */
@@ -104,10 +126,16 @@ function renderSignature(operation: CallableOperation): readonly string[] {
   const summary = http?.summary === undefined ? '' : `${http.summary.replace(/\.?$/, '.')} `
   const comment = `${summary}\`${http?.route}\`: ${kind === 'query' ? 'read-only' : describeEffect(operation)}.`
   const options = keySource(operation) === 'caller' ? 'KeyedCallOptions' : 'CallOptions'
+  const files = bodyStyleOf(operation) === 'upload' ? ', files: Blob | readonly Blob[]' : ''
+  const types = `${title}Output, ${title}Refusal`
+  const result =
+    bodyStyleOf(operation) === 'events'
+      ? `AsyncGenerator<StreamMessage<${types}>, undefined>`
+      : `Promise<Outcome<${types}>>`
   return [
     // A route such as `/files/*/parts` would end the comment.
     `  /** ${comment.replaceAll('*/', String.raw`*\/`)} */`,
-    `  ${name}(input: ${title}Input, options?: ${options}): Promise<Outcome<${title}Output, ${title}Refusal>>`,
+    `  ${name}(input: ${title}Input${files}, options?: ${options}): ${result}`,
   ]
 }
 
@@ -122,7 +150,8 @@ function renderMethod(operation: CallableOperation): readonly string[] {
   const { method, path } = routeOf(operation)
   const isRepeatable = operation.kind === 'query' || operation.keyed
   const isKeyed = keySource(operation) === 'caller'
-  const { headers, status = 200 } = operation.http ?? {}
+  const style = bodyStyleOf(operation)
+  const { headers, upload, status = 200 } = operation.http ?? {}
   const fields = [
     `method: '${method.toUpperCase()}'`,
     `path: ${JSON.stringify(path)}`,
@@ -130,10 +159,14 @@ function renderMethod(operation: CallableOperation): readonly string[] {
     `isKeyed: ${isKeyed}`,
     ...(headers === undefined ? [] : [`headers: ${JSON.stringify(headers)}`]),
     ...(status >= 300 ? [`redirectStatus: ${status}`] : []),
+    ...(style === 'download' || style === 'events' ? ['isStreamed: true'] : []),
+    ...(upload
+      ? [`upload: { timeoutMs: ${uploadTimeoutMs(upload)}, toBody: (json) => toForm(files, json) }`]
+      : []),
   ]
   return [
-    `    ${operation.name}: (input, call) =>`,
-    `      invoke(options, { ${fields.join(', ')} }, input, call),`,
+    `    ${operation.name}: (input, ${upload ? 'files, ' : ''}call) =>`,
+    `      ${style === 'events' ? 'listen' : 'invoke'}(options, { ${fields.join(', ')} }, input, call),`,
   ]
 }
 

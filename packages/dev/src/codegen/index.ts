@@ -5,4 +5,5 @@
 export { generateAsyncApi } from './asyncapi.ts'
 export { generateClient } from './client.ts'
 export { importOpenApi } from './openapi-import/import-openapi.ts'
-export { generateOpenApi } from './openapi.ts'
+export { type CallableOperation, generateOpenApi } from './openapi.ts'
+export { generateReferencePage } from './reference-page.ts'

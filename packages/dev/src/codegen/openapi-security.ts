@@ -4,6 +4,8 @@
 import type { Service, System } from 'holdfast/internal'
 import { type JsonObject, jsonEquals } from '../map/index.ts'
 
+type SecurityScheme = Service['authenticators'][number]['securityScheme']
+
 /** The security of one system. */
 export interface ApiSecurity {
   /** The Security Scheme Objects, by name. */
@@ -14,7 +16,8 @@ export interface ApiSecurity {
 
 /** Names each distinct scheme after its kind: `jwt`, `apiKey`, `apiKey2` and so on. */
 export function describeSecurity({ services }: System): ApiSecurity {
-  const named: { readonly name: string; readonly kind: string; readonly scheme: object }[] = []
+  const named: { readonly name: string; readonly kind: string; readonly scheme: SecurityScheme }[] =
+    []
   const nameOf = (scheme: object): string | undefined =>
     named.find((each) => jsonEquals(each.scheme, scheme))?.name
   for (const { kind, securityScheme: scheme } of services.flatMap((each) => each.authenticators)) {
@@ -23,7 +26,7 @@ export function describeSecurity({ services }: System): ApiSecurity {
     named.push({ name: count === 0 ? kind : `${kind}${count + 1}`, kind, scheme })
   }
   return {
-    schemes: Object.fromEntries(named.map(({ name, scheme }) => [name, scheme])),
+    schemes: Object.fromEntries(named.map(({ name, scheme }) => [name, describeScheme(scheme)])),
     requirementsOf: (service, operation) => {
       if (!authenticates(service, operation)) return []
       const names = new Set(
@@ -33,6 +36,13 @@ export function describeSecurity({ services }: System): ApiSecurity {
       return [...anonymous, ...[...names].map((name) => ({ [name]: [] }))]
     },
   }
+}
+
+/** Tools support only registered HTTP schemes, so any other is described as a header. */
+function describeScheme(scheme: SecurityScheme): object {
+  if (scheme.type !== 'http' || scheme.scheme === 'bearer') return scheme
+  const description = `Send \`${scheme.scheme} <token>\`.`
+  return { type: 'apiKey', in: 'header', name: 'Authorization', description }
 }
 
 /** Describes the 401 and 403 responses that an operation can have, by status. */

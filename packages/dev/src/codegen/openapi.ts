@@ -31,7 +31,9 @@ import {
   stripUnusedDefs,
   keyName,
 } from '../map/index.ts'
+import { describeErrorSchemas, withDeclaredErrors } from './openapi-errors.ts'
 import { describeDenials, describeSecurity } from './openapi-security.ts'
+import { describeStream, describeUpload } from './openapi-streaming.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
 /** A command or a query. */
@@ -72,7 +74,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
         ({ target, operation }) => target === each.contract && operation === each.name,
       )
       const described = {
-        ...buildOperation(service, each, path),
+        ...buildOperation(system, service, each, path),
         security: security.requirementsOf(service, each.name),
         ...(each.http === undefined
           ? { servers: [{ url: '/', description: 'The internal port.' }] }
@@ -93,7 +95,7 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
     tags: [...tags].map((name) => ({ name })),
     paths,
     components: {
-      schemas: { failure: failureSchema },
+      schemas: { failure: failureSchema, ...describeErrorSchemas(system) },
       securitySchemes: security.schemes,
       parameters: { deadline, key },
       responses: {
@@ -164,7 +166,12 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   DELETE: 'delete',
 }
 
-function buildOperation(service: Service, operation: CallableOperation, path: string): JsonObject {
+function buildOperation(
+  system: System,
+  service: Service,
+  operation: CallableOperation,
+  path: string,
+): JsonObject {
   const name = `${operation.contract}.${operation.name}`
   const { method, parameters } = routeOf(operation)
   const input = inlineRef(toEmbeddedSchema(operation.input, 'input', { name: `${name}:input` }))
@@ -176,6 +183,7 @@ function buildOperation(service: Service, operation: CallableOperation, path: st
   const content = Object.fromEntries(
     mediaTypes.map((type) => [type, { schema: asOwnSchema(rest, type) }]),
   )
+  const responses = buildResponses(service, operation, name)
   return {
     operationId: name,
     ...(summary === undefined ? {} : { summary }),
@@ -191,7 +199,8 @@ function buildOperation(service: Service, operation: CallableOperation, path: st
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
     ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
-    responses: buildResponses(service, operation, name),
+    ...(operation.http?.upload && { requestBody: describeUpload(operation.http.upload, rest) }),
+    responses: operation.http === undefined ? responses : withDeclaredErrors(system, responses),
     ...buildExtensions(operation),
   }
 }
@@ -342,6 +351,9 @@ function buildResponses(service: Service, operation: CallableOperation, name: st
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       ...(status === 204 || status === 205 ? {} : { content: { 'application/json': { schema } } }),
     },
+    ...(operation.kind === 'query' &&
+      operation.streaming &&
+      describeStream(operation.streaming, schema)),
     ...Object.fromEntries(denials.map(([denied, text]) => [denied, failureResponse(text)])),
     ...Object.fromEntries(refusals),
     default: { $ref: '#/components/responses/failure' },

@@ -247,6 +247,8 @@ export interface Status {
   /** The origin to which the API explorer sends requests. */
   readonly publicOrigin: string | null
   readonly services: string[]
+  /** The pages of the features that the system does not use. */
+  readonly unusedPages: string[]
   readonly instances: Instance[]
   readonly storage: {
     readonly spans: number
@@ -456,6 +458,10 @@ export interface TraceSummary {
   readonly durationMs: number
   readonly spanCount: number
   readonly errorCount: number
+  /** The HTTP status, if the trace starts with a request. */
+  readonly statusCode: number | null
+  /** The first business error in any span. */
+  readonly refusal: string | null
   readonly services: string[]
 }
 
@@ -467,6 +473,17 @@ export interface Trace extends TraceSummary {
   readonly logs: LogLine[]
   /** Other stored traces that link to this one or that it links to. */
   readonly linked: TraceSummary[]
+  /** By span ID. Only `holdfast dev` has them, for recent traces since its last restart. */
+  readonly values: Readonly<Record<string, SpanValues>>
+}
+
+/** The data of one span, as redacted and bounded JSON. */
+export interface SpanValues {
+  readonly input?: unknown
+  readonly output?: unknown
+  readonly user?: unknown
+  readonly parameters?: unknown
+  readonly databaseError?: unknown
 }
 
 /** The value of a span's attribute. */

@@ -106,7 +106,10 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
     run: async (context, given) => {
       const { publicOrigin } = context
       if (publicOrigin === null)
-        throw new RequestError(409, 'To send requests, start the console with --public-origin.')
+        throw new RequestError(
+          409,
+          'To send requests, start the console with --public-origin, or `holdfast dev` with --app-url.',
+        )
       const [method, path, headers, body] = ['method', 'path', 'headers', 'body'].map((name) =>
         given.raw(name),
       )

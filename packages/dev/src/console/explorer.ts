@@ -1,7 +1,7 @@
 /**
  * The API explorer: lists the operations of the contracts, and sends requests to the public port.
  */
-import { randomHex, type Service, withDeadline } from 'holdfast/internal'
+import { bodyStyleOf, randomHex, type Service, withDeadline } from 'holdfast/internal'
 import { generateOpenApi } from '../codegen/index.ts'
 import { asArray, isObject, type JsonObject, resolvePointer, toJsonSchema } from '../map/index.ts'
 import type { ExplorerRequest, ExplorerResponse, Operation } from './api.ts'
@@ -46,7 +46,9 @@ export async function listOperations(context: ConsoleContext): Promise<Operation
       const id = `${service.name}.${name}`
       const found = routes.find(({ described }) => described['operationId'] === id)
       const requiresAuthentication = found !== undefined && needsUser(service, name)
-      const example = found && buildExample(context, { ...found, document }, sampleOf)
+      // The explorer sends text and waits for a whole response.
+      const isSendable = ['json', 'download'].includes(bodyStyleOf(operation))
+      const example = isSendable && found && buildExample(context, { ...found, document }, sampleOf)
       const user = requiresAuthentication ? context.userHeaders?.() : undefined
       return {
         id,
@@ -137,16 +139,17 @@ export function parseExplorerRequest(
 /** Sends a request to the public port. @throws RequestError */
 export async function sendRequest(
   { world }: ConsoleContext,
-  origin: string,
+  baseUrl: string,
   { method, path, headers, body }: ExplorerRequest,
 ): Promise<ExplorerResponse> {
   const { clock, timers, network } = world
+  const { origin, pathname } = new URL(baseUrl)
   const startedMs = clock.monotonicMs()
   const timed = withDeadline(timers, TIMEOUT_MS, () => new Error('the request timed out'))
   try {
     const response = await network.send(origin, {
       method,
-      path,
+      path: pathname.replace(/\/$/, '') + path,
       signal: timed.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,
       headers,

@@ -39,6 +39,7 @@ import {
 } from './stored-data.ts'
 import { STREAM_ROUTES } from './stream-routes.ts'
 import { buildTimeline, copyAudit } from './timeline.ts'
+import { listUnusedPages } from './unused-pages.ts'
 
 const PAGING = ['cursor', 'limit']
 const TIMELINE_ENTRIES_MAX = 1_000
@@ -96,7 +97,7 @@ export const READ_ROUTES: Handlers<'GET'> = {
   },
   'GET /api/trace': {
     parameters: ['traceId'],
-    run: ({ storage }, given) => {
+    run: ({ storage, values }, given) => {
       const traceId = given.text('traceId')
       const summary = traces.findTrace(storage, traceId)
       if (summary === undefined)
@@ -109,6 +110,7 @@ export const READ_ROUTES: Handlers<'GET'> = {
         spans: traces.readSpans(storage, traceId),
         logs: searchLogs(storage, { traceId, limit: 500 }).items.toReversed(),
         linked: traces.findLinkedTraces(storage, traceId),
+        values: values?.read(traceId) ?? {},
       }
     },
   },
@@ -208,7 +210,8 @@ function readPaging(given: Parameters): Optional<Paging> {
 
 async function describeStatus(context: ConsoleContext): Promise<Status> {
   const { system, storage, fleet, faults, actor, publicOrigin, world } = context
-  const databases = databasesOf(await fleet.snapshots())
+  const snapshots = await fleet.snapshots()
+  const databases = databasesOf(snapshots)
   const nowAtMs = world.clock.wallMs()
   return {
     actor,
@@ -219,6 +222,7 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     isReadOnly: isReadOnly(context),
     canInjectFaults: faults !== undefined,
     services: system.services.map(({ name }) => name),
+    unusedPages: listUnusedPages(system, snapshots),
     instances: fleet.instances.map((each) => each.describe()),
     storage: {
       spans: traces.countSpans(storage),

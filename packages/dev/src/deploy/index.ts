@@ -2,5 +2,7 @@
 export { generateCompose } from './compose.ts'
 export { generateDockerfile } from './dockerfile.ts'
 export type { GeneratedFiles } from './generated-files.ts'
+export { generateHttpRoutes, type HttpRouteOptions } from './gateway-api.ts'
+export { generateNginxRoutes } from './nginx.ts'
 export { generateKubernetes } from './kubernetes.ts'
 export { type DeploySettings, parseSettings, SETTINGS_FILE } from './settings.ts'

@@ -126,7 +126,7 @@ function listEgress(system: System, settings: DeploySettings, workload: Workload
       .map((name) => environment[name] ?? UNKNOWN_URL)
   const collectors = urlsIn(/^OTEL_EXPORTER_OTLP_\w*ENDPOINT$/)
   const proxies = providers.length > 0 ? urlsIn(/^HTTPS?_PROXY$/i) : []
-  const hasJwt = service.authenticators.some(({ kind }) => kind === 'jwt')
+  const hasJwt = service.authenticators.some(({ kind, hmac }) => kind === 'jwt' && !hmac)
   const hasEtcd = 'HOLDFAST_ETCD_URL' in environment || secrets.includes('HOLDFAST_ETCD_URL')
   return [
     ...callees.map((name) => ({

@@ -228,7 +228,11 @@ export function migrationCommand(folder: string): readonly string[] {
 
 /** Warns about variables that the services may need but that the generated files do not set. */
 export function variableNotes(workloads: readonly Workload[]): readonly string[] {
-  return [...jwtNotes(workloads), ...workloads.flatMap(dependencyNotes)]
+  return [
+    ...jwtNotes(workloads),
+    ...workloads.flatMap(sharedSecretNotes),
+    ...workloads.flatMap(dependencyNotes),
+  ]
 }
 
 function dependencyNotes({ name, service }: Workload): readonly string[] {
@@ -238,9 +242,18 @@ function dependencyNotes({ name, service }: Workload): readonly string[] {
   return names.length === 0 ? [] : [`${name} has the dependencies ${names.join(', ')}. ${fix}`]
 }
 
+function sharedSecretNotes({ name, service, secrets }: Workload): readonly string[] {
+  const usesSecret = service.authenticators.some(({ hmac }) => hmac !== undefined)
+  if (!usesSecret || secrets.includes('HOLDFAST_JWT_SECRET')) return []
+  const fix = 'Unless its options have it, add HOLDFAST_JWT_SECRET to `secrets`.'
+  return [`${name} uses \`jwt\` with a shared secret. ${fix}`]
+}
+
 function jwtNotes(workloads: readonly Workload[]): readonly string[] {
   const names = workloads
-    .filter(({ service }) => service.authenticators.some(({ kind }) => kind === 'jwt'))
+    .filter(({ service }) =>
+      service.authenticators.some(({ kind, hmac }) => kind === 'jwt' && !hmac),
+    )
     .filter(
       ({ settings, secrets }) =>
         !settings.environment?.['HOLDFAST_JWT_JWKS'] && !secrets.includes('HOLDFAST_JWT_JWKS'),

@@ -9,6 +9,7 @@ import {
   type CallOptions,
   type Contract,
   durationMs,
+  type ResponseStream,
   type System,
   toDate,
   toFetchResponse,
@@ -54,7 +55,8 @@ export async function openTestSystem(
       const run = runs.current
       const incoming = await toIncomingRequest(path, request)
       const response = await run.runAsClient(async () => run.createGateway()(incoming))
-      return toFetchResponse(incoming.method, response)
+      const stream = response.stream && inSimulatedTime(run, response.stream)
+      return toFetchResponse(incoming.method, { ...response, stream })
     },
     token: (claims) => issuer.token(claims),
     sql: createSqlFunction(async (name, text, params) => runs.current.query(name, text, params)),
@@ -84,6 +86,15 @@ export async function openTestSystem(
     reset: async () => runs.reset(),
     stop: async () => runs.stop(),
     [Symbol.asyncDispose]: async () => runs.stop(),
+  }
+}
+
+/** Lets time pass while a test waits for the next chunk. */
+function inSimulatedTime(run: InteractiveRun, stream: ResponseStream): ResponseStream {
+  return {
+    read: async () => run.runAsClient(async () => stream.read()),
+    cancel: () => run.runLater(() => stream.cancel()),
+    onCut: undefined,
   }
 }
 
@@ -149,7 +160,7 @@ function createClient<C extends Contract>(
       `'${service}' does not run in this test. Call one of: ${runs.services.join(', ')}`,
     )
   // Either mistake would give a service's client, to which no rule in `authorize` applies.
-  assertKnownOptions('client', options ?? {}, ['deadline', 'principal'])
+  assertKnownOptions('client', options ?? {}, ['deadline', 'principal', 'session'])
   if (options !== undefined && 'principal' in options && options.principal === undefined)
     throw new TypeError(
       '`principal` is undefined. Omit it to call as a service, or use `fetch` for an anonymous request',

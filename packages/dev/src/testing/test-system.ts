@@ -80,13 +80,18 @@ export interface DeliverOptions {
 export interface TestSystem extends AsyncDisposable {
   /**
    * Creates a typed client, which stays valid across resets. With a `principal`, it calls as that
-   * user and the rules in `authorize` apply. Without one, it calls as another service.
+   * user and the rules in `authorize` apply. Without one, it calls as another service. Clients
+   * with the same `session` name and principal read each other's writes.
    *
    * @defaultValue a deadline of 5 s
    */
   client<C extends Contract>(
     contract: C,
-    options?: { readonly deadline?: Duration; readonly principal?: PrincipalOf<C> & AnyPrincipal },
+    options?: {
+      readonly deadline?: Duration
+      readonly principal?: PrincipalOf<C> & AnyPrincipal
+      readonly session?: string
+    },
   ): Client<C>
   /** Sends a request to the public port. `path` starts with `/`. Redirects are not followed. */
   readonly fetch: (path: string, request?: TestRequest) => Promise<Response>

@@ -26,5 +26,6 @@ export function openDevIssuer(system: Pick<System, 'services'>, directory: strin
   } finally {
     rmSync(draft)
   }
-  return createTestIssuer({ system, secret: readFileSync(file, 'utf8') })
+  const sharedSecret = process.env['HOLDFAST_JWT_SECRET'] || undefined
+  return createTestIssuer({ system, sharedSecret, secret: readFileSync(file, 'utf8') })
 }

@@ -1,9 +1,10 @@
 /**
- * Signs JSON Web Tokens with an Ed25519 key that is derived from a secret.
+ * Signs JSON Web Tokens with an Ed25519 key that is derived from a secret, or with HMAC if the
+ * system's first `jwt` uses a shared secret.
  *
  * Signing is synchronous and deterministic, so that it works in a simulation.
  */
-import { createHash, createPrivateKey, createPublicKey, sign } from 'node:crypto'
+import { createHash, createHmac, createPrivateKey, createPublicKey, sign } from 'node:crypto'
 import { type Clock, nodeClock, type System } from 'holdfast/internal'
 
 /** The claims of a token. They override the issuer's `iss`, `aud`, `iat` and `exp` (24 hours). */
@@ -16,9 +17,12 @@ export interface TokenClaims {
 export interface TestIssuer {
   /** The variables that make `jwt()` trust this issuer. */
   readonly environment: Readonly<
-    Record<'HOLDFAST_JWT_ISSUER' | 'HOLDFAST_JWT_AUDIENCE' | 'HOLDFAST_JWT_JWKS', string>
+    Record<
+      'HOLDFAST_JWT_ISSUER' | 'HOLDFAST_JWT_AUDIENCE' | 'HOLDFAST_JWT_JWKS' | 'HOLDFAST_JWT_SECRET',
+      string
+    >
   >
-  /** Returns a signed token, for the header `Authorization: Bearer <token>`. */
+  /** Returns a signed token, for the `Authorization` header. */
   token(claims: TokenClaims): string
 }
 
@@ -33,6 +37,8 @@ export interface TestIssuerOptions {
   readonly system?: Pick<System, 'services'>
   /** Determines the signing key. @defaultValue a constant, so anyone can sign such tokens */
   readonly secret?: string
+  /** Signs the tokens if the system's first `jwt` uses a shared secret. @defaultValue derived from `secret` */
+  readonly sharedSecret?: string | undefined
   /** @defaultValue the real clock */
   readonly clock?: Pick<Clock, 'wallMs'>
 }
@@ -55,17 +61,31 @@ export function createTestIssuer(options: TestIssuerOptions = {}): TestIssuer {
   const audiences = authenticators.flatMap(({ audience }) => audience ?? [])
   const [typ] = authenticators.flatMap((each) => each.typ ?? [])
   const aud = [...new Set([NAME, ...audiences])]
+  const hmac = authenticators.find(({ kind }) => kind === 'jwt')?.hmac
+  const { sharedSecret = createHash('sha256').update(seed).digest('hex') } = options
+  const signatureOf = (text: string): Buffer =>
+    hmac === undefined
+      ? sign(null, Buffer.from(text), key)
+      : createHmac(hmac.algorithm.replace('HS', 'sha'), sharedSecret).update(text).digest()
   return {
     environment: {
       HOLDFAST_JWT_ISSUER: NAME,
       HOLDFAST_JWT_AUDIENCE: NAME,
       HOLDFAST_JWT_JWKS: JSON.stringify({ keys: [{ ...publicKey, ...header }] }),
+      HOLDFAST_JWT_SECRET: sharedSecret,
     },
     token: (claims) => {
       const iat = Math.floor(clock.wallMs() / 1_000)
-      const payload = { iss: NAME, aud, iat, exp: iat + LIFETIME_SECONDS, ...claims }
-      const signed = `${encodePart({ ...header, typ })}.${encodePart(payload)}`
-      return `${signed}.${sign(null, Buffer.from(signed), key).toString('base64url')}`
+      const payload = {
+        iss: hmac?.issuer ?? NAME,
+        aud,
+        iat,
+        exp: iat + LIFETIME_SECONDS,
+        ...claims,
+      }
+      const head = hmac === undefined ? header : { alg: hmac.algorithm }
+      const signed = `${encodePart({ ...head, typ })}.${encodePart(payload)}`
+      return `${signed}.${signatureOf(signed).toString('base64url')}`
     },
   }
 }

@@ -142,6 +142,17 @@ export class Writer {
     this.#endMessage()
   }
 
+  flush(): void {
+    this.#startMessage('H')
+    this.#endMessage()
+  }
+
+  copyFail(reason: string): void {
+    this.#startMessage('f')
+    this.#writeString(reason)
+    this.#endMessage()
+  }
+
   sync(): void {
     this.#startMessage('S')
     this.#endMessage()

@@ -118,13 +118,29 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
   return serveWith(system, options, undefined)
 }
 
+/** Starts a system in place of `serve` or `mount`, by calling `proceed`. */
+type ServeInterceptor = (
+  system: System,
+  options: ServeOptions,
+  proceed: (options: ServeOptions) => Promise<RunningSystem>,
+) => Promise<RunningSystem>
+
+let intercept: ServeInterceptor = (_, options, proceed) => proceed(options)
+
+/** Lets `holdfast dev` add its tools to a system that an application starts. */
+export function interceptServe(interceptor: ServeInterceptor): void {
+  intercept = interceptor
+}
+
 /** Like `serve`, but `listenPublic` can replace the public port. */
 export async function serveWith(
   system: System,
   options: ServeOptions,
   listenPublic: SystemOptions['listenPublic'],
 ): Promise<RunningSystem> {
-  return withoutActiveSpan(async () => start(system, options, listenPublic))
+  return withoutActiveSpan(async () =>
+    intercept(system, options, (changed) => start(system, changed, listenPublic)),
+  )
 }
 
 async function start(

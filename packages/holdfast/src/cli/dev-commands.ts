@@ -12,6 +12,7 @@ const ENTRY_POINT: string = 'holdfast-dev/cli'
 
 const DEV_COMMANDS = [
   'dev',
+  'db',
   'console',
   'incident',
   'certs',

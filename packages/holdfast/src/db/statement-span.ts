@@ -1,5 +1,5 @@
 /**
- * Describes a round trip to the database as a span. Parameters are never read, and literals and
+ * Describes a round trip to the database as a span. It has no parameters, and literals and
  * comments are removed from the text, because either can contain personal data.
  *
  * @see https://opentelemetry.io/docs/specs/semconv/database/database-spans/
@@ -7,6 +7,7 @@
 import { currentContext, isSpan, type Span } from '../telemetry/index.ts'
 import type { Statement } from './connection.ts'
 import { databaseError } from './sqlstate.ts'
+import { devHooks } from '../base/world/index.ts'
 
 /** The length at which the text of a statement, and of a whole round trip, is cut off. */
 const TEXT_CHARS_MAX = 2_000
@@ -17,6 +18,11 @@ export function traceStatements<T>(statements: readonly Statement[], work: Promi
   // A background loop can keep the context of the operation that started it, long after its end.
   if (!isSpan(parent) || !parent.isRecording) return work
   const span = startStatementSpan(parent, statements)
+  devHooks.onStatements?.(
+    span,
+    statements.filter(({ isApplication }) => isApplication),
+    work,
+  )
   work.then(
     () => span?.end(),
     (error: unknown) => {

@@ -15,10 +15,10 @@
  * - `fence`: fences a leader's transaction. Its parameters are the lease's name, token and holder.
  * - `acquire-leases`: returns the name and token of each lease that the holder `$2` now has.
  * - `application-data`: uses a table of the framework that holds the application's data.
- * - `independent-write`: starts with WITH, but what it writes does not depend on other rows.
+ * - `independent-write`: does not look like a write, and what it writes does not depend on the application's rows.
  * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
  * - `saga-poll`: looks for sagas that are due or expired. A printed trace hides it.
- * - `job-poll`: does the same for jobs, or renews their leases.
+ * - `job-poll`: does the same for jobs and server-sent events, or renews the leases of jobs.
  */
 export type StatementTag =
   | 'emit'

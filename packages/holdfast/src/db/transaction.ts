@@ -27,6 +27,7 @@ import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { type PooledConnection, timeoutError, waitUntilSettled } from './pooled-connection.ts'
 import { databaseError, isServerError } from './sqlstate.ts'
 import { type Entry, StatementQueue } from './statement-queue.ts'
+import { devHooks } from '../base/world/index.ts'
 
 /**
  * Describes the outcome of an attempt. `isRetryable` means that it had no effect and the cause may
@@ -152,12 +153,13 @@ function buildBegin(
     2 ** 31 - 1 - IDLE_MARGIN_MS,
   )
   const lockMs = Math.max(Math.ceil(Math.min(lockTimeoutMs, remainingMs)), 1)
+  const idleMs = devHooks.isDebugging?.() === true ? 0 : remainingMs + IDLE_MARGIN_MS
   const level = hasOneSnapshot && isolation === 'read committed' ? 'repeatable read' : isolation
   const text = [
     `begin isolation level ${level}${readOnly ? ' read only' : ''}`,
     `set local statement_timeout = ${remainingMs}`,
     `set local lock_timeout = ${lockMs}`,
-    `set local idle_in_transaction_session_timeout = ${remainingMs + IDLE_MARGIN_MS}`,
+    `set local idle_in_transaction_session_timeout = ${idleMs}`,
   ].join('; ')
   const fence = bucket === undefined ? [] : [fenceStatement(bucket)]
   return [{ text, isCommandList: true }, ...fence]

@@ -289,6 +289,16 @@ export async function findStoredResponse(
   return record === undefined ? undefined : toStoredResponse(record, keyClaim)
 }
 
+/** Returns true if a request with this key has committed, whatever its input was. */
+export async function isKeyUsed(
+  serviceContext: ServiceContext,
+  keyClaim: Claim,
+  timeoutMs: number,
+): Promise<boolean> {
+  const options = buildTransactionOptions(serviceContext, timeoutMs)
+  return (await findRecordWithTimeout(serviceContext.database, keyClaim, options)) !== undefined
+}
+
 async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse> {
   const record = await findRecord(tx, keyClaim)
   // The row existed when the claim failed, and rows are deleted only long after they expire.

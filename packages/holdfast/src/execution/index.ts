@@ -24,6 +24,7 @@ export {
   executeEventHandler,
   executeTransaction,
   findStoredResponse,
+  isKeyUsed,
 } from './idempotent-transaction.ts'
 export { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 export type { Claim } from './inbox.ts'

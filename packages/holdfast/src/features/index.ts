@@ -16,6 +16,7 @@ import { type ReconciliationResults, reconciliationFeature } from './reconciliat
 import { replicasFeature } from './replicas/index.ts'
 import { type SagaResults, sagasFeature } from './sagas/index.ts'
 import { type ScheduleResults, schedulesFeature } from './schedules/index.ts'
+import { serverSentEventsFeature } from './server-sent-events/index.ts'
 import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
 /** Migrations, checks, hooks and workers run in this order. A feature follows those that it uses. */
@@ -28,6 +29,7 @@ export const FEATURES: readonly Feature[] = [
   leadersFeature,
   reconciliationFeature,
   followersFeature,
+  serverSentEventsFeature,
   replicasFeature,
   shardingFeature,
 ]

@@ -34,7 +34,10 @@ import { type Feature, type FeatureInstance, featureTablesFor } from './feature.
 import type { DatabaseHost } from './service-databases.ts'
 
 /** The parts of a context that the host provides. */
-export type SharedContext = Pick<ServiceContext, 'shards' | 'shard' | 'externalLeases'> &
+export type SharedContext = Pick<
+  ServiceContext,
+  'shards' | 'shard' | 'externalLeases' | 'parseMultipart'
+> &
   Required<Pick<ServiceContext, 'use'>>
 
 /** How often a service looks for the tables of a feature with `startsWhenInstalled`. */

@@ -9,8 +9,15 @@
  *       callers.
  *   G3. The gateway lists the routes only in development.
  */
-import { type Router, createRouter, withCors } from '../rpc/index.ts'
-import { type Service, type System, withBasePath } from '../model/index.ts'
+import { HoldfastError } from '../base/errors/index.ts'
+import {
+  type Router,
+  createErrorFormatter,
+  createRouter,
+  problemReply,
+  withCors,
+} from '../rpc/index.ts'
+import { type HttpRoute, type Service, type System, withBasePath } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../base/world/index.ts'
 import type { ServiceHost } from './host.ts'
 
@@ -19,9 +26,17 @@ export type UnknownRouteListener = (method: string, path: string) => void
 
 type PublicHosts = ReadonlyMap<string, Pick<ServiceHost, 'health' | 'handlePublic'>>
 
-interface GatewayOptions {
+/** Options for `createGateway`. */
+export interface GatewayOptions {
   readonly isDevelopment?: boolean
   readonly onUnknownRoute?: UnknownRouteListener | undefined
+  /** Receives a failure of the system's `errorBody`. */
+  readonly onError?: (error: HoldfastError) => void
+  /**
+   * Includes the services of other processes. A proxy sends a preflight request to one process, which
+   * must answer for all methods of the path.
+   */
+  readonly allServices?: readonly Service[]
 }
 
 /** The maximum length of an unknown path in a response or a log, in characters. */
@@ -31,14 +46,20 @@ const PATH_CHARS_MAX = 200
 export function createGateway(
   system: Pick<System, 'name' | 'services' | 'http'>,
   hosts: PublicHosts,
-  { isDevelopment = false, onUnknownRoute }: GatewayOptions = {},
+  {
+    isDevelopment = false,
+    onUnknownRoute,
+    onError,
+    allServices = system.services,
+  }: GatewayOptions = {},
 ): WireHandler {
   const routes = isDevelopment ? publicRoutes(system) : undefined
   const routers = system.services.map((service) => ({
     service,
     find: createRouter(service, 'public', system.http.basePath),
   }))
-  return withCors(system, async (request) => {
+  const formatError = createErrorFormatter(system.http, onError) ?? ((_, response) => response)
+  return withCors({ services: allServices, http: system.http }, async (request) => {
     const path = request.path.split('?', 1)[0] ?? '/'
     if (path === '/livez') return json(200, { alive: true })
     if (path === '/readyz') return readiness(system, hosts)
@@ -47,9 +68,9 @@ export function createGateway(
     if (found === undefined) {
       const shortPath = path.slice(0, PATH_CHARS_MAX)
       onUnknownRoute?.(request.method, shortPath)
-      return notFoundResponse(request.method, shortPath, routes)
+      return formatError(request, notFoundResponse(request.method, shortPath, routes))
     }
-    return hosts.get(found.name)?.handlePublic(request) ?? json(503, { starting: true })
+    return hosts.get(found.name)?.handlePublic(request) ?? formatError(request, startingResponse())
   })
 }
 
@@ -80,10 +101,13 @@ function findService(
 }
 
 /** Lists all public routes, such as `POST /orders`. */
-export function publicRoutes(system: Pick<System, 'services' | 'http'>): readonly string[] {
+export function publicRoutes(
+  system: Pick<System, 'services' | 'http'>,
+  isWanted: (http: HttpRoute) => boolean = () => true,
+): readonly string[] {
   return system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).flatMap((operation) =>
-      operation.kind === 'event' || operation.http === undefined
+      operation.kind === 'event' || operation.http === undefined || !isWanted(operation.http)
         ? []
         : [withBasePath(operation.http.route, system.http.basePath)],
     ),
@@ -101,6 +125,10 @@ async function readiness(
   )
   const ready = entries.every(([, each]) => each?.ready === true)
   return json(ready ? 200 : 503, { ready, services: Object.fromEntries(entries) })
+}
+
+function startingResponse(): WireResponse {
+  return problemReply(new HoldfastError('HF_DRAINING', { detail: 'the service is starting' }))
 }
 
 const NO_ROUTES_FIX =

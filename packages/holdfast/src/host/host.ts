@@ -75,6 +75,13 @@ export interface HostStats {
 /** The databases by `ServiceHost.health`, which keeps them out of the public interface. */
 const internals = new WeakMap<Health, ServiceDatabases>()
 
+const servers = new WeakMap<Health, Server>()
+
+/** Starts to end a host's uploads, downloads and event streams, which would keep its port open. */
+export function drainTransfers({ health }: ServiceHost): void {
+  void servers.get(health)?.transfers.drain()
+}
+
 /** Returns the databases of a host that `createServiceHost` has created. */
 export function databasesOf({ health }: ServiceHost): ServiceDatabases {
   const databases = internals.get(health)
@@ -88,14 +95,14 @@ export function serviceContextOf(host: ServiceHost): ServiceContext {
 }
 
 /** What a host gets from the layers above the core. */
-export interface HostParts extends Pick<ServiceContext, 'externalLeases'> {
+export interface HostParts extends Pick<ServiceContext, 'externalLeases' | 'parseMultipart'> {
   readonly features: readonly Feature[]
 }
 
 function openDatabases(options: HostOptions, parts: HostParts, use: Use): ServiceDatabases {
-  const { features, externalLeases } = parts
+  const { features, ...adapters } = parts
   const createHost: CreateDatabaseHost = (connections, shard) =>
-    new RunningDatabase({ ...options, connections }, features, { ...shard, use, externalLeases })
+    new RunningDatabase({ ...options, connections }, features, { ...shard, use, ...adapters })
   const [several] = features.flatMap((each) => each.openDatabases?.(options, createHost) ?? [])
   return several ?? openSingleDatabase(options, createHost)
 }
@@ -118,6 +125,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
     each.attach(rpcServer.calls, withSendSpans(broker, options.tracer))
   const serviceHealth = databases.createHealth(() => phase)
   internals.set(serviceHealth, databases)
+  servers.set(serviceHealth, rpcServer)
   const drain = async (): Promise<void> => {
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
@@ -138,10 +146,10 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
-      rpcServer.verify()
       checkOverrides(system, options.overrides)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open(serviceContext)
+      rpcServer.verify()
       const migrated = await databases.prepare()
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
@@ -167,11 +175,11 @@ function createHandlers(
       (await (isConsumerProbe(request)
         ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: withCors(
-      { services: [service], http: system.http },
-      async (request) =>
-        (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
-    ),
+    handlePublic: withCors({ services: [service], http: system.http }, async (request) => {
+      const response = await serviceHealth.handle(request)
+      if (response === undefined) return rpcServer.handlePublic(request)
+      return rpcServer.formatError?.(request, response) ?? response
+    }),
   }
 }
 

@@ -24,13 +24,18 @@ import { servesRequests, type ServiceContext } from '../execution/context/index.
 import { HoldfastError } from '../base/errors/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
 import { type Service, type System } from '../model/index.ts'
-import type { LogSink, TelemetryListener, Tracer } from '../telemetry/index.ts'
+import {
+  type LogSink,
+  reportError,
+  type TelemetryListener,
+  type Tracer,
+} from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Address, Listener, Network, WireHandler, World } from '../base/world/index.ts'
 import { type Config, toEnvName } from './config/config.ts'
 import { checkConfigurations, checkOverrides, type DependencySources } from './dependencies.ts'
-import { createGateway, type UnknownRouteListener } from './gateway.ts'
-import type { HostOptions, ServiceHost } from './host.ts'
+import { createGateway, type GatewayOptions, type UnknownRouteListener } from './gateway.ts'
+import { drainTransfers, type HostOptions, type ServiceHost } from './host.ts'
 import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
 import type { EndpointConfig } from './config/endpoint-config.ts'
@@ -129,7 +134,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   try {
     const gateway = createGateway({ ...system, services: localServices }, hosts, {
       isDevelopment,
-      onUnknownRoute: options.onUnknownRoute,
+      ...gatewayOptions(options),
     })
     const publicHandler = shutdownDelay.closingConnections(gateway)
     if (isDevelopment) publicListener = await listenPublic(options, publicHandler)
@@ -334,6 +339,7 @@ async function drainAll(
   publicListener: Listener | undefined,
   internalListeners: readonly Listener[],
 ): Promise<void> {
+  for (const host of hosts.values()) drainTransfers(host)
   await Promise.allSettled([publicListener?.close()])
   const drained = drainCallersFirst(system, hosts)
   // Services in one process may call each other until all have drained, so their ports stay open. A
@@ -366,4 +372,13 @@ function drainCallersFirst(
     return drained
   }
   return [...hosts].map(([name, host]) => drain(name, host))
+}
+
+function gatewayOptions({ system, onUnknownRoute, onTelemetry }: SystemOptions): GatewayOptions {
+  return {
+    onUnknownRoute,
+    // The gateway belongs to no service, so the log names the system.
+    onError: (error) => reportError({ service: system, onTelemetry }, 'error body', error),
+    allServices: system.services,
+  }
 }

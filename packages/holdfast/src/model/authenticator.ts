@@ -3,15 +3,18 @@
  */
 import type { HoldfastError } from '../base/errors/index.ts'
 import type { World } from '../base/world/index.ts'
-import type { Environment } from './dependency.ts'
+import type { Environment, Use } from './dependency.ts'
 import type { SqlExecutor } from './executor.ts'
 
-/** A value, or a function that reads it from the environment when the service starts. */
-export type Setting<T> = T | ((environment: Environment) => T | undefined)
+/**
+ * A value, or a function that reads it when the service starts, from the environment or from one of
+ * the service's `dependencies`.
+ */
+export type Setting<T> = T | ((environment: Environment, use: Use) => T | undefined)
 
 /** Where a credential is sent, as an OpenAPI 3.1 Security Scheme Object. */
 export type SecurityScheme =
-  | { readonly type: 'http'; readonly scheme: 'bearer'; readonly bearerFormat?: string }
+  | { readonly type: 'http'; readonly scheme: string; readonly bearerFormat?: string }
   | { readonly type: 'apiKey'; readonly in: 'header' | 'cookie'; readonly name: string }
 
 /** The context in which a credential is checked. */
@@ -20,6 +23,8 @@ export interface CredentialContext {
   readonly credential: string
   /** Reads the service's database. Each statement runs in its own read-only transaction. */
   readonly db: SqlExecutor
+  /** Returns one of the service's `dependencies`. */
+  readonly use: Use
   /** Aborts at the request's deadline. */
   readonly signal: AbortSignal
 }
@@ -36,6 +41,7 @@ export type ToPrincipal = (
 export interface AuthenticatorHost {
   readonly world: World
   readonly environment: Environment
+  readonly use: Use
   /** Logs a failure that no request is waiting for. The error must not contain a secret. */
   readonly report: (error: HoldfastError) => void
 }
@@ -44,6 +50,8 @@ export interface AuthenticatorHost {
 export interface Verifier {
   /** Like `ToPrincipal`, but can also explain to the client why the credential is invalid. */
   readonly verify: (context: CredentialContext) => ReturnType<ToPrincipal> | Promise<Unverified>
+  /** Returns when a verified credential expires, in Unix ms. @defaultValue unknown */
+  readonly expiresAtMs?: (credential: string) => number | undefined
   /** For a cookie: the other origins whose pages may send commands. @defaultValue none */
   readonly trustedOrigins?: readonly string[]
 }
@@ -69,6 +77,8 @@ export interface Authenticator {
   readonly securityScheme: SecurityScheme
   /** For `jwt`: the audience, if the declaration states it. Development tokens include it. */
   readonly audience?: string | undefined
+  /** For `jwt` with a shared secret: the algorithm and the issuer that development tokens need. */
+  readonly hmac?: { readonly algorithm: string; readonly issuer: string | undefined } | undefined
   /** For `jwt`: the required `typ` header. Development tokens have it. */
   readonly typ?: string | undefined
   /** Reads the settings and creates the state of one running service. @throws HF_CONFIG_INVALID */
@@ -78,7 +88,15 @@ export interface Authenticator {
 /** Returns the value of a setting. */
 export function readSetting<T extends string | readonly string[]>(
   setting: Setting<T>,
-  environment: Environment,
+  { environment, use }: AuthenticatorHost,
 ): T | undefined {
-  return typeof setting === 'function' ? setting(environment) : setting
+  return typeof setting === 'function' ? setting(environment, use) : setting
+}
+
+/** Returns the word before the token in `Authorization`, for the first authenticator that reads one. */
+export function schemeName(authenticators: readonly Authenticator[]): string {
+  const [name = 'bearer'] = authenticators.flatMap(({ securityScheme: each }) =>
+    each.type === 'http' ? each.scheme : [],
+  )
+  return name === 'bearer' ? 'Bearer' : name
 }

@@ -23,45 +23,45 @@ import {
 } from './tenancy.ts'
 
 /** The context of an authorization rule. */
-export interface AuthorizationContext<P, Input> {
+export interface AuthorizationContext<P, Input, Tx = SqlExecutor> {
   /** The authenticated user. */
   readonly principal: P
   /** The input, as parsed by the operation's schema. */
   readonly input: Input
   /**
    * Reads the service's database, within the principal's tenant if the service declares `tenancy`.
-   * Each statement runs in its own read-only transaction.
+   * It is the same SQL client as a handler's `tx`, but each statement runs in its own read-only transaction.
    */
-  readonly db: SqlExecutor
+  readonly db: Tx
 }
 
 /**
  * Who may call a public route. `'authenticated'` and a function respond with 401 if there is no
  * principal. A function that returns anything but `true` responds with 403.
  */
-export type AuthorizationRule<P = never, Input = never> =
+export type AuthorizationRule<P = never, Input = never, Tx = SqlExecutor> =
   | 'anyone'
   | 'authenticated'
-  | ((context: AuthorizationContext<P, Input>) => Promise<boolean> | boolean)
+  | ((context: AuthorizationContext<P, Input, Tx>) => Promise<boolean> | boolean)
 
 type PublicName<C> = {
   [K in keyof C & string]: C[K] extends { readonly http: object } ? K : never
 }[keyof C & string]
 
 /** One rule for each operation of the contract that has a public route. */
-export type AuthorizationRules<C extends Contract> = {
+export type AuthorizationRules<C extends Contract, Tx = SqlExecutor> = {
   readonly [K in PublicName<C>]: [PrincipalOf<C>] extends [never]
     ? 'anyone'
-    : AuthorizationRule<PrincipalOf<C>, HandlerInput<C[K]>>
+    : AuthorizationRule<PrincipalOf<C>, HandlerInput<C[K]>, Tx>
 }
 
 /** Requires `authorize` if the contract has a public route. */
-export type AuthorizeOption<C extends Contract> = [PublicName<C>] extends [never]
+export type AuthorizeOption<C extends Contract, Tx> = [PublicName<C>] extends [never]
   ? // The operations of a contract that is typed only as `Contract` are checked at run time.
     { readonly authorize?: Contract extends C ? Readonly<Record<string, 'anyone'>> : never }
   : {
       /** Who may call each public route. The rule runs before a stored response is replayed. */
-      readonly authorize: AuthorizationRules<C>
+      readonly authorize: AuthorizationRules<C, Tx>
     }
 
 /** The service options that concern end users, apart from `authorize`. */

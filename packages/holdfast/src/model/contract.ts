@@ -29,6 +29,7 @@ import { assertKnownOptions, assertOneOf } from './options.ts'
 import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './principal.ts'
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
+import { type Streaming, unwrapOutput } from './streaming/streamed-output.ts'
 
 /**
  * The business errors that an operation declares: the schema of each error's data, by error code.
@@ -112,6 +113,8 @@ export interface Query<
   readonly output: O
   readonly refuses: R
   readonly freshness: Freshness
+  /** Present if the output is a download, or the schema of server-sent events. */
+  readonly streaming?: Streaming
   readonly http: HttpRoute | undefined
 }
 
@@ -351,7 +354,7 @@ export function query<
 >(options: {
   /** The schema of the input, from any Standard Schema library. */
   readonly input: I
-  /** The schema of the output. */
+  /** The schema of the output, or `download()`, or `serverSentEvents(schema)`. */
   readonly output: O
   /**
    * The business errors that the query can return: the schema of each error's data, by error code.
@@ -371,10 +374,10 @@ export function query<
 }): Query<I, O, R> & Routed<Route> {
   assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
   assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)
-  const declared: Query<I, O, R> = {
+  const declared: Query<I, Schema, R> = {
     kind: 'query',
     input: options.input,
-    output: options.output,
+    ...unwrapOutput(options.output),
     refuses: options.refuses ?? ({} as R),
     freshness: parseFreshness(options.freshness),
     http: options.http,

@@ -29,6 +29,7 @@ import {
   type ResolvedPolicy,
 } from './policy.ts'
 import { findCallerLocation } from './source-location.ts'
+import { isStreamed } from './streaming/streamed-routes.ts'
 import type { Preset, TimedPreset } from './preset.ts'
 
 /**
@@ -317,6 +318,11 @@ export function edge<C extends Contract, Only extends keyof Callable<C> = keyof 
   const callable = selected.flatMap((key) => {
     const operation = operations[key]
     if (operation === undefined || operation.kind === 'event') return []
+    if (isStreamed(operation) && options.only !== 'all')
+      throwInvalidEdge(
+        name,
+        `'${key}' streams files or events, so only its public route can be used. Leave it out of \`only\``,
+      )
     const operationOptions = declared[key] ?? {}
     assertKnownOptions(
       `edge to '${name}.${key}'`,

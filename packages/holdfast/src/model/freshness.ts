@@ -11,6 +11,8 @@ import { type Duration, durationMs } from '../base/time/index.ts'
  *   service's database must declare `durability: 'quorum'`.
  * - `'primary'`: reads the server that the service takes for the primary.
  * - `'read-your-writes'`: reads a replica that has everything that the caller has written or read.
+ *   In a service with subscriptions or followers, it first waits for the events of the caller's commands,
+ *   or else marks its response as stale (`docs/build/consistency.md`).
  * - A duration, such as `'5s'`: reads a replica that has every commit older than that.
  * - `'eventual'`: reads any replica.
  *

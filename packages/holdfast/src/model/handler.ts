@@ -31,6 +31,14 @@ import type { SagaReader, SagaWaiter, SagaWriter } from './sagas/saga-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 import type { StreamFeed, StreamReader, StreamWriter } from './event-sourcing/stream-client.ts'
+import type {
+  Download,
+  EventSelection,
+  Push,
+  PushedEvent,
+  StreamedOutput,
+} from './streaming/streamed-output.ts'
+import type { UploadContext } from './streaming/upload.ts'
 
 /**
  * A declared business error, created by `refuse`. When a handler returns one, its changes are
@@ -174,6 +182,8 @@ export interface TransactionContext<C extends Contract, Tx> extends PrincipalCon
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
   readonly emit: Emit<C>
+  /** Sends a server-sent event of at most 16 KiB to a channel's clients, if the transaction commits. */
+  readonly push: Push<C>
   /** Starts, reads and cancels this service's sagas in the transaction. */
   readonly sagas: SagaWriter
   /** Enqueues, reads and cancels this service's jobs in the transaction. */
@@ -249,6 +259,10 @@ export interface QueryContext<Op, Tx> {
 export interface Handler<PrepareCtx, Context, Result> {
   readonly prepare: ((context: PrepareCtx) => Promise<unknown>) | undefined
   readonly run: (context: Context & { readonly prepared: unknown }) => Promise<Result> | Result
+  /** Present if the handler is declared with `withUpload`. */
+  readonly readsFiles?: true
+  /** True if the handler is declared with `withCalls`. The result of `prepare` is its result. */
+  readonly isPrepareOnly?: boolean
   /** Present if the handler is declared with `scatterGather`. Its rows become `prepared`. */
   readonly scatter?: {
     readonly maxRowsPerShard: number
@@ -256,7 +270,7 @@ export interface Handler<PrepareCtx, Context, Result> {
   }
 }
 
-/** A handler as you write it: a plain function, or `withPrepare(prepare, run)`. */
+/** A handler as you write it: a plain function, or the result of `withPrepare` or `withCalls`. */
 export type HandlerDefinition<PrepareCtx, Context, Result> =
   | ((context: Context) => Promise<Result> | Result)
   | Handler<PrepareCtx, Context, Result>
@@ -265,6 +279,13 @@ export type HandlerDefinition<PrepareCtx, Context, Result> =
 export type ResultOf<Op, Output = Sendable<HandlerOutput<Op>>> =
   | Output
   | (Op extends { readonly refuses: infer R extends Refusals } ? Refusal<keyof R & string> : never)
+
+/** What the handler of a query returns on success. */
+export type QueryOutput<Op, Tx> = Op extends { readonly output: StreamedOutput<'download'> }
+  ? Download<BasePrepareContext<Tx>>
+  : Op extends { readonly output: StreamedOutput<'events'> }
+    ? EventSelection<PushedEvent<Op>>
+    : Sendable<HandlerOutput<Op>>
 
 /** The type of the handler for an operation. */
 export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
@@ -284,7 +305,7 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
     : HandlerDefinition<
         PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
         QueryContext<Op, Tx> & PrincipalContext<C>,
-        ResultOf<Op>
+        ResultOf<Op, QueryOutput<Op, Tx>>
       >
 
 /** One handler for each command and query of the contract. */
@@ -305,6 +326,51 @@ export function withPrepare<PrepareCtx extends BasePrepareContext, Prepared, Con
 ): Handler<PrepareCtx, Context, Result> {
   // `run` only ever receives the result of this `prepare`.
   return { prepare, run: run as Handler<PrepareCtx, Context, Result>['run'] }
+}
+
+/**
+ * Creates the handler of a command with `http.upload`. `prepare` stores the files as they arrive, and
+ * `run` starts only if the whole request was valid.
+ *
+ * An idempotency key covers the input and the files. A repeat skips `prepare` and gets the stored
+ * response, or HF_IDEMPOTENCY_KEY_MISMATCH if a file differs. Concurrent repeats each run `prepare`, so
+ * store every file under a new name.
+ */
+export function withUpload<PrepareCtx extends BasePrepareContext, Prepared, Context, Result>(
+  prepare: (context: PrepareCtx & UploadContext) => Promise<Prepared>,
+  run: (context: Context & { readonly prepared: Prepared }) => Promise<Result> | Result,
+): Handler<PrepareCtx, Context, Result> {
+  // `service` checks that the command is an upload, whose context has the files.
+  return {
+    ...withPrepare<PrepareCtx, Prepared, Context, Result>(
+      prepare as (context: PrepareCtx) => Promise<Prepared>,
+      run,
+    ),
+    readsFiles: true,
+  }
+}
+
+/** The context of `withCalls`: that of a prepare phase, with the query's `refuse` and `response`. */
+export type CallingQueryContext<PrepareCtx, Context> = PrepareCtx &
+  Pick<Context, keyof Context & ('refuse' | 'response')>
+
+/**
+ * Creates the handler of a query that both reads and calls other services, in any order. It holds a
+ * connection only during a `read`. Each `read` is a transaction of its own, on a server that the
+ * query's `freshness` allows.
+ *
+ * @throws HF_DECLARATION_INVALID from `service` if the operation is a command.
+ */
+export function withCalls<PrepareCtx extends BasePrepareContext, Context, Result>(
+  handler: (context: CallingQueryContext<PrepareCtx, Context>) => Promise<Result>,
+): Handler<PrepareCtx, Context, Result> {
+  return {
+    isPrepareOnly: true,
+    // The server adds `refuse` and `response`.
+    prepare: handler as (context: PrepareCtx) => Promise<Result>,
+    // `prepared` is the result of `handler`.
+    run: ({ prepared }) => prepared as Result,
+  }
 }
 
 /** Converts a plain function to a handler without a prepare phase. */

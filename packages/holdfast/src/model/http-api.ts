@@ -1,7 +1,8 @@
 /**
- * The settings that all public routes of a system share: the base path and CORS.
+ * The settings that all public routes of a system share: the base path, CORS and the form of errors.
  */
 import { type Duration, durationMs } from '../base/time/index.ts'
+import type { ErrorBody } from './error-body.ts'
 import { HTTP_TOKEN } from './http-route.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 
@@ -15,6 +16,10 @@ export interface HttpApiOptions {
   readonly basePath?: string
   /** Lets pages on other origins call the API. @defaultValue only the API's own origin can */
   readonly cors?: CorsOptions
+  /** The body of every error, from `errorBody`. @defaultValue problem details (RFC 9457) */
+  readonly errorBody?: ErrorBody
+  /** The status for an input that its schema rejects (HF_INPUT_INVALID). @defaultValue 400 */
+  readonly validationStatus?: 400 | 422
 }
 
 /** Cross-origin resource sharing, as defined by the Fetch standard. */
@@ -39,6 +44,8 @@ export interface HttpApi {
   /** Empty, or a path that starts with a slash and does not end with one. */
   readonly basePath: string
   readonly cors: Cors | undefined
+  readonly errorBody?: ErrorBody | undefined
+  readonly validationStatus?: number | undefined
 }
 
 /** `CorsOptions` with the defaults applied. */
@@ -48,13 +55,30 @@ export interface Cors extends Required<Omit<CorsOptions, 'maxAge'>> {
 
 /** Validates the options and applies the defaults. @throws HF_DECLARATION_INVALID */
 export function resolveHttpApi(where: string, options: HttpApiOptions = {}): HttpApi {
-  assertKnownOptions(`${where}: http`, options, ['basePath', 'cors'])
-  const { basePath = '', cors } = options
+  assertKnownOptions(`${where}: http`, options, [
+    'basePath',
+    'cors',
+    'errorBody',
+    'validationStatus',
+  ])
+  const { basePath = '', cors, errorBody, validationStatus } = options
   if (!/^(\/[\w~-][\w.~-]*)*$/.test(basePath)) {
     const problem = `http.basePath must look like '/api/v1', without a final slash, not '${basePath}'`
     throw invalidDeclaration(where, problem)
   }
-  return { basePath, cors: cors && resolveCors(`${where}: http.cors`, cors) }
+  if (errorBody !== undefined && typeof errorBody.format !== 'function')
+    throw invalidDeclaration(where, 'create http.errorBody with `errorBody(schema, format)`')
+  if (![undefined, 400, 422].includes(validationStatus))
+    throw invalidDeclaration(
+      where,
+      `http.validationStatus must be 400 or 422, not ${validationStatus}`,
+    )
+  return {
+    basePath,
+    cors: cors && resolveCors(`${where}: http.cors`, cors),
+    errorBody,
+    validationStatus,
+  }
 }
 
 function resolveCors(where: string, options: CorsOptions): Cors {

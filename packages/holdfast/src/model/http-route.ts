@@ -8,6 +8,7 @@ import { type Duration, durationMs } from '../base/time/index.ts'
 import type { ErrorStatus } from './error-status.ts'
 import { EXTERNAL_ROUTE_OPTIONS, type ExternalRouteOptions } from './external-route.ts'
 import { describeUnknownOption } from './options.ts'
+import type { UploadOptions } from './streaming/upload.ts'
 
 /** The names of an input's fields. For a union, the fields of every option. */
 export type FieldName<Input> = unknown extends Input
@@ -39,6 +40,8 @@ export interface RouteOptions<Field extends string = string> {
    * @defaultValue false
    */
   readonly form?: boolean
+  /** Makes a command receive files, which its `withUpload` handler reads. @defaultValue none */
+  readonly upload?: UploadOptions
   /**
    * Verifies the sender's signature before the body is parsed. The command needs an
    * `idempotencyKey`, and with `'from-caller'` the key is the sender's event ID.
@@ -102,7 +105,7 @@ export interface VerifiedWebhook {
 }
 
 /** The options that only a Holdfast service supports, and an external service does not. */
-export const SERVER_ROUTE_OPTIONS = ['cookies', 'webhook'] as const
+export const SERVER_ROUTE_OPTIONS = ['cookies', 'webhook', 'upload'] as const
 
 /** The names of all `RouteOptions`. */
 export const ROUTE_OPTIONS: readonly string[] = [

@@ -7,12 +7,21 @@ export {
   type AuthenticatorHost,
   type CredentialContext,
   readSetting,
+  schemeName,
   type SecurityScheme,
   type Setting,
   type ToPrincipal,
   Unverified,
   type Verifier,
 } from './authenticator.ts'
+export { type ErrorBody, errorBody, type PublicError } from './error-body.ts'
+export {
+  type CursorKey,
+  decodeCursor,
+  type Page,
+  type PageOptions,
+  readPage,
+} from './pagination.ts'
 export type {
   AuthorizationContext,
   AuthorizationRule,
@@ -110,7 +119,10 @@ export {
   type Refusal,
   type Refuse,
   type ResultOf,
+  type CallingQueryContext,
+  withCalls,
   withPrepare,
+  withUpload,
 } from './handler.ts'
 export {
   BACKOFF_BASE_MS,
@@ -380,3 +392,26 @@ export {
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
 export { stepJobName } from './sagas/step-jobs.ts'
+export {
+  type Channel,
+  type Chunks,
+  type Download,
+  download,
+  type DownloadOptions,
+  type EventSelection,
+  type JobWatch,
+  type Push,
+  serverSentEvents,
+  type StreamedOutput,
+  watchJob,
+  type Streaming,
+} from './streaming/streamed-output.ts'
+export { bodyStyleOf, isStreamed } from './streaming/streamed-routes.ts'
+export {
+  uploadBodyBytesMax,
+  type UploadContext,
+  type UploadedFile,
+  type UploadOptions,
+  uploadTimeoutMs,
+} from './streaming/upload.ts'
+export { awaitsEvents, findEventDependents } from './read-models.ts'

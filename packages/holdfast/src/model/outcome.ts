@@ -21,7 +21,12 @@ export type Outcome<Op> =
       /** Only for a compensation: true if this attempt or an earlier one undid a successful call. */
       readonly undone?: boolean
     }
-  | { readonly kind: 'refused'; readonly refusal: RefusalOf<Op> }
+  | {
+      readonly kind: 'refused'
+      readonly refusal: RefusalOf<Op>
+      /** Present if the service decided from stale data or a fallback. */
+      readonly degraded?: true
+    }
   | { readonly kind: 'failed'; readonly error: HoldfastError }
   | { readonly kind: 'unknown'; readonly error: HoldfastError }
 

@@ -25,7 +25,8 @@ import { assertJobsBelong, type Job } from './jobs/job.ts'
 import { assertLeadersFit, type Leader } from './leaders/leader.ts'
 import { findRouteProblems } from './http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
-import { assertKnownOptions, assertOneOf } from './options.ts'
+import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
+import type { CheckedHandlers } from './output-check.ts'
 import { checkProjections, type Projection } from './event-sourcing/projection.ts'
 import type { Reconciliation } from './reconciliation/reconciliation.ts'
 import { toLeader } from './reconciliation/reconciliation-leader.ts'
@@ -40,10 +41,15 @@ import { assertShardable } from './sharding/shard-limits.ts'
 import type { MaybeSharded, ShardKeys, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import { findCallerLocation } from './source-location.ts'
 import { checkStreams, type Stream } from './event-sourcing/stream.ts'
+import { findStreamingProblems } from './streaming/streamed-routes.ts'
 import type { Subscription } from './subscription.ts'
 
 /** The handlers, subscriptions and settings of a service. */
-export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOptions<C> {
+export interface ServiceOptions<
+  C extends Contract,
+  Tx,
+  Handlers = HandlersOf<C, Tx>,
+> extends AuthenticationOptions<C> {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
   /**
@@ -72,7 +78,7 @@ export interface ServiceOptions<C extends Contract, Tx> extends AuthenticationOp
    */
   readonly team?: string
   /** One handler for each command and query of the contract. */
-  readonly handlers: HandlersOf<C, Tx>
+  readonly handlers: Handlers
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
   /** The sagas that this service runs. It subscribes to the events that they wait for. */
@@ -167,11 +173,11 @@ export interface Service extends ServiceAuth {
  *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`,
  *   or if `tenancy` does not cover a webhook, an `'anyone'` route, a schedule or a leader.
  */
-export function service<C extends Contract, Tx, IsSharded extends boolean = false>(
+export function service<C extends Contract, Tx, Handlers, IsSharded extends boolean = false>(
   contract: C,
   db: MaybeSharded<Tx, IsSharded>,
-  options: ServiceOptions<C, Tx> &
-    AuthorizeOption<NoInfer<C>> &
+  options: ServiceOptions<C, Tx, CheckedHandlers<HandlersOf<C, Tx>, Handlers>> &
+    AuthorizeOption<NoInfer<C>, NoInfer<Tx>> &
     ShardByOption<NoInfer<C>, NoInfer<IsSharded>>,
 ): Service {
   const where = `service '${contract['~contract'].name}'`
@@ -181,9 +187,11 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
   assertOneOf(where, 'durability', db.durability ?? 'server', ['server', 'quorum'])
   assertOneOf(where, 'migratedBy', db.migratedBy ?? 'holdfast', ['holdfast', 'external'])
   assertDistinctSchedules(where, options.schedules ?? [])
-  const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
-    options.handlers
-  assertImplementsContract(contract, Object.keys(definitions))
+  // No value has any of the other types that `CheckedHandlers` can be.
+  const definitions = options.handlers as Readonly<
+    Record<string, HandlerDefinition<never, never, unknown>>
+  >
+  assertImplementsContract(contract, definitions)
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
   const { sagas = [], jobs = [] } = options
   assertJobsBelong(contract['~contract'].name, jobs)
@@ -219,9 +227,17 @@ export function service<C extends Contract, Tx, IsSharded extends boolean = fals
     objectives: resolveObjectives(contract, options.objectives ?? {}, options.subscriptions ?? []),
     ...(shardBy === undefined ? {} : { shardBy }),
   }
+  assertCommandsHaveTransactions(where, declared)
   assertShardable(where, declared)
   assertShardKeys(where, declared)
   return deepFreeze(declared)
+}
+
+function assertCommandsHaveTransactions(where: string, { contract, handlers }: Service): void {
+  for (const { kind, name } of Object.values(contract['~contract'].operations)) {
+    if (kind === 'command' && handlers[name]?.isPrepareOnly === true)
+      throw invalidDeclaration(where, `'${name}' is a command, so use withPrepare, not withCalls`)
+  }
 }
 
 function resolveQuota(where: string, quota: Quota): Required<Quota> {
@@ -235,7 +251,11 @@ function resolveQuota(where: string, quota: Quota): Required<Quota> {
   })
 }
 
-function assertImplementsContract(contract: Contract, handlerNames: readonly string[]): void {
+function assertImplementsContract(
+  contract: Contract,
+  handlers: Readonly<Record<string, object>>,
+): void {
+  const handlerNames = Object.keys(handlers)
   const { name, operations } = contract['~contract']
   const operationNames = Object.keys(operations).filter(
     (each) => operations[each]?.kind !== 'event',
@@ -249,6 +269,7 @@ function assertImplementsContract(contract: Contract, handlerNames: readonly str
       .map((each) => `the handler '${each}' matches no command or query of the contract`),
     ...findConflictingRoutes(contract),
     ...findCompensatedWebhooks(contract),
+    ...findStreamingProblems(contract, handlers),
     ...Object.values(operations).flatMap((each) =>
       each.kind === 'event' ? [] : findRouteProblems(each).map((text) => `${each.name}: ${text}`),
     ),

@@ -16,6 +16,7 @@ import { type HttpApi, type HttpApiOptions, resolveHttpApi } from './http-api.ts
 import { SERVER_ROUTE_OPTIONS } from './http-route.ts'
 import { DEADLINE_MS_MAX } from './limits.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
+import { findCachedReadModels } from './read-models.ts'
 import type { Service } from './service.ts'
 
 /** A service outside the system. In production, `HOLDFAST_URL_<NAME>` gives its address. */
@@ -94,14 +95,15 @@ function isSystem(value: unknown): value is System {
  *
  * @throws HF_DECLARATION_INVALID if two services or clients have the same name, an edge or
  *   subscription refers to a service that is not in the system, a service subscribes to an event
- *   twice, or an edge to one of the system's services has a deadline above 60 seconds. The message lists every problem.
+ *   twice, an edge caches a read-your-writes query that waits for events,
+ *   or an edge to one of the system's services has a deadline above 60 seconds. The message lists every problem.
  */
 export function system(
   name: string,
   options: {
     readonly services: readonly Service[]
     readonly external?: readonly ExternalService[]
-    /** The base path and CORS settings of all public routes. @defaultValue neither */
+    /** The base path, CORS settings and error format of all public routes. @defaultValue none */
     readonly http?: HttpApiOptions
     readonly clients?: readonly ClientDeclaration[]
   },
@@ -114,6 +116,7 @@ export function system(
     ...services.flatMap((each) => findProblems(each, reachable)),
     ...findClientProblems(clients, reachable),
     ...[...services, ...clients].flatMap((each) => findLongDeadlines(each, services)),
+    ...findCachedReadModels(services, clients),
     ...findUnmeasurableObjectives(services, externalServices),
   ]
   if (problems.length > 0) {

@@ -24,6 +24,18 @@ export class FairSlots<Item> {
     this.#capacity = capacity
   }
 
+  get size(): number {
+    return this.#clientOf.size
+  }
+
+  /** Returns true if a slot is free, or if another client would still hold as many after losing one. */
+  isFairToAdd(client: string): boolean {
+    const wanted = (this.#byClient.get(client)?.size ?? 0) + 1
+    return (
+      this.size < this.#capacity || [...this.#byClient.values()].some(({ size }) => size > wanted)
+    )
+  }
+
   /** Gives the item a slot. Returns the item that was evicted for it, if any. */
   add(client: string, item: Item): Item | undefined {
     const evicted = this.#clientOf.size < this.#capacity ? undefined : this.#evict()

@@ -45,6 +45,7 @@ export {
 export { publicClientId } from './protocol/public-client.ts'
 export { classifyResponse } from './protocol/retry-hints.ts'
 export { type ErrorClassification, type ErrorClass, classifyStatus } from './protocol/status.ts'
+export { createErrorFormatter, type ErrorFormatter } from './server/http/error-format.ts'
 export { withCors } from './server/http/cors.ts'
 export { toWebhookKey, webhookSecretVariable } from './server/http/webhook-secrets.ts'
 export { AccessControl } from './server/access-control.ts'

@@ -138,6 +138,8 @@ export type TelemetryEvent =
       readonly id: string
       readonly key: string
       readonly edges: readonly string[]
+      /** Present if the event was emitted with `delay` or `at`. */
+      readonly isDelayed?: true
       readonly traceId: string
     }
   | {

@@ -44,7 +44,7 @@ export {
   type SpanOrigin,
   type SpanOutput,
 } from './local-tracer.ts'
-export { redactMessage } from './redact.ts'
+export { redactMessage, redactText, SECRET_NAME } from './redact.ts'
 export { createLogger, LOG_LEVELS, type LogSink } from './logger.ts'
 export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'
 export { type ErrorSource, reportError } from './report-error.ts'

@@ -23,7 +23,7 @@ const NAME_CHARS_MAX = 100
 const FRAMES_MAX = 20
 
 /** Matches a name in lowercase without separators. */
-const SECRET_NAME =
+export const SECRET_NAME: RegExp =
   /passw(or)?d|passphrase|secret|authorization$|cookie|credential|(api|access|private|signing)key|cardnumber|creditcard|connectionstring|(token|jwt|signature|sessionid)$|^(pwd|pass|pin|otp|cvv|cvc|pan|ssn|iban|auth)$/
 
 const PAYLOAD_NAME =

@@ -11,9 +11,13 @@ export function edgesOf(map: LiveMap, arrow: MapArrow): readonly MapEdge[] {
   return map.edges.filter(({ id }) => arrow.edges.includes(id))
 }
 
-/** The least healthy edges come first. Edges of equal health keep their order. */
+/** The least healthy edges come first, and among edges of equal health the busiest. */
 export function byUrgency(edges: readonly MapEdge[]): readonly MapEdge[] {
-  return edges.toSorted((a, b) => URGENCY[b.health] - URGENCY[a.health])
+  return edges.toSorted((a, b) => URGENCY[b.health] - URGENCY[a.health] || rateOf(b) - rateOf(a))
+}
+
+function rateOf({ observed }: MapEdge): number {
+  return observed?.ratePerSecond ?? 0
 }
 
 /** The limits that the edges declare, short enough for the label of an arrow. */

@@ -9,6 +9,7 @@ import { Card } from '../../components/page.tsx'
 import { ServiceName, useServiceColor } from '../../components/values.tsx'
 import { formatDuration } from '../../format.ts'
 import { useAddress } from '../../router.ts'
+import { Outcome, outcomeOf } from './outcome.tsx'
 import { isRoutineSql, remainingMs, type SpanRow, toRows } from './span-tree.ts'
 
 const INDENT_PX = 12
@@ -113,6 +114,7 @@ function Row({ trace, row, isSelected, isCollapsed, onToggle }: RowProps) {
           {span.name}
         </button>
         {Number(attempt) > 1 && <Badge tone="warn">attempt {attempt}</Badge>}
+        <Outcome {...outcomeOf(span)} />
         {span.status === 'error' && <StatusIcon status="error" />}
       </span>
       <Bar trace={trace} span={span} />

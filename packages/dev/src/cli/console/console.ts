@@ -48,7 +48,7 @@ export async function runConsole(folder: string, options: Options): Promise<void
   const sources = openSources({ system, storageFile: file, urls, adminToken })
   await sources.fleet.catchUp()
   const running = await startConsole(sources, settings)
-  const stopped = new Promise<void>((resolve) => onSignal(['SIGINT', 'SIGTERM'], resolve))
+  const stopped = new Promise<void>((resolve) => onSignal(['SIGINT', 'SIGTERM'], () => resolve()))
   const instances = sources.fleet.instances.map((each) => each.describe())
   if (options.json === true) printJson({ ready: true, console: running.url, instances })
   else {

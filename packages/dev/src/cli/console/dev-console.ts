@@ -16,6 +16,7 @@ import {
   print,
   randomHex,
   readConfig,
+  schemeName,
   type RunningSystem,
   sleep,
   type System,
@@ -24,11 +25,15 @@ import {
 } from 'holdfast/internal'
 import { FaultInjector, type OpenSources, openSources, startConsole } from '../../console/index.ts'
 import { openDevIssuer } from '../../tokens/index.ts'
+import type { TraceValues } from '../../values/index.ts'
+import { ensureStateFolder } from '../state-dir.ts'
 import { CONSOLE_PORT, consoleFile, parsePort, storageFile } from './settings.ts'
 
 /** The options of `holdfast dev` that concern the console. */
 export interface DevConsoleOptions {
   readonly consolePort?: string
+  readonly appUrl?: string
+  readonly values: TraceValues | undefined
   /** The variables for `serve`. */
   readonly environment: Environment
   /** True if the system trusts the tokens of `holdfast token`. */
@@ -51,7 +56,7 @@ const DRAIN_POLL_MS = 50
 /** Starts the system and its console. If only the console fails, it prints why and continues. */
 export async function serveWithConsole(
   system: System,
-  { consolePort, environment, hasDevIssuer }: DevConsoleOptions,
+  { consolePort, appUrl, environment, hasDevIssuer, values }: DevConsoleOptions,
   serve: Serve,
 ): Promise<SystemWithConsole> {
   // With its own `PORT`, this is probably one of several processes, and must not take another's port.
@@ -64,8 +69,10 @@ export async function serveWithConsole(
   const running = await serve(withAdminPort(environment, adminToken), {
     [WRAP_NETWORK]: faults.wrap,
   })
+  const authenticators = system.services.flatMap((each) => each.authenticators)
+  const scheme = schemeName(authenticators.filter(({ kind }) => kind === 'jwt'))
   const userHeaders = (): Record<string, string> => ({
-    authorization: `Bearer ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
+    authorization: `${scheme} ${openDevIssuer(system, config.directory).token({ sub: 'console' })}`,
   })
   try {
     const token = readOrCreateToken()
@@ -81,9 +88,11 @@ export async function serveWithConsole(
       token,
       ports,
       faults,
+      values,
       actor: userName(),
       isReadOnly: false,
-      publicOrigin: toLocalOrigin(running.origin),
+      // A mounted system has no origin.
+      publicOrigin: appUrl ?? (toLocalOrigin(running.origin) || null),
       userHeaders: hasDevIssuer ? userHeaders : undefined,
     })
     const unpublish = publishAdminPort(system, config, { origin: urls[0], token: adminToken })
@@ -122,6 +131,7 @@ function publishAdminPort(system: System, config: Config, address: AdminAddress)
   const files = system.services
     .filter(({ name }) => config.services.includes(name))
     .map(({ name }) => devAdminFile(config.directory, name))
+  ensureStateFolder(config.directory, 'console')
   for (const file of files) writeFileSync(file, JSON.stringify(address), { mode: 0o600 })
   return () => files.forEach((file) => rmSync(file, { force: true }))
 }

@@ -11,6 +11,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   serve,
+  type ServeOptions,
+  type RunningSystem,
+  type LogListener,
   readConfig,
   readRelease,
   type LogRecord,
@@ -29,6 +32,11 @@ import {
 import type { UndeclaredEdge } from '../../map/index.ts'
 import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
 import type { Serve, SystemWithConsole } from '../console/dev-console.ts'
+import { collectDatabases, openDatabaseAccess } from '../db/access.ts'
+import { runApplication } from './application.ts'
+import { stopClockAtBreakpoints } from './breakpoints.ts'
+import { recordValues } from './record-values.ts'
+import type { DevTarget } from './target.ts'
 import { loadEnvFile } from './env-file.ts'
 import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
@@ -45,6 +53,7 @@ export interface DevOptions {
   readonly json?: boolean
   readonly console: boolean
   readonly consolePort?: string
+  readonly appUrl?: string
 }
 
 /** Connects the running system to whatever started it. */
@@ -55,70 +64,133 @@ export interface DevHooks {
   readonly onReady: (consoleUrl: string | undefined) => void
 }
 
-/** Runs the system until SIGINT or SIGTERM. */
-export async function dev(folder: string, options: DevOptions, hooks: DevHooks): Promise<void> {
+/** A system that is about to start, with the options that an application has given for it. */
+interface Startup {
+  readonly system: System
+  readonly given: ServeOptions
+  readonly proceed: (options: ServeOptions) => Promise<RunningSystem>
+}
+
+/** Runs the system in a folder, or the application in a file, until SIGINT or SIGTERM. */
+export async function dev(target: DevTarget, options: DevOptions, hooks: DevHooks): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
-  const envFile = loadEnvFile(folder)
+  const asJson = options.json === true
+  const envFile = loadEnvFile(target.folder)
   // Start watching before the system is loaded, because a module that saved a reference to the
   // original `fetch` would bypass the watcher.
-  const stopWatching = watchNetworkAccess((access) => reportNetwork(access, options.json === true))
-  const system = await loadSystem(folder)
-  hooks.onLoad?.(system)
-  const config = readConfig(process.env, system)
-  const logs = openLogFiles(config.directory, readRelease(process.env))
-  const checkEdges = watchUndeclaredEdges(system, (edge) =>
-    reportUndeclaredEdge(edge, options.json === true),
-  )
-  const onTelemetry = createTelemetryPrinter(options.json === true, (event) => {
+  const stopWatching = watchNetworkAccess((access) => reportNetwork(access, asJson))
+  stopClockAtBreakpoints()
+  const start = async (startup: Startup): Promise<RunningSystem> => {
+    hooks.onLoad?.(startup.system)
+    const running = await startWithTools(startup, options)
+    const durationMs = nodeClock.monotonicMs() - startedMs
+    printBanner(startup.system, running, { durationMs, envFile, asJson })
+    hooks.onReady(running.consoleUrl)
+    return running
+  }
+  try {
+    if (target.application !== undefined) {
+      return await runApplication(
+        target.application,
+        hooks.stopRequested,
+        (system, given, proceed) => start({ system, given, proceed }),
+      )
+    }
+    const system = await loadSystem(target.folder)
+    const running = await start({ system, given: {}, proceed: (all) => serve(system, all) })
+    await waitForStop(hooks)
+    await running.drain()
+  } finally {
+    stopWatching()
+  }
+}
+
+/** A system whose `drain` also stops the development tools. */
+interface DevSystem extends SystemWithConsole {
+  /** Empty for a mounted system without `--app-url`. */
+  readonly publicUrl: string
+  readonly logFolder: string
+  /** The names of the embedded databases. */
+  readonly databases: readonly string[]
+}
+
+async function startWithTools(
+  { system, given, proceed }: Startup,
+  options: DevOptions,
+): Promise<DevSystem> {
+  const asJson = options.json === true
+  const variables = {
+    HOLDFAST_DIR: process.env['HOLDFAST_DIR'],
+    ...(given.environment ?? process.env),
+  }
+  const config = readConfig(variables, system)
+  await using tools = new AsyncDisposableStack()
+  const logs = openLogFiles(config.directory, readRelease(variables))
+  tools.defer(() => logs.close())
+  const log: LogListener = (record) => reportLog(record, logs, asJson)
+  const checkEdges = watchUndeclaredEdges(system, (edge) => reportUndeclaredEdge(edge, asJson))
+  const onTelemetry = createTelemetryPrinter(asJson, (event) => {
     // `holdfast map --observed` needs every event, and `onLog` receives only some.
     logs.write(toEventRecord(event, nodeClock.wallMs()))
     checkEdges(event)
   })
   const isFirstRun = !existsSync(join(config.directory, 'db')) && config.databaseUrl === undefined
-  if (isFirstRun && options.json !== true)
+  if (isFirstRun && !asJson)
     print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
   const certificates = await keepCertificatesCurrent(system, config, onTelemetry)
+  tools.defer(() => certificates.stop())
   const stubs = await startStubs(system, config, onTelemetry)
-  try {
-    const issuer = devIssuerVariables(system, config.directory)
-    const environment = {
-      NODE_ENV: 'development',
-      HOLDFAST_LOG_OUTPUT: 'none',
-      ...process.env,
-      ...certificates.variables,
-      ...stubs.variables,
-      ...issuer,
-      HOLDFAST_SHUTDOWN_DELAY_MS: '0',
-    }
-    const start: Serve = async (variables, internal) =>
-      serve(system, {
-        ...withHostCheck(internal, config, environment),
-        environment: variables,
-        onTelemetry,
-        onLog: (record) => reportLog(record, logs, options.json === true),
-        onUnknownRoute: (method, path) => reportUnknownRoute(method, path, options.json === true),
-        guardPgPools: true,
-      })
-    const hasDevIssuer = Object.keys(issuer).length > 0
-    const running: SystemWithConsole = options.console
-      ? await (
-          await import('../console/dev-console.ts')
-        ).serveWithConsole(system, { ...options, environment, hasDevIssuer }, start)
-      : await start(environment, {})
-    printBanner(system, running, {
-      durationMs: nodeClock.monotonicMs() - startedMs,
-      logs: logs.folder,
-      envFile,
-      asJson: options.json === true,
+  tools.defer(() => stubs.stop())
+  const issuer = devIssuerVariables(system, config.directory, variables)
+  const environment = {
+    NODE_ENV: process.env['NODE_ENV'] ?? 'development',
+    HOLDFAST_LOG_OUTPUT: 'none',
+    ...variables,
+    ...certificates.variables,
+    ...stubs.variables,
+    ...issuer,
+    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+  }
+  const values = recordValues({ ...process.env, ...environment }, log)
+  const databases = collectDatabases(config.directory)
+  const start: Serve = async (all, internal) =>
+    proceed({
+      ...given,
+      ...withHostCheck(internal, config, environment),
+      environment: all,
+      onTelemetry: callBoth(onTelemetry, given.onTelemetry),
+      onLog: callBoth(log, given.onLog),
+      // `recordValues` needs spans, even without a console.
+      onSpan: (span) => given.onSpan?.(span),
+      onUnknownRoute: callBoth(
+        (method: string, path: string) => reportUnknownRoute(method, path, asJson),
+        given.onUnknownRoute,
+      ),
+      guardPgPools: true,
     })
-    hooks.onReady(running.consoleUrl)
-    await waitForStop(hooks)
-    await running.drain()
-  } finally {
-    stopWatching()
-    certificates.stop()
-    await stubs.stop()
-    logs.close()
+  const hasDevIssuer = Object.keys(issuer).length > 0
+  const running: SystemWithConsole = options.console
+    ? await (
+        await import('../console/dev-console.ts')
+      ).serveWithConsole(system, { ...options, environment, hasDevIssuer, values }, start)
+    : await start(environment, {})
+  tools.defer(() => running.drain())
+  const publicUrl = options.appUrl ?? running.origin
+  tools.defer(await openDatabaseAccess(config.directory, databases, publicUrl, log))
+  const started = tools.move()
+  let draining: Promise<void> | undefined
+  const drain = (): Promise<void> => (draining ??= started.disposeAsync())
+  return { ...running, publicUrl, logFolder: logs.folder, databases: [...databases.keys()], drain }
+}
+
+/** The result of the application's listener is returned, so that the runtime handles its rejection. */
+function callBoth<Args extends unknown[]>(
+  own: (...args: Args) => void,
+  given: ((...args: Args) => void) | undefined,
+): (...args: Args) => void {
+  return (...args) => {
+    own(...args)
+    return given?.(...args)
   }
 }
 
@@ -164,17 +236,16 @@ function reportNetwork(access: NetworkAccess, asJson: boolean): void {
 
 interface BannerOptions {
   readonly durationMs: number
-  readonly logs: string
   readonly envFile: string | undefined
   readonly asJson: boolean
 }
 
 function printBanner(
   system: System,
-  running: SystemWithConsole,
-  { durationMs, logs, envFile, asJson }: BannerOptions,
+  running: DevSystem,
+  { durationMs, envFile, asJson }: BannerOptions,
 ): void {
-  const { origin, services, consoleUrl } = running
+  const { publicUrl: origin, services, consoleUrl, databases, logFolder } = running
   const local = system.services.filter(({ name }) => services.some((each) => each.name === name))
   const routes = publicRoutes({ services: local, http: system.http })
   if (asJson)
@@ -184,6 +255,7 @@ function printBanner(
       console: consoleUrl,
       services,
       routes,
+      databases,
       envFile,
       durationMs: Math.round(durationMs),
     })
@@ -196,16 +268,20 @@ function printBanner(
       `   ${paint('green', 'ready')} in ${seconds} s`,
   )
   if (consoleUrl !== undefined) print(`  ➜  console    ${consoleUrl}`)
-  print(`  ➜  public     ${origin}`)
+  print(
+    `  ➜  public     ${origin || "on your application's port; the API explorer needs --app-url"}`,
+  )
   for (const line of formatRoutes(routes, origin)) print(`${' '.repeat(18)}${line}`)
   for (const each of services) print(`     ${each.name.padEnd(10)} ${each.origin}`)
+  if (databases.length > 0)
+    print(`  ➜  SQL        psql "$(npx --no-install holdfast db url ${databases[0]})"`)
   if (envFile !== undefined) print(`     ${paint('dim', `Loaded variables from ${envFile}`)}`)
-  print(`     ${paint('dim', `Press Ctrl-C to stop. Logs are in ${logs}`)}`)
+  print(`     ${paint('dim', `Press Ctrl-C to stop. Logs are in ${logFolder}`)}`)
   print('')
 }
 
 async function waitForStop({ stopRequested }: DevHooks): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>()
-  onSignal(['SIGINT', 'SIGTERM'], resolve)
+  onSignal(['SIGINT', 'SIGTERM'], () => resolve())
   return Promise.race([promise, stopRequested ?? promise])
 }

@@ -1,5 +1,5 @@
 /**
- * Loads `.env` for `holdfast dev`, and for `token` and `certs`, which must use the same state
+ * Loads `.env` for `holdfast dev`, and for `token`, `certs` and `db`, which must use the same state
  * directory. Nothing else loads it, so that a stray file cannot affect production or a simulation.
  */
 import { readFileSync } from 'node:fs'

@@ -38,7 +38,7 @@ export function formatLog(record: LogRecord): string {
     return `  ${name}=${json}`
   })
   const text = escapeText(`${message}${pairs.join('')}`)
-  const trace = paint('dim', `trace ${traceId.slice(0, 8)}`)
+  const trace = traceId === '' ? '' : paint('dim', `trace ${traceId.slice(0, 8)}`)
   const description = `· ${operation.padEnd(30)} ${paint(color, level)}  ${text}  ${trace}`
   return formatLine(service, description, timeMs)
 }

@@ -79,3 +79,20 @@ test('T1: the oldest traces are deleted whole', () => {
   assert.equal(countSpans(storage), 2)
   assert.equal(findTrace(storage, 'a'), undefined)
 })
+
+test('a summary has the status of the first span and the first business error of any', () => {
+  const storage = new Storage(':memory:')
+  const declined = { 'http.response.status_code': 409, 'holdfast.refusal': 'declined' }
+  addSpans(storage, [
+    span('request', 2, { attributes: declined }),
+    span('request', 1, { attributes: { 'http.response.status_code': 202 } }),
+    span('schedule', 1),
+    span('schedule', 2, { attributes: { 'http.response.status_code': 200 } }),
+  ])
+
+  assert.partialDeepStrictEqual(findTrace(storage, 'request'), {
+    statusCode: 202,
+    refusal: 'declined',
+  })
+  assert.partialDeepStrictEqual(findTrace(storage, 'schedule'), { statusCode: null, refusal: null })
+})

@@ -92,7 +92,12 @@ export function oldestTraceAtMs(storage: Storage): number | null {
 function selectTraces(storage: Storage, filter: Filter, limit: number): TraceSummary[] {
   const rows = storage.all<Omit<TraceSummary, 'services'> & { readonly services: string }>(
     `select trace_id as traceId, name, service, start_at as startAtMs, end_at - start_at as durationMs,
-       span_count as spanCount, error_count as errorCount, services
+       span_count as spanCount, error_count as errorCount, services,
+       (select attributes ->> '$."http.response.status_code"' from span
+        where span.trace_id = trace.trace_id order by start_at, id desc limit 1) as statusCode,
+       (select attributes ->> '$."holdfast.refusal"' from span
+        where span.trace_id = trace.trace_id and instr(attributes, '"holdfast.refusal":')
+        order by start_at limit 1) as refusal
      from trace where ${filter.sql} order by start_at desc, trace_id desc limit ?`,
     ...filter.values,
     limit,

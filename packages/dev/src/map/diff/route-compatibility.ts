@@ -1,7 +1,7 @@
 /**
  * Finds the changes to a public route's options that break its existing clients.
  */
-import type { Operation } from 'holdfast/internal'
+import { bodyStyleOf, type Operation } from 'holdfast/internal'
 
 type CallOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 
@@ -18,8 +18,23 @@ export function describeRouteOptionChanges(
     .map(
       ([subject, value]) => `${subject} changed from ${value} to ${after.get(subject) ?? 'none'}`,
     )
+  changed.push(...describeBodyChanges(previous, current))
   const dropsForms = previous.http.form === true && current.http.form !== true
   return dropsForms ? [...changed, 'the route no longer accepts forms'] : changed
+}
+
+function describeBodyChanges(previous: CallOperation, current: CallOperation): readonly string[] {
+  const [was, is] = [bodyStyleOf(previous), bodyStyleOf(current)]
+  if (was !== is) return [`the route changed from ${was} to ${is}`]
+  const [before, after] = [previous.http?.upload, current.http?.upload]
+  if (before === undefined || after === undefined) return []
+  const isAccepted = (type: string): boolean =>
+    after.contentTypes?.some((each) => each === type || each === type.replace(/\/.*/, '/*')) ?? true
+  const isNarrower =
+    after.maxBytes < before.maxBytes ||
+    (after.maxFiles ?? 1) < (before.maxFiles ?? 1) ||
+    !(before.contentTypes ?? ['*/*']).every(isAccepted)
+  return isNarrower ? ['the upload accepts smaller or fewer files, or fewer types'] : []
 }
 
 function describeOptions({ http, refuses }: CallOperation): ReadonlyMap<string, string> {

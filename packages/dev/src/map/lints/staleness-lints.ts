@@ -13,11 +13,15 @@ import type { CallEdge, Graph } from '../graph.ts'
 import type { Finding } from './finding.ts'
 
 /** Returns the findings about declared consistency levels. */
-export function lintStaleness({ calls }: Graph, staleness: StalenessByQuery): readonly Finding[] {
+export function lintStaleness(
+  { calls, events }: Graph,
+  staleness: StalenessByQuery,
+): readonly Finding[] {
   return [
     ...calls.flatMap((edge) => lintCache(edge, staleness)),
     ...[...staleness.values()].flatMap(lintQuery),
     ...[...staleness.values()].flatMap(lintReadModels),
+    ...[...staleness.values()].flatMap((query) => lintEventChains(query, events)),
   ]
 }
 
@@ -56,7 +60,10 @@ function lintCache(edge: CallEdge, staleness: StalenessByQuery): Finding[] {
  */
 function lintReadModels(query: Staleness): Finding[] {
   const { name, freshness, namedProjections } = query
-  const readModels = listReadModels(query)
+  const isAwaited = (follower: string): boolean =>
+    freshness === 'read-your-writes' && follower.startsWith(`${query.service}.`)
+  const followers = query.followers.filter((each) => !isAwaited(each))
+  const readModels = listReadModels({ ...query, followers })
   if (readModels.length === 0) return []
   if (freshness !== 'read-your-writes' && freshness !== 'linearizable') return []
   const isNamed = namedProjections.length > 0
@@ -71,6 +78,30 @@ function lintReadModels(query: Staleness): Finding[] {
       path: [name],
       message: `${name} declares freshness '${freshness}', but can miss the caller's own write ${reason}`,
       fix: "Read the stream or a projection with `mode: 'inline'` in the service that owns it, or declare the query as 'eventual'.",
+    },
+  ]
+}
+
+/** A query waits for the events of its caller's commands, but not for the events that those cause. */
+function lintEventChains(
+  { name, service, freshness }: Staleness,
+  events: Graph['events'],
+): Finding[] {
+  if (freshness !== 'read-your-writes') return []
+  const chained = events
+    .filter(
+      ({ source, target }) => target === service && events.some((each) => each.target === source),
+    )
+    .map(({ source, event }) => `${source}.${event}`)
+  if (chained.length === 0) return []
+  return [
+    {
+      code: 'read-model-weakens-freshness',
+      severity: 'note',
+      location: name,
+      path: [name],
+      message: `${name} declares freshness '${freshness}', but does not wait for ${chained.join(' or ')} if a subscription emits it`,
+      fix: "Subscribe to the events that the caller's commands emit themselves.",
     },
   ]
 }

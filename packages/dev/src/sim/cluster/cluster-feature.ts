@@ -1,7 +1,7 @@
 /**
  * The hooks through which a feature, such as sharding, changes how a cluster is built.
  */
-import type { ConnectionPool, Service, WireHandler, World } from 'holdfast/internal'
+import type { ConnectionPool, Service, System, WireHandler, World } from 'holdfast/internal'
 import type { QueryRunner } from '../database/execute.ts'
 import type { StatementWatcher } from '../database/lockstep/lockstep.ts'
 import type { Postgres } from '../database/postgres.ts'
@@ -33,6 +33,8 @@ export interface ClusterBuilder {
 /** The parts of a service's process that a feature can wrap or add. */
 export interface ServiceParts {
   readonly service: Service
+  /** The system of the release that the process runs. */
+  readonly system: System
   readonly world: World
   readonly connections: ConnectionPool
   readonly replicas?: ReadonlyMap<string, ConnectionPool>

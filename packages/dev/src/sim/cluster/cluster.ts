@@ -13,6 +13,7 @@ import {
   type ServiceHost,
 } from 'holdfast/internal'
 import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
+import { withWholeResponses } from './streamed-responses.ts'
 import { createTestIssuer } from '../../tokens/index.ts'
 import type { EngineLimits } from '../database/engine-limit.ts'
 import { FencingMonitor } from '../database/fencing-monitor.ts'
@@ -423,7 +424,7 @@ function createServiceMain(
     const costed = handlerUs === 0 ? service : withCpuCost(service, occupy)
     const { watch, ...parts } = options.features.reduce<ServiceParts>(
       (equipped, feature) => feature.equip?.(equipped, incarnation) ?? equipped,
-      { service: costed, world, connections: pool, watch: (handle) => handle },
+      { service: costed, system, world, connections: pool, watch: (handle) => handle },
     )
     const host = createServiceHost({
       ...parts,
@@ -452,7 +453,11 @@ function createServiceMain(
         service.dependencies.some((listed) => listed.name === each['~override'].name),
       ),
     })
-    const handle = withBrowserSupport(system, service, watch(host.handle))
+    const handle = withBrowserSupport(
+      system,
+      service,
+      watch(withWholeResponses(world.timers, host.handle)),
+    )
     const listener = await world.network.listen({ host: service.name, port: PORT }, handle)
     await host.start()
     options.observers.onHostStarted?.(host, incarnation)

@@ -98,14 +98,18 @@ export interface WorkloadContext {
   /**
    * Creates a typed client that calls a service with the given deadline. With a `principal`, it
    * calls as that authenticated user, and the rules in `authorize` apply. Without one, it calls as
-   * another service. Each client is one session with its own position token, so keep using the same
-   * one for `'read-your-writes'` queries.
+   * another service. Each client is one session with its own position token, which
+   * `'read-your-writes'` queries depend on. Clients with the same `session` name and principal share one.
    *
    * @defaultValue a deadline of 5 s
    */
   client<C extends Contract>(
     contract: C,
-    options?: { readonly deadline?: Duration; readonly principal?: PrincipalOf<C> & AnyPrincipal },
+    options?: {
+      readonly deadline?: Duration
+      readonly principal?: PrincipalOf<C> & AnyPrincipal
+      readonly session?: string
+    },
   ): Client<C>
   /** Returns a token that `jwt()` accepts, for the `Authorization` header of a raw request. */
   token(claims: TokenClaims): string
@@ -218,10 +222,18 @@ export function createWorkloadContext(options: {
     })
     return instrumentCall(call, limiter, options.record)
   }
+  const sessions = new Map<string, Call>()
+  const getCall = (principal: AnyPrincipal | undefined, session: string | undefined): Call => {
+    if (session === undefined) return createCall(principal)
+    const key = JSON.stringify([session, principal])
+    const call = sessions.get(key) ?? createCall(principal)
+    sessions.set(key, call)
+    return call
+  }
   const getOperations = createOperationCache()
   return {
-    client: (contract, { deadline = DEADLINE_DEFAULT, principal } = {}) =>
-      createTypedClient(createCall(principal), getOperations(contract, deadline)),
+    client: (contract, { deadline = DEADLINE_DEFAULT, principal, session } = {}) =>
+      createTypedClient(getCall(principal, session), getOperations(contract, deadline)),
     state: options.state,
     token: (claims) => issueToken(options.system, world, claims),
     request: async (service, request) => {

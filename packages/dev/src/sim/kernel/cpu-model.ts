@@ -76,10 +76,13 @@ export function withCpuCost(service: Service, occupy: () => Promise<void>): Serv
 
 function wrapHandler<Subject, Context, Result>(
   occupy: () => Promise<void>,
-  { prepare, run }: Handler<Subject, Context, Result>,
+  handler: Handler<Subject, Context, Result>,
 ): Handler<Subject, Context, Result> {
+  const { prepare, run } = handler
+  if (handler.isPrepareOnly === true)
+    return { ...handler, prepare: (context) => occupy().then(() => prepare?.(context)) }
   return {
-    prepare,
+    ...handler,
     run: async (context) => {
       await occupy()
       return run(context)

@@ -15,7 +15,7 @@ import {
   encodeUser,
   forward,
   type UserOf,
-  webhookMatcher,
+  rawBodyMatcher,
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
@@ -44,7 +44,7 @@ export function expressMiddleware(
 ): RequestHandler {
   assertKnownOptions('expressMiddleware', options, ['user'])
   assertAcceptsUser(mounted.system, options.user)
-  const isWebhook = webhookMatcher(mounted.system)
+  const needsRawBody = rawBodyMatcher(mounted.system)
   const createHandler = async (request: Request): Promise<WireHandler> => {
     const user = await options.user?.(request)
     const readParsed = (bytesMax: number): Uint8Array => {
@@ -53,7 +53,7 @@ export function expressMiddleware(
         Buffer.isBuffer(each),
       )
       if (raw !== undefined) return withinLimit(raw, bytesMax)
-      if (isWebhook(request.method, request.url)) throw consumedBodyError(RAW_BODY_FIX)
+      if (needsRawBody(request.method, request.url)) throw consumedBodyError(RAW_BODY_FIX)
       return withinLimit(Buffer.from(serializeBody(request)), bytesMax)
     }
     const readBody = request.readableEnded || request.readableDidRead ? readParsed : undefined

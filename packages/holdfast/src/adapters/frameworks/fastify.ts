@@ -6,7 +6,8 @@ import type { FastifyPluginAsync, FastifyReply, FastifyRequest } from 'fastify'
 import { publicRoutes } from '../../host/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
-import { NodeRequest } from '../http/mount.ts'
+import { discardRest, NodeRequest } from '../http/mount.ts'
+import { toReadable } from '../http/streamed-bodies.ts'
 import {
   assertAcceptsUser,
   assertValidPrefix,
@@ -26,7 +27,7 @@ export interface FastifyOptions {
 /**
  * Creates a plugin that registers the system's routes, below the `prefix` with which it is
  * registered. The application's hooks and `bodyLimit` apply to them. Its body parsers do not, so
- * `request.body` is a `Buffer` on these routes.
+ * `request.body` is a `Buffer` on these routes. An upload is not buffered, and has its own limit.
  *
  * @throws HF_CONFIG_INVALID (effect none) if `user` is set but no service lists `applicationUser`.
  *   Registering the plugin throws it if the prefix has a parameter.
@@ -43,7 +44,7 @@ export function fastifyPlugin(
     // A plugin has its own parsers, so the application's routes keep theirs.
     app.removeAllContentTypeParsers()
     // A hook may replace `request.body`, which must not turn it into an empty body.
-    const bodies = new WeakMap<FastifyRequest, Buffer>()
+    const bodies = new WeakMap<FastifyRequest, Buffer | 'unread'>()
     app.addContentTypeParser<Buffer>('*', { parseAs: 'buffer' }, (request, body, done) => {
       bodies.set(request, body)
       done(null, body)
@@ -59,15 +60,28 @@ export function fastifyPlugin(
       const body = bodies.get(request) ?? new Uint8Array()
       const incoming = forward(new NodeRequest(request.raw, reply.raw), {
         path,
-        readBody: (bytesMax) => withinLimit(body, bytesMax),
+        readBody: body === 'unread' ? undefined : (bytesMax) => withinLimit(body, bytesMax),
         user: encodeUser(await options.user?.(request)),
       })
-      return send(reply, await mounted.handlePublic(incoming))
+      const response = await mounted.handlePublic(incoming)
+      if (body === 'unread') discardRest(request.raw)
+      return send(reply, response)
     }
-    for (const route of listRoutes(mounted)) {
-      const [method = '', url = ''] = route.split(' ')
-      app.route({ method, url, handler })
-    }
+    const uploads = new Set(
+      publicRoutes(mounted.system, ({ upload }) => upload !== undefined).map(toWildcard),
+    )
+    await app.register(async (unparsed) => {
+      unparsed.removeAllContentTypeParsers()
+      unparsed.addContentTypeParser('*', (request, _payload, done) => {
+        bodies.set(request, 'unread')
+        done(null)
+      })
+      for (const route of listRoutes(mounted)) {
+        const [method = '', url = ''] = route.split(' ')
+        const scope = uploads.has(route) ? unparsed : app
+        scope.route({ method, url, handler })
+      }
+    })
   }
 }
 
@@ -77,16 +91,21 @@ export function fastifyPlugin(
  */
 function listRoutes({ system: { services, http }, services: local }: MountedSystem): Set<string> {
   const served = services.filter(({ name }) => local.some((each) => each.name === name))
-  const routes = publicRoutes({ services: served, http }).map((each) => each.replace(/\/:.*/, '/*'))
+  const routes = publicRoutes({ services: served, http }).map(toWildcard)
   const preflights = http.cors === undefined ? [] : routes
   return new Set([...routes, ...preflights.map((each) => each.replace(/^\w+/, 'OPTIONS'))])
 }
 
+function toWildcard(route: string): string {
+  return route.replace(/\/:.*/, '/*')
+}
+
 function send(reply: FastifyReply, response: WireResponse): FastifyReply {
-  const { status, headers, cookies = [], body } = response
+  const { status, headers, cookies = [], body, stream } = response
   const vary = [reply.getHeader('vary') ?? [], headers['vary'] ?? []].flat().join(', ')
   reply.code(status).headers(vary === '' ? headers : { ...headers, vary })
   // Fastify appends this header instead of replacing it.
   for (const cookie of cookies) reply.header('set-cookie', cookie)
+  if (stream !== undefined) return reply.send(toReadable(stream))
   return reply.send(body.length === 0 ? undefined : Buffer.from(body))
 }

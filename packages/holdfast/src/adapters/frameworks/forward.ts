@@ -6,7 +6,7 @@
  *   W2. A webhook's signature is never checked against a body that was serialized again.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
-import type { System } from '../../model/index.ts'
+import type { HttpRoute, System } from '../../model/index.ts'
 import { createRouter } from '../../rpc/index.ts'
 import type { IncomingRequest } from '../../base/world/index.ts'
 import { tooLargeError } from '../http/mount.ts'
@@ -31,10 +31,14 @@ interface Replacements {
 /** Returns the request with the replacements. */
 export function forward(
   request: IncomingRequest,
-  { path = request.path, readBody = request.readBody, user }: Replacements,
+  { path = request.path, readBody, user }: Replacements,
 ): IncomingRequest {
   const { method, headers, signal, remoteAddress } = request
-  return { method, path, headers, signal, remoteAddress, readBody, applicationUser: user }
+  const body =
+    readBody === undefined
+      ? { readBody: request.readBody, streamBody: request.streamBody?.bind(request) }
+      : { readBody }
+  return { method, path, headers, signal, remoteAddress, ...body, applicationUser: user }
 }
 
 /** Converts the result of a `UserOf` to JSON. */
@@ -56,8 +60,8 @@ export function withinLimit(bytes: Uint8Array, bytesMax: number): Uint8Array {
   return bytes
 }
 
-/** Returns a function that tells whether a request is for a webhook (W2). */
-export function webhookMatcher({
+/** Returns a function that tells whether a request is for a webhook (W2) or an upload. */
+export function rawBodyMatcher({
   services,
   http,
 }: System): (method: string, path: string) => boolean {
@@ -65,7 +69,11 @@ export function webhookMatcher({
   return (method, path) =>
     routers
       .map((find) => find(method, path))
-      .some((route) => route.kind === 'operation' && route.operation.http?.webhook !== undefined)
+      .some((route) => route.kind === 'operation' && needsRawBody(route.operation.http))
+}
+
+function needsRawBody(http: HttpRoute | undefined): boolean {
+  return (http?.webhook ?? http?.upload) !== undefined
 }
 
 /** Creates the error for a body whose bytes the application's middleware has not kept. */

@@ -10,7 +10,12 @@ import { Server } from 'node:net'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { RunningSystem } from '../../host/index.ts'
 import type { System } from '../../model/index.ts'
-import { createRouter, problemReply } from '../../rpc/index.ts'
+import {
+  createErrorFormatter,
+  createRouter,
+  type ErrorFormatter,
+  problemReply,
+} from '../../rpc/index.ts'
 import type { Listener, WireHandler } from '../../base/world/index.ts'
 import { type ServeOptions, serveWith } from '../serve.ts'
 import { closeServer, disableKeepAlive } from './application-server.ts'
@@ -51,7 +56,7 @@ export interface MountedSystem extends Omit<RunningSystem, 'origin' | 'drain'> {
  * process.once('SIGTERM', () => mounted.drain(server))
  */
 export async function mount(system: System, options: ServeOptions = {}): Promise<MountedSystem> {
-  const requests = new PublicRequests()
+  const requests = new PublicRequests(system)
   const running = await serveWith(system, options, (gateway) => requests.listen(gateway))
   const routers = system.services
     .filter(({ name }) => running.services.some((each) => each.name === name))
@@ -88,6 +93,11 @@ class PublicRequests {
   #gateway: WireHandler | undefined
   #server: Server | undefined
   #isStopping = false
+  readonly #formatError: ErrorFormatter
+
+  constructor({ http }: System) {
+    this.#formatError = createErrorFormatter(http) ?? ((_, response) => response)
+  }
 
   listen(gateway: WireHandler): Listener {
     this.#gateway = gateway
@@ -102,7 +112,8 @@ class PublicRequests {
   }
 
   readonly handle: WireHandler = async (request) => {
-    const pending = this.#gateway?.(request) ?? Promise.resolve(drainingResponse())
+    const pending =
+      this.#gateway?.(request) ?? Promise.resolve(this.#formatError(request, drainingResponse()))
     this.#inFlight.add(pending)
     const response = await pending.finally(() => this.#inFlight.delete(pending))
     // A closing server would otherwise wait for this connection's keep-alive timeout.

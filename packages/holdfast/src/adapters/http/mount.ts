@@ -18,6 +18,7 @@ import {
   type WireHandler,
   type WireResponse,
 } from '../../base/world/index.ts'
+import { streamingResponses, toWebStream, writeStream } from './streamed-bodies.ts'
 import { verifiedPeers } from './verified-peer.ts'
 
 /**
@@ -75,6 +76,7 @@ function writeOrDestroy(
     write(request, response, result, { isOwnServer: isClosing !== undefined })
   } catch {
     // The response is invalid, so close the connection.
+    result.stream?.cancel()
     response.destroy()
   }
 }
@@ -143,6 +145,13 @@ export class NodeRequest implements IncomingRequest {
       request.on('data', (chunk: Buffer) => this.#onData(chunk, bytesMax))
       request.on('end', () => this.#onEnd())
     })
+  }
+
+  streamBody(): AsyncIterable<Uint8Array> {
+    const request = this.#request
+    if (request.readableDidRead) throw alreadyReadError()
+    streamingResponses.set(request.socket, this.#response)
+    return request.iterator({ destroyOnReturn: false })
   }
 
   #watch(): void {
@@ -246,6 +255,11 @@ function write(
     response.writeHead(result.status, headers).end()
     return
   }
+  if (result.stream !== undefined) {
+    response.writeHead(result.status, headers)
+    void writeStream(response, result.stream)
+    return
+  }
   // Without a content length, chunked encoding would add a write and framing overhead.
   response.writeHead(result.status, { ...headers, 'content-length': result.body.byteLength })
   if (!request.complete) linger(request, response, result.body)
@@ -295,6 +309,15 @@ function linger(request: IncomingMessage, response: ServerResponse, body: Uint8A
   request.once('end', end).once('close', end).resume()
 }
 
+/** Like `linger`, for a response that a framework sends. */
+export function discardRest(request: IncomingMessage): void {
+  if (request.resume().complete) return
+  request.once(
+    'close',
+    nodeTimers.after(LINGER_MS_MAX, () => request.destroy()),
+  )
+}
+
 /** See RFC 9110, section 6.4.1. */
 function mayHaveBody(status: number): boolean {
   return status !== 204 && status !== 205 && status !== 304
@@ -327,6 +350,7 @@ export function fetchHandler(
         path: `${pathname}${search}`,
         headers: { host, ...Object.fromEntries(request.headers) },
         readBody: async (bytesMax) => fetchBody(request, bytesMax, responded.signal),
+        streamBody: () => fetchChunks(request, responded.signal),
         signal: request.signal,
         remoteAddress: connection?.remoteAddress,
         caller: connection?.caller,
@@ -340,10 +364,11 @@ export function fetchHandler(
 
 /** Converts the response to a request with this method into a `Response`. */
 export function toFetchResponse(method: string, response: WireResponse): Response {
-  const { status, cookies = [], body } = response
+  const { status, cookies = [], body, stream } = response
   const headers = new Headers(response.headers)
   for (const cookie of cookies) headers.append('set-cookie', cookie)
   const hasBody = mayHaveBody(status) && method !== 'HEAD'
+  if (hasBody && stream !== undefined) return new Response(toWebStream(stream), { status, headers })
   return new Response(hasBody ? Uint8Array.from(body) : null, { status, headers })
 }
 
@@ -352,21 +377,26 @@ async function fetchBody(
   bytesMax: number,
   responded: AbortSignal,
 ): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = []
+  let length = 0
+  for await (const chunk of fetchChunks(request, responded)) {
+    length += chunk.length
+    if (length > bytesMax) throw tooLargeError(`received ${length} bytes`, bytesMax)
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks, length)
+}
+
+async function* fetchChunks(request: Request, responded: AbortSignal): AsyncGenerator<Uint8Array> {
   if (request.bodyUsed) throw alreadyReadError()
   if (responded.aborted) throw truncatedError(0)
   const reader = request.body?.getReader()
-  const stop = (): void => void reader?.cancel().catch(() => {})
-  responded.addEventListener('abort', stop, { once: true })
-  const chunks: Uint8Array[] = []
+  responded.addEventListener('abort', () => void reader?.cancel().catch(() => {}), { once: true })
   for (let length = 0; ;) {
     const next = await reader?.read()
     if (responded.aborted) throw truncatedError(length)
-    if (next?.value === undefined) return Buffer.concat(chunks, length)
+    if (next?.value === undefined) return
     length += next.value.length
-    if (length > bytesMax) {
-      stop()
-      throw tooLargeError(`received ${length} bytes`, bytesMax)
-    }
-    chunks.push(next.value)
+    yield next.value
   }
 }

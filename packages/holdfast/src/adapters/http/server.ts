@@ -3,7 +3,8 @@
  *
  * Invariants:
  *   L1. A client that sends slowly, too much or malformed data receives a problem details response
- *       and holds one connection for at most 36 s, whether or not it disconnects.
+ *       and holds one connection for at most 36 s, whether or not it disconnects. Uploads and
+ *       streamed responses have their own limits (`rpc/server/streaming`).
  *   L2. After `close`, no connection is accepted. It resolves when the last request has finished,
  *       or after `CLOSE_MS_MAX`, when all remaining connections are destroyed.
  *   L3. The public port does not accept mux upgrades, so a proxy in front of it can inspect every
@@ -23,6 +24,7 @@ import {
 import { createListener } from './mount.ts'
 import { http } from './node-http.ts'
 import { formatOrigin, toListenError } from './origin.ts'
+import { streamingResponses } from './streamed-bodies.ts'
 import { acceptMuxConnections, isMuxUpgrade, type MuxServer } from '../mux/upgrade-server.ts'
 import { lingeringClose } from '../mux/lingering-close.ts'
 
@@ -110,7 +112,11 @@ export function shareConnections(server: Server, connectionsMax: number): void {
   const slots = new FairSlots<Socket>(connectionsMax)
   server.on('connection', (socket: Socket) => {
     socket.once('close', () => slots.delete(socket))
-    slots.add(clientKey(socket.remoteAddress), socket)?.destroy()
+    const evicted = slots.add(clientKey(socket.remoteAddress), socket)
+    // A stream has a slot in its service, so it may finish.
+    const response = evicted && streamingResponses.get(evicted)
+    if (response?.closed === false) response.once('close', () => evicted?.destroySoon())
+    else evicted?.destroy()
   })
   server.on('request', ({ socket }) => slots.refresh(socket))
 }
@@ -168,6 +174,8 @@ function respondToClientError(error: NodeJS.ErrnoException, socket: Duplex): voi
     socket.destroy()
     return
   }
+  if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && streamingResponses.get(socket)?.closed === false)
+    return
   const { status, reason, detail, fix } = describeClientError(error.code)
   const code: Code = 'HF_REQUEST_MALFORMED'
   const { title, effect } = catalog[code]
@@ -207,7 +215,7 @@ function describeClientError(code: string | undefined): ClientErrorDetails {
       status: 408,
       reason: 'Request Timeout',
       detail: `the headers must arrive within ${limits.headersTimeout} ms and the whole request within ${limits.requestTimeout} ms`,
-      fix: 'Send the request without pauses, and upload large data to separate storage.',
+      fix: 'Send the request without pauses, and send large data to a route for uploads.',
     }
   }
   return {

@@ -13,6 +13,7 @@ import {
   type Authenticator,
   type AuthenticatorHost,
   type CredentialContext,
+  HTTP_TOKEN,
   invalidDeclaration,
   readSetting,
   type Setting,
@@ -21,6 +22,7 @@ import {
 } from '../../model/index.ts'
 import { toDate, utf8 } from '../../base/world/index.ts'
 import { KeysUnavailable, parseKeySet, RemoteKeySet } from './key-set.ts'
+import { openSecrets, type VerifyToken } from './hmac.ts'
 
 /** The claims of a verified token. */
 export interface JwtClaims {
@@ -28,8 +30,18 @@ export interface JwtClaims {
   readonly sub: string
 }
 
-/** Options for `jwt`. A function reads its value from the environment when the service starts. */
+/** Options for `jwt`. A function reads its value when the service starts. */
 export interface JwtOptions {
+  /** The word before the token in `Authorization`, in any case. @defaultValue 'Bearer' */
+  readonly scheme?: string
+  /**
+   * The secret that signs the tokens, in place of `jwks`, or several during a rotation. It is used as
+   * UTF-8, and needs 32 bytes for HS256, 48 for HS384 and 64 for HS512. With a secret, `audience` and
+   * `issuer` have no defaults, and are checked only if you declare them.
+   *
+   * @defaultValue `HOLDFAST_JWT_SECRET` if `algorithms` are HS algorithms, and otherwise none
+   */
+  readonly secret?: Setting<string | readonly string[]>
   /** A value that the `aud` claim must contain. @defaultValue `HOLDFAST_JWT_AUDIENCE` */
   readonly audience?: Setting<string>
   /** The exact value of the `iss` claim. @defaultValue `HOLDFAST_JWT_ISSUER` */
@@ -42,7 +54,11 @@ export interface JwtOptions {
   readonly jwks?: Setting<string>
   /** Allows a plain HTTP URL for a host other than this machine. @defaultValue false */
   readonly allowInsecureJwks?: boolean
-  /** The accepted algorithms. @defaultValue all RS, PS and ES algorithms, EdDSA and Ed25519 */
+  /**
+   * The accepted algorithms. HS algorithms cannot be combined with others.
+   *
+   * @defaultValue HS256 with `secret`, and otherwise all RS, PS and ES algorithms, EdDSA and Ed25519
+   */
   readonly algorithms?: readonly string[]
   /**
    * The required `typ` header, such as `'at+jwt'` for access tokens (RFC 9068). It keeps the issuer's
@@ -63,8 +79,9 @@ export interface JwtOptions {
   ) => Promise<object | undefined> | object | undefined
 }
 
-/** HMAC is excluded, because anyone could sign a token with a public key as the secret. */
-const ALGORITHMS = [
+const HMAC_ALGORITHMS = ['HS256', 'HS384', 'HS512']
+
+const PUBLIC_KEY_ALGORITHMS = [
   ...['RS', 'PS', 'ES'].flatMap((family) => [256, 384, 512].map((bits) => `${family}${bits}`)),
   'EdDSA',
   'Ed25519',
@@ -75,6 +92,7 @@ const VARIABLES = {
   audience: 'HOLDFAST_JWT_AUDIENCE',
   issuer: 'HOLDFAST_JWT_ISSUER',
   jwks: 'HOLDFAST_JWT_JWKS',
+  secret: 'HOLDFAST_JWT_SECRET',
 } as const
 
 /** The allowed difference between the issuer's clock and ours. */
@@ -82,17 +100,21 @@ const CLOCK_TOLERANCE_SECONDS = 5
 
 /**
  * Authenticates with `Authorization: Bearer <token>`. The token must be signed with a key of the
- * issuer and have valid `iss`, `aud`, `exp` and `sub` claims. Any other token gets a 401.
+ * issuer and have valid `iss`, `aud`, `exp` and `sub` claims. Any other token gets a 401. See
+ * `secret` for tokens that you sign yourself.
  *
  * Keys are fetched again after 5 minutes, or when a token names an unknown key, but at most once in
  * 10 seconds. Known keys stay valid while the issuer is unreachable. A missing or invalid setting
  * stops the service from starting, with HF_CONFIG_INVALID.
  *
- * @throws HF_DECLARATION_INVALID if an option or algorithm is unknown.
+ * @throws HF_DECLARATION_INVALID if an option or algorithm is unknown, or a secret is combined with
+ *   public keys.
  * @see RFC 7519, RFC 8725 (best current practices) and RFC 6750
  */
 export function jwt(options: JwtOptions = {}): Authenticator {
   const valid = [
+    'scheme',
+    'secret',
     'audience',
     'issuer',
     'jwks',
@@ -102,49 +124,104 @@ export function jwt(options: JwtOptions = {}): Authenticator {
     'toPrincipal',
   ]
   assertKnownOptions('jwt', options, valid)
-  for (const each of options.algorithms ?? []) assertOneOf('jwt', 'an algorithm', each, ALGORITHMS)
-  const { typ } = options
+  const algorithms = resolveAlgorithms(options)
+  const algorithm = algorithms.find(isHmac)
+  const { typ, scheme = 'bearer' } = options
   if (typ !== undefined && (typeof typ !== 'string' || typ === ''))
     throw invalidDeclaration('jwt', "typ must be a type such as 'at+jwt'")
+  if (!HTTP_TOKEN.test(scheme))
+    throw invalidDeclaration('jwt', "scheme must be one word, such as 'Token'")
+  const issuer = typeof options.issuer === 'string' ? options.issuer : undefined
   return {
     kind: 'jwt',
-    securityScheme: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },
+    securityScheme: {
+      type: 'http',
+      scheme: scheme.replace(/^bearer$/i, 'bearer'),
+      bearerFormat: 'JWT',
+    },
     audience: typeof options.audience === 'string' ? options.audience : undefined,
+    hmac: algorithm === undefined ? undefined : { algorithm, issuer },
     typ,
-    start: (host) => createVerifier(options, host),
+    start: (host) => createVerifier(options, algorithms, host),
   }
 }
 
-function createVerifier(options: JwtOptions, host: AuthenticatorHost): Verifier {
-  const read = (name: keyof typeof VARIABLES): string => {
+function isHmac(algorithm: string): boolean {
+  return HMAC_ALGORITHMS.includes(algorithm)
+}
+
+/** The declaration alone chooses the kind of key, so neither a token nor a variable can change it. */
+function resolveAlgorithms(options: JwtOptions): readonly string[] {
+  const { secret, jwks, allowInsecureJwks } = options
+  const { algorithms = secret === undefined ? PUBLIC_KEY_ALGORITHMS : ['HS256'] } = options
+  if (algorithms.length === 0) throw invalidDeclaration('jwt', 'algorithms must not be empty')
+  for (const each of algorithms)
+    assertOneOf('jwt', 'an algorithm', each, [...PUBLIC_KEY_ALGORITHMS, ...HMAC_ALGORITHMS])
+  const usesSecret = secret !== undefined || algorithms.some(isHmac)
+  const usesKeys = (jwks ?? allowInsecureJwks) !== undefined || !algorithms.every(isHmac)
+  if (!usesSecret || !usesKeys) return algorithms
+  throw invalidDeclaration(
+    'jwt',
+    'a secret or an HS algorithm cannot be combined with public keys. Declare one `jwt` for each',
+  )
+}
+
+function createVerifier(
+  options: JwtOptions,
+  algorithms: readonly string[],
+  host: AuthenticatorHost,
+): Verifier {
+  const read = <T extends string | readonly string[]>(
+    name: keyof typeof VARIABLES,
+    setting: Setting<T> | undefined,
+  ): T | string => {
     const variable = VARIABLES[name]
-    const setting = options[name] ?? ((environment) => environment[variable])
-    const remedy = options[name] === undefined ? `. Set ${variable}` : ''
-    return readSetting(setting, host.environment) || throwInvalid(`${name} has no value${remedy}`)
+    if (setting === undefined)
+      return host.environment[variable] || throwInvalid(`${name} has no value. Set ${variable}`)
+    return readSetting(setting, host) || throwInvalid(`${name} has no value`)
   }
+  const usesSecret = algorithms.some(isHmac)
+  const { issuer, audience } = options
   const checks = {
-    issuer: read('issuer'),
-    audience: read('audience'),
-    algorithms: [...(options.algorithms ?? ALGORITHMS)],
+    ...(usesSecret && issuer === undefined ? {} : { issuer: read('issuer', issuer) }),
+    ...(usesSecret && audience === undefined ? {} : { audience: read('audience', audience) }),
+    algorithms: [...algorithms],
     ...(options.typ === undefined ? {} : { typ: options.typ }),
     requiredClaims: ['exp', 'sub'],
     clockTolerance: CLOCK_TOLERANCE_SECONDS,
   }
-  const findKey = openKeySet(read('jwks'), options, host)
+  const verifyToken = usesSecret
+    ? openSecrets([read('secret', options.secret)].flat(), algorithms)
+    : verifyWith(openKeySet(read('jwks', options.jwks), options, host))
   const { toPrincipal = ({ sub }) => ({ id: sub }) } = options
   return {
+    expiresAtMs,
     verify: async ({ credential, ...context }) => {
       // Another issuer's token must neither cause nor wait for a fetch of this issuer's keys.
-      if (namesOtherIssuer(credential, checks.issuer))
+      if (checks.issuer !== undefined && namesOtherIssuer(credential, checks.issuer))
         return new Unverified('invalid', "the 'iss' claim is missing or invalid")
       const currentDate = toDate(host.world.clock.wallMs())
-      const result = await jwtVerify(credential, findKey, { ...checks, currentDate }).catch(explain)
+      const result = await verifyToken(credential, { ...checks, currentDate }).catch(explain)
       if (result instanceof Unverified) return result
       const { sub } = result.payload
       if (typeof sub !== 'string') return new Unverified('invalid', "the 'sub' claim is invalid")
       return toPrincipal({ ...result.payload, sub }, context)
     },
   }
+}
+
+/** Another authenticator may have accepted the credential, so it need not be a token. */
+function expiresAtMs(token: string): number | undefined {
+  try {
+    const { exp } = decodeJwt(token)
+    return typeof exp === 'number' ? exp * 1_000 : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function verifyWith(findKey: JWTVerifyGetKey): VerifyToken {
+  return (token, checks) => jwtVerify(token, findKey, checks)
 }
 
 /** The claim is not verified yet, so it can only be a reason to reject the token. */

@@ -18,7 +18,13 @@ import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Connection, ConnectionPool } from '../../db/index.ts'
-import { nodeClock, nodeTimers, sleep } from '../../base/world/index.ts'
+import {
+  type BorrowedSession,
+  devHooks,
+  nodeClock,
+  nodeTimers,
+  sleep,
+} from '../../base/world/index.ts'
 import { FileLock } from './file-lock.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import { type Engine, hasWorkerFile, openInCurrentThread, openInWorker } from './engine.ts'
@@ -130,7 +136,10 @@ class PglitePool implements ConnectionPool {
   }
 
   static async start(options: OpenOptions): Promise<PglitePool> {
-    return new PglitePool(options, await startInstance(options))
+    const pool = new PglitePool(options, await startInstance(options))
+    if (options.directory !== undefined)
+      devHooks.onEmbeddedDatabase?.(options.directory, (waitMsMax) => pool.#lend(waitMsMax))
+    return pool
   }
 
   async acquire(waitMsMax: number): Promise<Connection> {
@@ -166,6 +175,18 @@ class PglitePool implements ConnectionPool {
     await (connection.isClean ? engine.close() : engine.kill())
     connection.destroy()
     this.#options.lock?.release()
+  }
+
+  async #lend(waitMsMax: number): Promise<BorrowedSession> {
+    const acquired = await this.acquire(waitMsMax)
+    const { engine, connection } = this.#instance
+    return {
+      exchange: (bytes) => engine.exchange(bytes),
+      release(options) {
+        if (options.broken) connection.destroy()
+        acquired.release(options)
+      },
+    }
   }
 
   async #acquireSlot(waitMsMax: number): Promise<void> {

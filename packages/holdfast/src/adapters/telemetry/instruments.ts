@@ -51,6 +51,9 @@ export interface InstrumentOptions extends InstrumentListeners {
   readonly onTelemetry?: TelemetryListener | undefined
 }
 
+/** `holdfast dev` stops `nodeClock` at a breakpoint. Spans use this copy, so that they show the pause. */
+const spanClock = { ...nodeClock }
+
 const FAILURE_INTERVAL_MS = 60_000
 
 /** The tracers and the log of the services in one process. */
@@ -92,7 +95,7 @@ export class Instruments {
   tracerFor(service: string): Tracer {
     const { onSpan } = this.#options
     const { sampling, export: exportSettings } = this.#settings
-    const output = { service, clock: nodeClock, onSpan }
+    const output = { service, clock: spanClock, onSpan }
     if (onSpan === undefined && exportSettings === undefined)
       return new JoiningTracer(output, undefined)
     const exportAndReport: SpanListener = (span) => {

@@ -110,6 +110,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the body is too large',
     fix: 'Send a smaller body, or store the data elsewhere and send a reference to it.',
   },
+  HF_UPLOAD_TOO_SLOW: {
+    effect: 'none',
+    status: 408,
+    title: 'the upload took too long',
+    fix: 'Send the file again without pauses, or over a faster connection.',
+  },
+  HF_UPLOAD_TYPE_UNSUPPORTED: {
+    effect: 'none',
+    status: 415,
+    title: 'the route does not accept this type of file',
+    fix: 'Send a file with one of the listed content types.',
+  },
   HF_CALLER_DENIED: {
     effect: 'none',
     status: 403,

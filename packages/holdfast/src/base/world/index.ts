@@ -15,6 +15,7 @@ export type {
   SagaAttempt,
   Transport,
   WireHandler,
+  ResponseStream,
   WireResponse,
 } from './network.ts'
 export {
@@ -37,3 +38,4 @@ export {
 } from './timestamp.ts'
 export { type TimeoutReason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
 export type { Clock, Network, Random, Timers, World } from './world.ts'
+export { type BorrowedSession, devHooks, type ObservedValues, type SpanIds } from './dev-hooks.ts'

@@ -93,6 +93,11 @@ export interface IncomingRequest {
    * @throws HF_BODY_TOO_LARGE once more than `bytesMax` bytes have arrived. The rest is not read.
    */
   readonly readBody: (bytesMax: number) => Uint8Array | Promise<Uint8Array>
+  /**
+   * Returns the body as it arrives, in place of `readBody`.
+   * @defaultValue the transport has only whole bodies
+   */
+  readonly streamBody?: (() => AsyncIterable<Uint8Array>) | undefined
   /** Aborts when the caller disconnects or cancels the request. */
   readonly signal: AbortSignal
   /**
@@ -118,13 +123,24 @@ export interface IncomingRequest {
   readonly applicationUser?: string | undefined
 }
 
-/** A response with a fully buffered body. */
+/** The body of a download or an event stream. A transport must read it to its end, or cancel it. */
+export interface ResponseStream {
+  /** Returns the next chunk, or `undefined` at the end. If it rejects, cut the connection. */
+  read(): Promise<Uint8Array | undefined>
+  /** Releases the source of the body. It is safe to call at any time. */
+  cancel(): void
+  /** Set by the transport. It is called to cut the connection while no `read` is pending. */
+  onCut: (() => void) | undefined
+}
+
+/** A response. Only that of a declared route can have a `stream`, and its `body` is then empty. */
 export interface WireResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   /** The values of `Set-Cookie`, which is the only header that cannot be joined with commas. */
   readonly cookies?: readonly string[] | undefined
   readonly body: Uint8Array
+  readonly stream?: ResponseStream | undefined
 }
 
 /** Handles the requests to a service. It must report failures as responses and never reject. */

@@ -23,6 +23,7 @@
  * of a call's policies combined); and a heap (either canceled deadlines accumulate, or each
  * cancellation needs a search).
  */
+import { devHooks } from './dev-hooks.ts'
 import type { TimerHandle, Clock, TimerCallback, Timers } from './world.ts'
 
 /** The single underlying timer that drives the wheel. */
@@ -98,6 +99,11 @@ export class TimerWheel implements Timers {
   }
 
   #onHostTimer(tick: number): void {
+    // At a breakpoint, the clock stops and the host timer does not.
+    if (devHooks.isDebugging?.() === true && this.#clock.monotonicMs() < tick) {
+      this.#hostTimerTick = NEVER
+      return this.#scheduleNext()
+    }
     // No timer is due before the host timer's tick (W3), so earlier slots are skipped.
     this.#nextTick = Math.max(this.#nextTick, tick)
     // The host timer can fire slightly early by this clock. Its tick is still treated as due.

@@ -1,6 +1,20 @@
 /**
  * Position tokens, which name a point in the history of each database that a caller has seen.
  */
+export {
+  compactReceipts,
+  emittedAtMs,
+  formatReceiptChanges,
+  inboxIdOf,
+  isPlaceholder,
+  isReceipt,
+  parseReceipts,
+  readerSuffix,
+  RECEIPT_LIFETIME_MS,
+  type ReceiptChanges,
+  ReceiptSet,
+  toPlaceholder,
+} from './receipts.ts'
 export { PositionSession } from './session.ts'
 export {
   EMPTY_TOKEN,

@@ -9,14 +9,18 @@
  *   N3. `changes` contains no position that came from the caller. A forged position is therefore
  *       never returned, and cannot reach a cache that other users read.
  */
+import { ReceiptSet } from './receipts.ts'
 import { EMPTY_TOKEN, type Position, type PositionToken, TOKEN_ENTRIES_MAX } from './token.ts'
 
 /** The positions of one caller. */
 export class PositionSession {
+  /** The caller's events that read models may not have applied yet. */
+  readonly receipts: ReceiptSet
   readonly #initial: PositionToken
   #token: PositionToken
 
-  constructor(initial: PositionToken = EMPTY_TOKEN) {
+  constructor(initial: PositionToken = EMPTY_TOKEN, receipts: ReceiptSet = new ReceiptSet()) {
+    this.receipts = receipts
     this.#initial = initial
     this.#token = initial
   }

@@ -39,7 +39,12 @@ import {
   copyForAttempt,
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
-import { type IncomingRequest, type WireResponse, withDeadline } from '../../base/world/index.ts'
+import {
+  devHooks,
+  type IncomingRequest,
+  type WireResponse,
+  withDeadline,
+} from '../../base/world/index.ts'
 import {
   AccessControl,
   type CallFactory,
@@ -212,6 +217,7 @@ async function consumeAndReport(
   const spans = startProcessSpans(serviceContext.tracer, group)
   const receivedEvents = group.map((each, index) => {
     const trace = spans[index]
+    devHooks.onValues?.(trace, { input: each.event })
     return trace === undefined ? each : { ...each, context: { ...each.context, trace } }
   })
   const [first] = receivedEvents

@@ -6,7 +6,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   type Authenticator,
-  type Environment,
+  type AuthenticatorHost,
   invalidDeclaration,
   readSetting,
   type SecurityScheme,
@@ -62,9 +62,9 @@ export function sessionCookie(options: SessionCookieOptions): Authenticator {
   return {
     kind: 'sessionCookie',
     securityScheme: named('sessionCookie', 'cookie', options.name),
-    start: ({ environment }) => ({
+    start: (host) => ({
       verify: options.toPrincipal,
-      trustedOrigins: readOrigins('sessionCookie', options.trustedOrigins, environment),
+      trustedOrigins: readOrigins('sessionCookie', options.trustedOrigins, host),
     }),
   }
 }
@@ -118,9 +118,9 @@ export function applicationUser(options: ApplicationUserOptions = {}): Authentic
   return {
     kind,
     securityScheme,
-    start: ({ environment }) => ({
+    start: (host) => ({
       verify: ({ credential }): object => JSON.parse(credential),
-      trustedOrigins: readOrigins(kind, options.trustedOrigins, environment),
+      trustedOrigins: readOrigins(kind, options.trustedOrigins, host),
     }),
   }
 }
@@ -128,9 +128,9 @@ export function applicationUser(options: ApplicationUserOptions = {}): Authentic
 function readOrigins(
   where: string,
   setting: Setting<readonly string[]> | undefined,
-  environment: Environment,
+  host: AuthenticatorHost,
 ): readonly string[] {
-  const origins = readSetting(setting ?? [], environment) ?? []
+  const origins = readSetting(setting ?? [], host) ?? []
   const invalid = origins.find((each) => URL.parse(each)?.origin !== each)
   if (invalid === undefined) return origins
   throw new HoldfastError('HF_CONFIG_INVALID', {

@@ -8,7 +8,10 @@ type Headers = Readonly<Record<string, string | undefined>>
 
 /** Returns the credential that the scheme describes, or `undefined` if the request has none. */
 export function readCredential(scheme: SecurityScheme, headers: Headers): string | undefined {
-  if (scheme.type === 'http') return /^bearer +(\S.*)$/i.exec(headers['authorization'] ?? '')?.[1]
+  if (scheme.type === 'http') {
+    const [, name, token] = /^(\S+) +(\S.*)$/.exec(headers['authorization'] ?? '') ?? []
+    return name?.toLowerCase() === scheme.scheme.toLowerCase() ? token : undefined
+  }
   if (scheme.in === 'header') return headers[scheme.name] || undefined
   const prefix = `${scheme.name}=`
   const values = (headers['cookie'] ?? '')

@@ -6,7 +6,15 @@
  */
 import type { Transaction } from '../../db/index.ts'
 import type { Deadline } from '../../base/time/index.ts'
-import type { Call, Principal, HandlerExecutor, Subscription } from '../../model/index.ts'
+import type { Abort } from '../../base/world/index.ts'
+import type {
+  Call,
+  EventSelection,
+  Principal,
+  HandlerExecutor,
+  Schema,
+  Subscription,
+} from '../../model/index.ts'
 import type { BufferedEvent } from './pending-event.ts'
 
 /**
@@ -21,6 +29,8 @@ export interface HandlerHooks<Context> {
   openReadScope?(context: Context, tx: Transaction, onIndirectRead: () => void): object
   /** Returns the members that it adds to the context of a prepare phase. */
   openPrepareScope?(context: Context, scope: PrepareScope): object
+  /** Returns the body of a response with server-sent events. */
+  openEventStream?(context: Context, request: EventStreamRequest): AsyncIterator<Uint8Array>
   /** Wraps the executor of the application's statements, in every context that has one. */
   guardExecutor?(executor: HandlerExecutor, tx: Transaction, access: Access): HandlerExecutor
   /** Wraps the transaction of a delivery. It may call `transact` again after a failure. */
@@ -57,6 +67,24 @@ export interface PrepareScope {
   readonly abort: { readonly aborted: boolean }
   /** Call it when the handler has learned of work that may have written to any service. */
   readonly onIndirectRead: (() => void) | undefined
+}
+
+/** A query with server-sent events. `output` is the schema of one event. */
+export interface EventRoute {
+  readonly name: string
+  readonly output: Schema
+}
+
+/** The ID of the event after which a stream has no more. */
+export const FINAL_EVENT_ID = 'end'
+
+/** An authorized connection to an `EventRoute`. */
+export interface EventStreamRequest {
+  readonly route: EventRoute
+  /** What the route's handler has returned. */
+  readonly selection: EventSelection
+  readonly lastEventId: string | undefined
+  readonly ended: Abort
 }
 
 /** The delivery of one or more events to a subscription. */

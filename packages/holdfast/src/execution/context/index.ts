@@ -16,3 +16,5 @@ export type {
 } from './handler-hooks.ts'
 export type { ReadRequest, ReplicaRouter } from './replicas.ts'
 export type { BufferedEvent, DeliveryTime, PendingEvent } from './pending-event.ts'
+export { type EventRoute, type EventStreamRequest, FINAL_EVENT_ID } from './handler-hooks.ts'
+export type { FormPart } from './multipart.ts'

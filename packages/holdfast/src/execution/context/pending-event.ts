@@ -31,6 +31,8 @@ export interface PendingEvent {
   readonly principal?: string
   /** The tenant of that principal, or its ID if it has no tenant. */
   readonly account?: string | undefined
+  /** Present if a receipt names the event. Otherwise the outbox writer chooses these. */
+  readonly identity?: { readonly id: string; readonly hlc: string }
   /** Present if the event is also stored in a stream. Its message must agree with the stream. */
   readonly stored?: {
     readonly id: string

@@ -10,6 +10,7 @@ import type { Database } from '../../db/index.ts'
 import type { ExternalLeases } from '../../db/leases/index.ts'
 import type { World } from '../../base/world/index.ts'
 import type { HandlerHooks } from './handler-hooks.ts'
+import type { MultipartParser } from './multipart.ts'
 import type { ReplicaRouter } from './replicas.ts'
 import type { Role } from './role.ts'
 import type { ShardRouter } from './shards.ts'
@@ -57,6 +58,8 @@ export interface ServiceContext {
   readonly bucket?: number | undefined
   /** The system that grants the leases of leaders. @defaultValue the database grants them */
   readonly externalLeases?: ExternalLeases | undefined
+  /** Needed by a service that has uploads. */
+  readonly parseMultipart?: MultipartParser | undefined
   readonly onTelemetry: TelemetryListener
   /** Receives each committed event with its JSON payload, for tests. It must not throw. */
   readonly onEmitted?:

@@ -185,7 +185,8 @@ function routeMessage(
   const full = known.filter((edge) => !edges.includes(edge))
   const declared = own.filter((edge) => edges.includes(edge))
   const payloadJson = serializePayload(serviceContext, pendingEvent)
-  const { id, hlc } = pendingEvent.stored ?? createEventId(serviceContext.world)
+  const { id, hlc } =
+    pendingEvent.stored ?? pendingEvent.identity ?? createEventId(serviceContext.world)
   const trace = traceCreation(serviceContext, pendingEvent, id, writeState.trace)
   return { id, hlc, pendingEvent, payloadJson, trace, edges, declared, full }
 }
@@ -489,6 +490,7 @@ function reportEmitted(
     id,
     key: pendingEvent.key,
     edges,
+    ...(pendingEvent.due === undefined ? {} : { isDelayed: true }),
     traceId: trace.traceId,
   })
 }

@@ -11,7 +11,7 @@
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { durationMs } from '../../base/time/index.ts'
-import { TimedSignal, toDate } from '../../base/world/index.ts'
+import { devHooks, TimedSignal, toDate } from '../../base/world/index.ts'
 import { assertOutsideTransaction, findDatabaseError } from '../../db/index.ts'
 import {
   type BackgroundOperation,
@@ -31,6 +31,7 @@ import {
 } from '../../model/index.ts'
 import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
 import {
+  currentContext,
   captureContext,
   errorTypeOf,
   type JobChange,
@@ -194,6 +195,7 @@ export class Attempt {
   async #call(context: AnyJobContext): Promise<unknown> {
     const { job, claimed } = this.options
     this.#phase = 'running'
+    devHooks.onValues?.(currentContext()?.trace, { input: context.input })
     this.#after(job.timeoutMs, () => this.interrupt('timeout'))
     this.#report('started', Math.max(0, claimed.waitedMs))
     // The function was declared for this job's schemas, contract and database.

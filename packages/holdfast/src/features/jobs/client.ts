@@ -46,17 +46,20 @@ export function isJobId(id: string): boolean {
 
 const IS_VISIBLE = `name = $1 and tenant = $2 and ${IN_CURRENT_BUCKET} and (expires_at <= now()) is not true`
 
-// The row is read as text, because an application's driver can have its own type parsers.
-const SELECT = `
+/** Rows are read as text, because an application's driver can have its own type parsers. */
+export const SELECT_SNAPSHOTS: string = `
   select json_strip_nulls(json_build_object('id', id, 'status', status, 'enqueuedBy', context->'principal'->'id',
     'enqueuedAtMs', ${epochMs('enqueued_at')}, 'failures', failures, 'progress', progress, 'error', error))::text as fields,
     result::text
-  from hf.job where ${IS_VISIBLE}`
+  from hf.job`
+
+const SELECT = `${SELECT_SNAPSHOTS} where ${IS_VISIBLE}`
 
 const SELECT_PAGE = `${SELECT} and ($3::text is null or status = $3)
   and id < coalesce($4::text, repeat('f', 32))::uuid order by id desc limit $5::int`
 
-interface Row {
+/** A row of `SELECT_SNAPSHOTS`. */
+export interface SnapshotRow {
   readonly fields: string
   readonly result: string | null
 }
@@ -75,7 +78,7 @@ async function getJob<Result>(
   id: string,
 ): Promise<JobSnapshot<Result> | undefined> {
   if (!isJobId(id)) return undefined
-  const [row] = await queryJobs<Row>(access, `${SELECT} and id = $3::text::uuid`, id)
+  const [row] = await queryJobs<SnapshotRow>(access, `${SELECT} and id = $3::text::uuid`, id)
   return row && toSnapshot(access.job, row)
 }
 
@@ -86,11 +89,12 @@ async function listJobs<Result>(
   const { status, after, limit } = jobValues.checkPage(options, JOB_STATUSES)
   if (after !== null && !isJobId(after))
     throw jobValues.invalidValue('after must be the ID of a job')
-  const rows = await queryJobs<Row>(access, SELECT_PAGE, status, after, limit)
+  const rows = await queryJobs<SnapshotRow>(access, SELECT_PAGE, status, after, limit)
   return Promise.all(rows.map((row) => toSnapshot<Result>(access.job, row)))
 }
 
-async function toSnapshot<Result>(job: Job, row: Row): Promise<JobSnapshot<Result>> {
+/** Parses a row. */
+export async function toSnapshot<Result>(job: Job, row: SnapshotRow): Promise<JobSnapshot<Result>> {
   const { id, status, enqueuedBy, enqueuedAtMs, failures, progress, error } = JSON.parse(row.fields)
   const known = {
     id,

@@ -5,7 +5,13 @@
  * jobs that are ready, and `claim.ts` takes them within their limits.
  */
 export type { JobResults } from './admin-operations.ts'
-export { createJobWriter } from './client.ts'
+export {
+  createJobWriter,
+  isJobId,
+  SELECT_SNAPSHOTS,
+  type SnapshotRow,
+  toSnapshot,
+} from './client.ts'
 export { jobsFeature } from './feature.ts'
 export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'
 export { PARKED_BY_CRASHES } from './crashes.ts'

@@ -4,7 +4,7 @@
 export { describeShape } from './describe-shape.ts'
 export { unstorable } from './encoder.ts'
 export { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './json.ts'
-export { holdsSecret } from './secrets.ts'
+export { holdsSecret, isSecretName } from './secrets.ts'
 export {
   capture,
   jsonOf,

@@ -48,7 +48,8 @@ function findSecretNames(schema: Schema): ReadonlySet<string> | 'unknown' {
   return names
 }
 
-function isSecretName(name: string): boolean {
+/** Returns true if a field with this name can hold a guessable secret. */
+export function isSecretName(name: string): boolean {
   const words = toSnakeCase(name)
   return SECRET_NAME.test(words) || CARD_NAME.test(words)
 }

@@ -6,6 +6,7 @@
  */
 import { isSampled, type Span, type SpanAttributes, type Trace } from '../../telemetry/index.ts'
 import type { CallResult, EdgeRuntime, Interceptor } from './types.ts'
+import { devHooks } from '../../base/world/index.ts'
 
 /** Starts the span of a call. It leaves the span ID of `ids` for the first attempt. */
 export function startCallSpan(
@@ -25,6 +26,8 @@ export function startCallSpan(
 /** Ends the span of a call with the result that the caller saw. */
 export function endCallSpan(span: Span, result: CallResult | undefined): void {
   if (result === undefined) return span.end('_OTHER')
+  if (result.kind === 'ok') devHooks.onValues?.(span, { output: result.value })
+  if (result.kind === 'refused') devHooks.onValues?.(span, { output: result.refusal })
   const degraded = result.kind === 'ok' ? result.degraded : undefined
   span.end('error' in result ? result.error.code : undefined, {
     ...describeResult(result),

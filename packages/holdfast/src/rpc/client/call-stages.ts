@@ -11,7 +11,7 @@ import {
   currentContext,
   type PublicClient,
 } from '../../telemetry/index.ts'
-import { type Abort, uuid } from '../../base/world/index.ts'
+import { devHooks, type Abort, uuid } from '../../base/world/index.ts'
 import {
   type EdgeRuntime,
   type CallResult,
@@ -63,6 +63,7 @@ export function startCall(
     parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
   const ids = childTrace(random, parent?.trace)
   const span = startCallSpan(runtime, parent?.trace, ids)
+  devHooks.onValues?.(span, { input })
   return new CallContext({
     input,
     options,
@@ -91,7 +92,7 @@ export function startCall(
     positions:
       session === undefined || caller.isExternal(reference.target)
         ? undefined
-        : { session, sent: session.token },
+        : { session, sent: session.token, receipts: session.receipts.all },
   })
 }
 

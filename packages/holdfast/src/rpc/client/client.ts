@@ -226,9 +226,9 @@ interface CallScope {
 
 /** Background work starts anew for each call, because a saga can learn of changes between its steps. */
 function chooseSession({ initialToken }: Caller, listener?: CallListener): () => PositionSession {
-  if (listener?.positions === undefined && initialToken !== undefined)
-    return () => new PositionSession(initialToken)
   const session = listener?.positions ?? new PositionSession()
+  if (listener?.positions === undefined && initialToken !== undefined)
+    return () => new PositionSession(initialToken, session.receipts)
   return () => session
 }
 
@@ -264,7 +264,7 @@ function createCallFunction(
     }
   }
   const reportDegradation = (result: CallResult): CallResult => {
-    if (result.kind === 'ok' && result.degraded !== undefined) listener?.onDegraded(result.degraded)
+    if ('degraded' in result && result.degraded !== undefined) listener?.onDegraded(result.degraded)
     return result
   }
   const mapToOutput: ResultMapper<unknown> = (result, reference) =>
@@ -303,7 +303,12 @@ function combineSignals(one?: AbortSignal | TimedSignal, other?: AbortSignal): A
 /** Converts a result to the public `Outcome`, omitting the internal fields. */
 function toOutcome(result: CallResult): unknown {
   if ('error' in result) return { kind: result.kind, error: result.error }
-  if (result.kind === 'refused') return { kind: result.kind, refusal: result.refusal }
+  if (result.kind === 'refused')
+    return {
+      kind: result.kind,
+      refusal: result.refusal,
+      ...(result.degraded && { degraded: true }),
+    }
   const { kind, value, undone } = result
   const outcome = { kind, value, degraded: result.degraded !== undefined }
   return undone === undefined ? outcome : { ...outcome, undone }

@@ -110,7 +110,9 @@ export async function parseRefusal(
     const detail = `refusal '${code}': ${describeIssues(validation.issues)}`
     return invalidResponse(runtime, call, detail, validation.cause)
   }
-  return { kind: 'refused', refusal: { code, data: validation.value }, attempts: call.attempt }
+  const degraded = call.response && readDegraded(call.response.headers)
+  const refusal = { code, data: validation.value }
+  return { kind: 'refused', refusal, attempts: call.attempt, ...(degraded && { degraded }) }
 }
 
 function invalidResponse(

@@ -11,6 +11,8 @@ import { header } from '../protocol/headers.ts'
 export interface CallPositions {
   readonly session: PositionSession
   readonly sent: PositionToken
+  /** The session's receipts at the same time. A request that callers of a cache share has none. */
+  readonly receipts?: readonly string[]
 }
 
 /**
@@ -45,6 +47,8 @@ export function receivePositions(
   const text = headers[header.position]
   const received = text === undefined ? undefined : parseToken(text)
   if (received !== undefined) session.absorb(received, sent)
+  const receipts = headers[header.receipts]
+  if (receipts !== undefined) session.receipts.absorb(receipts)
 }
 
 /** True for a query that depends on its caller's token. */

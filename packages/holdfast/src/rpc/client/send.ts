@@ -82,6 +82,9 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
         fields['holdfast-principal'] = encodePrincipal(call.principal)
       if (call.positions !== undefined && call.positions.sent.size > 0)
         fields['holdfast-position'] = formatToken(call.positions.sent)
+      const receipts = call.positions?.receipts
+      if (receipts !== undefined && receipts.length > 0)
+        fields['holdfast-receipts'] = receipts.join(',')
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
       const request = { method, path, headers: fields, body, transport: edgeTransport, callee }

@@ -300,6 +300,7 @@ export type CallResult =
   | {
       readonly kind: 'refused'
       readonly refusal: { readonly code: string; readonly data: unknown }
+      readonly degraded?: Degradation
       readonly attempts: number
     }
   | CallFailure

@@ -27,6 +27,8 @@ export const header = {
   /** `true` if Holdfast generated the idempotency key. Only internal calls can send it. */
   keyGenerated: 'holdfast-key-generated',
   position: 'holdfast-position',
+  /** The caller's events that read models may not have applied yet (`db/positions/receipts.ts`). */
+  receipts: 'holdfast-receipts',
   principal: 'holdfast-principal',
   rateLimit: 'ratelimit',
   rateLimitPolicy: 'ratelimit-policy',

@@ -25,7 +25,7 @@ import { parseJson } from '../../model/serialization/index.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
 
 /** The media type of a problem document. */
-const PROBLEM = 'application/problem+json'
+export const PROBLEM = 'application/problem+json'
 
 /**
  * The HTTP status of a declared business error: the request was well formed, but the handler
@@ -39,6 +39,7 @@ export const REFUSED_STATUS = 422
  */
 export interface Reply extends WireResponse {
   readonly headers: Record<string, string>
+  cookies?: readonly string[] | undefined
   readonly code: string | undefined
   readonly isReplayed: boolean
 }
@@ -82,6 +83,7 @@ export function problemReply(
     effect = error.effect,
     isSecret = false,
     isPublic = false,
+    status = catalog[error.code].status,
   }: {
     readonly kind?: string | undefined
     readonly effect?: Effect
@@ -89,10 +91,11 @@ export function problemReply(
     readonly isSecret?: boolean
     /** True if the caller is a client of the public port. */
     readonly isPublic?: boolean
+    readonly status?: number | undefined
   } = {},
 ): Reply {
   const { code, fix, retryHint } = error
-  const { status, title } = catalog[code]
+  const { title } = catalog[code]
   const isHidden = isSecret || isOperatorOnly(code)
   const publicFix = status === 500 ? PUBLIC_INTERNAL_ERROR_FIX : PUBLIC_FIX
   const document = {
@@ -107,6 +110,7 @@ export function problemReply(
     fix: isPublic && isHidden ? publicFix : fix,
     traceId,
     ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
+    ...(code === 'HF_UNAUTHENTICATED' ? { data: error.data } : {}),
   }
   const response = createReply(status, JSON.stringify(document), false)
   const retryAfterMs = error.retryAfterMs ?? (status === 503 ? RETRY_AFTER_MS_DEFAULT : undefined)

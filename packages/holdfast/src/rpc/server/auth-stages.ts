@@ -19,6 +19,7 @@ import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import {
   type AuthorizationRule,
   type RowMode,
+  schemeName,
   type Service,
   type SqlExecutor,
   Unverified,
@@ -36,6 +37,7 @@ import {
 import { addToList } from './http/response-head.ts'
 import { deriveWebhookPrincipal } from './http/webhook-principal.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
+import { devHooks } from '../../base/world/index.ts'
 
 /** Finds the credentials of a request, and rejects it if that needs no verification. */
 export function credentials(server: ServerContext): Interceptor | undefined {
@@ -117,8 +119,14 @@ export function authenticate(server: ServerContext): Interceptor | undefined {
       db: createReader(withoutShardKey(server), incoming, undefined),
       signal: timed.signal,
     }
+    devHooks.onValues?.(incoming.span, {
+      credentials: found.presented.flatMap(({ kind, credential }) =>
+        kind === 'gatewayHeader' ? [] : credential,
+      ),
+    })
     const result = await server.authentication.verify(found, addressOf(incoming), lookup)
     if (result instanceof Unverified) return rejectCredential(service, incoming, result)
+    devHooks.onValues?.(incoming.span, { user: result ?? null })
     incoming.principal = result
     incoming.account = result && accountOfPrincipal(result)
     const isAllowed = result !== undefined || ruleOf(service, incoming) === 'anyone'
@@ -148,12 +156,13 @@ export function authorize(server: ServerContext): Interceptor | undefined {
     rule: Exclude<AuthorizationRule, string>,
   ): Promise<Reply | undefined> => {
     const { principal, input } = incoming
-    const db = createReader(
+    const reader = createReader(
       routeRequest(server.serviceContext, incoming),
       incoming,
       service.tenancy,
     )
     try {
+      const db = service.db.wrapExecutor({ ...reader, defer: rejectDeferred })
       // The rule was declared for this contract's principal and this operation's input.
       const verdict: unknown = await rule({ principal, input: copyForAttempt(input), db } as never)
       return verdict === true ? undefined : reject()
@@ -179,6 +188,10 @@ export function authorize(server: ServerContext): Interceptor | undefined {
       return rule === 'authenticated' ? undefined : decide(incoming, rule)
     },
   }
+}
+
+function rejectDeferred(): never {
+  throw new TypeError('an authorization rule cannot write. Move `defer` to the handler')
 }
 
 function isOnDeclaredRoute({ route }: RequestContext): boolean {
@@ -223,11 +236,17 @@ function createReader(
 function prebuildAnonymousRejection(service: Service): () => Reply {
   const reject = prebuildRejection('HF_UNAUTHENTICATED', {
     detail: 'this operation requires a valid credential',
+    data: { credential: 'missing' },
   })
   return () => withChallenge(reject(), service)
 }
 
-function rejectCredential(service: Service, incoming: RequestContext, why: Unverified): Reply {
+/** Creates the response for a credential that was not accepted. */
+export function rejectCredential(
+  service: Service,
+  incoming: RequestContext,
+  why: Unverified,
+): Reply {
   const code = why.kind === 'invalid' ? 'HF_UNAUTHENTICATED' : 'HF_AUTHENTICATION_UNAVAILABLE'
   const error = new HoldfastError(code, { detail: why.reason })
   const reply = problemReply(error, incoming.trace.traceId)
@@ -236,8 +255,9 @@ function rejectCredential(service: Service, incoming: RequestContext, why: Unver
 
 /** Adds `WWW-Authenticate`, which every 401 response needs (RFC 9110, section 15.5.2). */
 function withChallenge(reply: Reply, { name, authenticators }: Service, bearerError = ''): Reply {
-  const challenges = authenticators.map(({ securityScheme: scheme }) => {
-    if (scheme.type === 'http') return `Bearer realm="${name}"${bearerError}`
+  const challenges = authenticators.map((each) => {
+    const { securityScheme: scheme } = each
+    if (scheme.type === 'http') return `${schemeName([each])} realm="${name}"${bearerError}`
     return `${scheme.in === 'cookie' ? 'Cookie' : 'ApiKey'} realm="${name}"`
   })
   reply.headers['www-authenticate'] = [...new Set(challenges)].join(', ')

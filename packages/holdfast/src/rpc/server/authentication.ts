@@ -19,7 +19,7 @@ import {
   readCredential,
   redactError,
 } from '../../execution/auth/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import {
   type Authenticator,
@@ -55,7 +55,7 @@ interface Verdict {
   readonly hasUnknownSession: boolean
 }
 
-type Lookup = Omit<CredentialContext, 'credential'>
+type Lookup = Omit<CredentialContext, 'credential' | 'use'>
 
 /** Returns the name under which a principal's requests are counted. */
 export function accountOfPrincipal(principal: Principal): string {
@@ -82,7 +82,7 @@ export class Authentication {
       reportError(this.#serviceContext, 'authentication', error)
     this.#verifiers = service.authenticators.map((each) => ({
       ...each,
-      ...each.start({ world, environment, report }),
+      ...each.start({ world, environment, report, use: useOf(this.#serviceContext) }),
     }))
     return this.#verifiers
   }
@@ -192,7 +192,7 @@ export class Authentication {
       return new Unverified('invalid', `the credential has over ${CREDENTIAL_CHARS_MAX} characters`)
     let found: unknown
     try {
-      found = await verify({ ...lookup, credential })
+      found = await verify({ ...lookup, credential, use: useOf(this.#serviceContext) })
     } catch (error) {
       throw redactError(error)
     }

@@ -26,10 +26,15 @@ export function readInput(request: IncomingRequest): unknown {
 
 /** Reads the raw body. @throws HF_BODY_TOO_LARGE, HF_REQUEST_MALFORMED (effect none). */
 export function readBytes(request: IncomingRequest): Uint8Array | Promise<Uint8Array> {
+  assertNotEncoded(request)
+  return request.readBody(BODY_BYTES_MAX)
+}
+
+/** @throws HF_REQUEST_MALFORMED (effect none) if the body is compressed. */
+export function assertNotEncoded(request: IncomingRequest): void {
   const encoding = request.headers['content-encoding'] ?? 'identity'
   if (encoding !== 'identity')
     throw malformedError(`the content encoding '${excerpt(encoding)}' is not supported`)
-  return request.readBody(BODY_BYTES_MAX)
 }
 
 /** Returns `undefined` for an empty body. @throws HF_REQUEST_MALFORMED (effect none). */

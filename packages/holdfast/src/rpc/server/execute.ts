@@ -10,7 +10,7 @@
  *   E3. An output or business error that violates the contract rolls the transaction back.
  */
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Handler } from '../../model/index.ts'
+import type { Handler, Streaming } from '../../model/index.ts'
 import { holdsSecret } from '../../model/serialization/index.ts'
 import {
   type Claim,
@@ -20,6 +20,7 @@ import {
   findStoredResponse,
   fingerprint,
   type HandlerResult,
+  isKeyUsed,
   openExecutor,
   openHandlerScope,
   slowFingerprint,
@@ -28,15 +29,22 @@ import { currentShareClaim, findDatabaseError, type Transaction } from '../../db
 import { UnstorableEventError } from '../../execution/outbox/index.ts'
 import { type ServiceContext, useOf } from '../../execution/context/index.ts'
 import { type EncodedResult, bodyFor, headOf, ResultEncoder } from './serialize-response.ts'
-import { createLogger, runWithPrincipal } from '../../telemetry/index.ts'
+import { captureContext, createLogger, runWithPrincipal } from '../../telemetry/index.ts'
 import { restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf, keyOriginOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
 import { bindKey, needsBinding } from './key-binding.ts'
 import { routeRequest, scatterRows } from './shard-routing.ts'
+import { issuePlaceholders, withReceipts } from './receipts/issue.ts'
+import { runRead } from './prepare-read.ts'
 import { runPreparePhase } from './prepare-phase.ts'
+import { sendDownload } from './streaming/download.ts'
+import { sendEventStream } from './streaming/event-stream.ts'
+import type { Upload } from './streaming/upload.ts'
+import { runUploadPhase } from './streaming/upload-phase.ts'
 import {
+  runForRequest,
   operationNameOf,
   operationOf,
   type ServerContext,
@@ -66,11 +74,27 @@ export function execution(shared: ServerContext): Interceptor {
           : handleCompensation(server, incoming, handler, compensates)
       return runWithPrincipal(incoming.principal, () =>
         operation.kind === 'query'
-          ? read(server, incoming, handler)
+          ? withStream(server, incoming, operation.streaming, read(server, incoming, handler))
           : trackWrite(server, incoming, write),
       )
     },
   }
+}
+
+/** Starts the streamed body of a query that has one, unless the query was refused. */
+function withStream(
+  server: ServerContext,
+  incoming: RequestContext,
+  streaming: Streaming | undefined,
+  pending: Promise<Reply>,
+): Promise<Reply> {
+  if (streaming === undefined) return pending
+  return pending.then((reply) => {
+    if (reply.status !== 200) return reply
+    return streaming.kind === 'events'
+      ? sendEventStream(server, incoming, reply)
+      : sendDownload(server, incoming, streaming, reply)
+  })
 }
 
 function isPublic({ route }: RequestContext): boolean {
@@ -79,10 +103,13 @@ function isPublic({ route }: RequestContext): boolean {
 
 function toReply(
   incoming: RequestContext,
-  { status, body: text, isReplayed }: CommandResponse,
+  { status, body: text, isReplayed, streamed }: CommandResponse & Pick<EncodedResult, 'streamed'>,
 ): Reply {
+  incoming.streamed = streamed
   const { degraded } = incoming
-  const head = isPublic(incoming) ? headOf(text) : undefined
+  const stored = headOf(text)
+  if (stored?.receipts !== undefined) incoming.positions.receipts.add(stored.receipts)
+  const head = isPublic(incoming) ? stored : undefined
   const response = createReply(
     head?.status ?? status,
     bodyFor(text, isPublic(incoming)),
@@ -136,6 +163,8 @@ async function handleCommand(
   const claim = await buildClaim(server, incoming)
   if (claim !== undefined && needsBinding(serviceContext, claim))
     await bindKey(serviceContext, incoming, claim)
+  if (incoming.files !== undefined)
+    return handleUpload(server, incoming, handler, { claim, files: incoming.files })
   if (claim !== undefined && handler.prepare !== undefined) {
     const stored = await findStoredResponse(serviceContext, claim, incoming.deadline.remainingMs())
     if (stored !== undefined) return toReply(incoming, stored)
@@ -144,6 +173,41 @@ async function handleCommand(
     handler.prepare === undefined
       ? undefined
       : await runTimedPrepare(server, incoming, handler, claim)
+  return commitCommand(server, incoming, handler, { claim, prepared })
+}
+
+/** The fingerprint covers the files, so the claim is complete only when they have been read. */
+async function handleUpload(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  { claim: partial, files }: { readonly claim: Claim | undefined; readonly files: Upload },
+): Promise<Reply> {
+  const { serviceContext } = server
+  const isRepeat =
+    partial !== undefined &&
+    (await isKeyUsed(serviceContext, partial, incoming.deadline.remainingMs()))
+  const prepared = await runUploadPhase(server, incoming, files, async () =>
+    isRepeat ? undefined : runPreparePhase(server, incoming, handler, partial),
+  )
+  const claim = await buildClaim(server, incoming)
+  if (claim === undefined || !isRepeat)
+    return runForRequest(incoming, () =>
+      commitCommand(server, incoming, handler, { claim, prepared }),
+    )
+  const stored = await findStoredResponse(serviceContext, claim, incoming.deadline.remainingMs())
+  if (stored !== undefined) return toReply(incoming, stored)
+  const detail = 'the stored response expired while the files were arriving. Send them again'
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_IN_PROGRESS', { detail })
+}
+
+async function commitCommand(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  { claim, prepared }: { readonly claim: Claim | undefined; readonly prepared: unknown },
+): Promise<Reply> {
+  const { serviceContext } = server
   const { onBegin, timeoutMs } = trackConnectionWait(server, incoming)
   const response = await executeCommand(serviceContext, { claim, timeoutMs }, async (tx) => {
     onBegin()
@@ -175,6 +239,9 @@ async function handleCompensation(
     run: (each, tx, prepared) =>
       runCommandHandler(serviceContext, incoming, each, { tx, prepared }),
   })
+  // A compensation stores no response.
+  if (response.isReplayed && response.isUndone)
+    incoming.positions.receipts.add(issuePlaceholders(serviceContext))
   const reply = toReply(incoming, response)
   reply.headers[header.undone] = String(response.isUndone)
   return reply
@@ -215,7 +282,7 @@ async function buildClaim(
   const origin = keyOriginOf(operation, incoming)
   // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
   if (operation.http?.webhook !== undefined) return { scope, id: key, origin, sharedBy }
-  const salt = `${scope}\0${key}\0`
+  const salt = `${scope}\0${key}\0${incoming.files?.digest ?? ''}`
   const digest = holdsSecret(operation.input, rawInput, input)
     ? await slowHashes.run(incoming.deadline, () => slowFingerprint(rawInput, input, salt))
     : fingerprint(rawInput, input, salt)
@@ -249,7 +316,8 @@ async function runCommandHandler(
     // The handler was declared for this operation, this contract and this database.
     const result = await handler.run(context as never)
     const events = await scope.collect({ isDiscarded: encoder.isRefusal(result) })
-    return { ...(await encoder.encode(result)), events }
+    const encoded = await encoder.encode(result)
+    return withReceipts(serviceContext, incoming.positions.receipts, { ...encoded, events })
   } catch (cause) {
     throw toRollbackError(cause)
   }
@@ -260,6 +328,7 @@ async function handleQuery(
   incoming: RequestContext,
   handler: AnyHandler,
 ): Promise<Reply> {
+  if (handler.isPrepareOnly === true) return handleQueryWithCalls(server, incoming, handler)
   const { serviceContext } = server
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
@@ -268,6 +337,43 @@ async function handleQuery(
     run: (tx) => runQueryHandler(serviceContext, incoming, handler, { tx, prepared }),
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
+}
+
+/** Runs a `withCalls` handler: a prepare phase whose reads are routed like a query's transaction. */
+async function handleQueryWithCalls(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+): Promise<Reply> {
+  const { serviceContext } = server
+  const { clock } = serviceContext.world
+  const { admitted, deadline, trace } = incoming
+  const sinceMs = clock.monotonicMs()
+  let hasRead = false
+  const awaitConnection = (): PendingTransaction => {
+    // The load monitor expects one wait for a connection per request.
+    if (hasRead) return { timeoutMs: deadline.remainingMs(), onBegin: () => {} }
+    hasRead = true
+    if (admitted !== undefined) admitted.prepareMs = clock.monotonicMs() - sinceMs
+    return trackConnectionWait(server, incoming)
+  }
+  const read = captureContext()((work: (tx: unknown) => unknown) =>
+    runRead(serviceContext, deadline, work, (run) =>
+      routeQuery(server, incoming, { awaitConnection, run }),
+    ),
+  )
+  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming), trace.traceId)
+  const members = { read, refuse: encoder.refuse, response: encoder.response }
+  const result = await runPreparePhase(server, incoming, {
+    ...handler,
+    // The handler was declared for this operation and this database.
+    prepare: async (context: object) => handler.prepare?.(Object.assign(context, members) as never),
+  })
+  try {
+    return toReply(incoming, { ...(await encoder.encode(result)), isReplayed: false })
+  } catch (cause) {
+    throw toRollbackError(cause)
+  }
 }
 
 async function handleScatterGather(

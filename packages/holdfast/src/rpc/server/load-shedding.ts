@@ -75,7 +75,7 @@ export function inFlightSlot({ loadMonitor }: ServerContext): Interceptor {
 }
 
 /** Bounds the requests in progress, separately for public and internal traffic. */
-export function limit({ drainState }: ServerContext): Interceptor {
+export function limit({ drainState, transfers }: ServerContext): Interceptor {
   const reject = prebuildRejection('HF_OVERLOADED', {
     detail: `${REQUESTS_IN_FLIGHT_MAX} requests are in flight, which is the limit for one process`,
     retryHint: 'elsewhere',
@@ -85,7 +85,7 @@ export function limit({ drainState }: ServerContext): Interceptor {
     onRequest: ({ publicAddress }) => {
       if (publicAddress === undefined)
         return drainState.inFlight - publicInFlight <= REQUESTS_IN_FLIGHT_MAX ? undefined : reject()
-      if (publicInFlight === REQUESTS_IN_FLIGHT_MAX) return reject()
+      if (publicInFlight - transfers.uploads >= REQUESTS_IN_FLIGHT_MAX) return reject()
       publicInFlight += 1
       return undefined
     },

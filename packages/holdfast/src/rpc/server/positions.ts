@@ -15,6 +15,7 @@ import {
 import { assert } from '../../base/errors/index.ts'
 import { hasReadYourWrites } from '../../model/index.ts'
 import {
+  EMPTY_TOKEN,
   formatToken,
   invalidTokenError,
   parseToken,
@@ -24,6 +25,7 @@ import { servicesWithPositions } from '../client/positions.ts'
 import { header } from '../protocol/headers.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 import { addToList } from './http/response-head.ts'
+import { readReceipts, reportReceipts } from './receipts/exchange.ts'
 import {
   type Interceptor,
   operationNameOf,
@@ -32,15 +34,16 @@ import {
   type ServerContext,
 } from './types.ts'
 
-/** Reads the request's position token. @throws HF_POSITION_INVALID (effect none) */
-export function positionToken(): Interceptor {
+/** Reads the request's position token and receipts. @throws HF_POSITION_INVALID (effect none) */
+export function positionToken({ serviceContext }: ServerContext): Interceptor {
   return {
     onRequest: (incoming) => {
-      const text = incoming.request.headers[header.position]
-      if (text === undefined || text === '') return undefined
-      const token = parseToken(text)
+      const text = incoming.request.headers[header.position] ?? ''
+      const receipts = readReceipts(incoming, serviceContext.world.clock)
+      if (text === '' && receipts === undefined) return undefined
+      const token = text === '' ? EMPTY_TOKEN : parseToken(text)
       if (token === undefined) throw invalidTokenError(`${header.position} is not a position token`)
-      incoming.positions = new PositionSession(token)
+      incoming.positions = new PositionSession(token, receipts)
       return undefined
     },
   }
@@ -52,6 +55,7 @@ export function positionReport(): Interceptor {
     onResponse: (incoming, reply) => {
       if (reply === undefined) return
       const isStorable = mayBeStored(incoming, reply)
+      if (!isStorable) reportReceipts(incoming, reply)
       const { route } = incoming
       const operation = route.kind === 'operation' ? route.operation : undefined
       if (isStorable && operation?.kind === 'query' && operation.freshness === 'read-your-writes')

@@ -35,7 +35,7 @@ import { isReadError } from './prepare-read.ts'
 export async function runPreparePhase(
   { serviceContext, dependencies }: ServerContext,
   incoming: RequestContext,
-  handler: Handler<never, never, unknown>,
+  handler: Pick<Handler<never, never, unknown>, 'prepare'>,
   claim?: Claim,
 ): Promise<unknown> {
   if (handler.prepare === undefined) return undefined
@@ -57,13 +57,19 @@ export async function runPreparePhase(
   const scope = { serviceContext, deadline, onIndirectRead, trackRead }
   try {
     // The handler was declared for this operation, and the input has passed its schema.
-    return await handler.prepare(createPrepareContext({ input }, call, timed, scope) as never)
+    return await handler.prepare(
+      createPrepareContext({ input, ...incoming.files?.toContext() }, call, timed, scope) as never,
+    )
   } catch (error) {
     throw toPrepareError(error)
   }
 }
 
-function toPrepareError(error: unknown): HoldfastError {
+/** Converts an error of code that has the context of a prepare phase (Q1). */
+export function toPrepareError(
+  error: unknown,
+  detail = 'the handler threw in its prepare phase',
+): HoldfastError {
   const known = isHoldfastError(error) ? error : undefined
   if (known !== undefined && isReadError(known)) return known
   // The token is the caller's own, so the caller must learn what is wrong with it.
@@ -71,7 +77,7 @@ function toPrepareError(error: unknown): HoldfastError {
     return new HoldfastError(known.code, { detail: catalog[known.code].title, retryHint: 'never' })
   const code = known === undefined ? 'HF_HANDLER_FAILED' : mapDependencyCode(known.code)
   return new HoldfastError(code, {
-    detail: known?.message ?? 'the handler threw in its prepare phase',
+    detail: known?.message ?? detail,
     effect: known?.effect ?? 'none',
     cause: error,
     // "Elsewhere" refers to the dependency's instances. Another instance of this service would call

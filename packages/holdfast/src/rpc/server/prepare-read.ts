@@ -8,9 +8,14 @@
 import { openExecutor } from '../../execution/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { currentShareClaim, currentTransaction, findDatabaseError } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Call } from '../../model/index.ts'
+import {
+  currentShareClaim,
+  currentTransaction,
+  findDatabaseError,
+  type Transaction,
+} from '../../db/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { type Call, DEADLINE_MS_MAX } from '../../model/index.ts'
 import type { Deadline } from '../../base/time/index.ts'
 
 /** Distinguishes errors of this service's database from those that a callee reports about its own. */
@@ -21,28 +26,30 @@ export function isReadError(error: HoldfastError): boolean {
   return readErrors.has(error)
 }
 
-/** Runs `work` in a read-only transaction (P1). */
+/** Runs `work` in a read-only transaction (P1), which is on the primary unless `route` opens it. */
 export async function runRead<T>(
   serviceContext: ServiceContext,
   deadline: Pick<Deadline, 'remainingMs'>,
   work: (tx: unknown) => T | PromiseLike<T>,
+  route?: (run: (tx: Transaction) => Promise<T>) => Promise<T>,
 ): Promise<T> {
   const { database, service } = serviceContext
   const { db } = service
   const principal = currentPrincipal()
-  const timeoutMs = deadline.remainingMs()
+  const timeoutMs = Math.min(deadline.remainingMs(), DEADLINE_MS_MAX)
   if (timeoutMs <= 0)
     throw new HoldfastError('HF_DEADLINE_EXPIRED', {
       detail: 'the deadline passed before `read` could begin',
     })
   const { isolation = 'read committed' } = db
   const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
+  const run = async (tx: Transaction): Promise<T> =>
+    work(db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')))
   try {
-    return await database.transaction(options, async (tx) =>
-      work(db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only'))),
-    )
+    return await (route?.(run) ?? database.transaction(options, run))
   } catch (cause) {
-    const error = findDatabaseError(cause)
+    // The replica router rejects a read that would overload the primary.
+    const error = isHoldfastError(cause, 'HF_OVERLOADED') ? cause : findDatabaseError(cause)
     if (error === undefined) throw cause
     // This is a bug in the handler. HF_DB_READ_ONLY would be retried as a failover.
     if (error.code === 'HF_DB_READ_ONLY') {

@@ -32,6 +32,7 @@ const ALLOWED_HEADERS = [
   header.key,
   header.deadline,
   header.position,
+  header.receipts,
   'grpc-timeout',
   'connect-timeout-ms',
   'x-envoy-expected-rq-timeout-ms',

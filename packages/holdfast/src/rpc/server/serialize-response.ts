@@ -30,6 +30,8 @@ export interface EncodedResult {
   readonly status: number
   readonly body: string
   readonly isRefused: boolean
+  /** The result of a handler with a streamed output. `body` then has only the head. */
+  readonly streamed?: unknown
 }
 
 type Refuse = Readonly<Record<string, (data: unknown) => Refusal>>
@@ -66,6 +68,10 @@ export class ResultEncoder {
   encode(result: unknown): EncodedResult | Promise<EncodedResult> {
     const operation = this.#operation
     const code = this.isRefusal(result) ? result['~refusal'] : undefined
+    if (code === undefined && operation.kind === 'query' && operation.streaming !== undefined) {
+      const body = ['', '', JSON.stringify(this.response.build(200))].join(SEPARATOR)
+      return { status: 200, body, isRefused: false, streamed: result }
+    }
     const serialized = this.isRefusal(result)
       ? serialize(refusalSchema(operation, result), result.data, 'business error')
       : serialize(operation.output, result, 'output')
@@ -146,6 +152,16 @@ export function headOf(reply: string): ResponseHead | undefined {
   const [, , head] = reply.split(SEPARATOR, 3)
   // `buildStoredBody` wrote it.
   return head === undefined ? undefined : (JSON.parse(head) as ResponseHead)
+}
+
+/** Returns the `body` of an `EncodedResult` with these receipts in its head. */
+export function storeReceipts(
+  { status, body }: EncodedResult,
+  receipts: readonly string[],
+): string {
+  if (receipts.length === 0) return body
+  const head: ResponseHead = { status, ...headOf(body), receipts }
+  return [bodyFor(body, false), bodyFor(body, true), JSON.stringify(head)].join(SEPARATOR)
 }
 
 /** `code` names the business error, and is `undefined` for an output. */

@@ -46,6 +46,7 @@ test('the stages are in the expected order, and each explains its position', () 
       'shared quota',
       'body',
       'input',
+      'await events',
       'authorize',
       'key',
       'scheduling',

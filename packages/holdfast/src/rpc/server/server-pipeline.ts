@@ -24,6 +24,7 @@ import { execution, scheduling } from './execute.ts'
 import type { ServerContext, Stage, ServerPipeline } from './types.ts'
 import { admission, limit, inFlightSlot, UPLOADS_MAX } from './load-shedding.ts'
 import { positionReport, positionToken } from './positions.ts'
+import { awaitEvents } from './receipts/await-events.ts'
 import { composePipeline } from './run-pipeline.ts'
 import { deferredQuota, quota, SHARED_QUOTA_WAIT_MS_MAX, sharedQuota } from './rate-limit.ts'
 import {
@@ -173,6 +174,11 @@ export const serverStages: readonly Stage[] = [
     name: 'input',
     why: 'runs before the key stage, because the idempotency key is derived from the validated input',
     create: input,
+  },
+  {
+    name: 'await events',
+    why: 'runs after authentication, because waiters are limited by account, and before the rule, which may read what the events write',
+    create: awaitEvents,
   },
   {
     name: 'authorize',

@@ -7,13 +7,16 @@ import { type CallFactory, createServiceCallFactory, type Permits } from '../cli
 import { AccessControl } from './access-control.ts'
 import { Authentication } from './authentication.ts'
 import { DrainState } from './drain.ts'
-import { createRequestContext, type EventReceiver } from './types.ts'
+import { createRequestContext, type EventReceiver, type RequestContext } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
+import { reportError } from '../../telemetry/index.ts'
+import { createErrorFormatter, type ErrorFormatter } from './http/error-format.ts'
 import { assertWebhookSecrets } from './http/webhook-secrets.ts'
 import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
 import { createRouter } from './router.ts'
 import { SlowHashQueue } from './slow-hash-queue.ts'
+import { Transfers } from './streaming/transfers.ts'
 
 /** The receiving end of a service's edges. */
 export interface Server {
@@ -26,6 +29,8 @@ export interface Server {
    * Never rejects.
    */
   readonly handlePublic: WireHandler
+  /** Present if the system declares its own errors. `handle` and `handlePublic` already apply it. */
+  readonly formatError: ErrorFormatter | undefined
   /**
    * Rejects new requests, and resolves when in-flight requests have ended or the longest accepted
    * deadline has passed.
@@ -39,6 +44,7 @@ export interface Server {
   readonly calls: CallFactory
   /** Decides which internal requests the service accepts. */
   readonly accessControl: AccessControl
+  readonly transfers: Transfers
 }
 
 /** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
@@ -54,6 +60,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
     drainState,
     loadMonitor,
     slowHashes: new SlowHashQueue(),
+    transfers: new Transfers(serviceContext.world.timers),
     router: createRouter(serviceContext.service, 'internal', basePath),
     publicPolicy: publicPolicy(serviceContext.public),
     dependencies,
@@ -64,23 +71,41 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
     router: createRouter(serviceContext.service, 'public', basePath),
   }
   const pipeline = createServerPipeline(server)
+  const formatError = createErrorFormatter(serviceContext.system.http, (error) =>
+    reportError(serviceContext, 'error body', error),
+  )
+  const publicPipeline =
+    formatError === undefined
+      ? pipeline
+      : async (incoming: RequestContext) =>
+          formatError(incoming.unrestricted, await pipeline(incoming))
   return {
     verify: () => {
       server.authentication.start()
       assertWebhookSecrets(serviceContext.service, serviceContext.environment)
     },
-    handle: (request) => pipeline(createRequestContext(server, request)),
+    handle: (request) => {
+      const incoming = createRequestContext(server, request)
+      const { route } = incoming
+      return route.kind === 'operation' && route.isPublic
+        ? publicPipeline(incoming)
+        : pipeline(incoming)
+    },
     handlePublic: (untrusted) => {
       const { request, address } = restrict(untrusted, server.publicPolicy)
       const incoming = createRequestContext(publicServer, request, address)
       incoming.unrestricted = untrusted
-      return pipeline(incoming)
+      return publicPipeline(incoming)
     },
+    formatError,
     drain: async () => {
+      await Promise.all([drainState.drain(), server.transfers.drain()])
+      // An upload that has just arrived has a new deadline for its transaction.
       await drainState.drain()
       loadMonitor.close()
     },
     calls: dependencies,
+    transfers: server.transfers,
     accessControl: server.accessControl,
     inFlight: () => drainState.inFlight,
     permits: () => dependencies.permits(),

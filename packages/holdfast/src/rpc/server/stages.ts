@@ -4,12 +4,13 @@
  */
 import { Deadline } from '../../base/time/index.ts'
 import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { describeIssues } from '../../model/index.ts'
+import { describeIssues, isStreamed } from '../../model/index.ts'
 import { formatTraceparent, runInContext, type TelemetryEvent } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
-import { TimedSignal, timerAt } from '../../base/world/index.ts'
+import { devHooks, TimedSignal, timerAt } from '../../base/world/index.ts'
 import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
+import { invalidInputReply } from './http/invalid-input.ts'
 import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
 import {
   accountOf,
@@ -28,6 +29,7 @@ import { deriveKey, readEventId, readKey } from '../protocol/idempotency-key.ts'
 import { UPLOADS_MAX } from './load-shedding.ts'
 import { isOperatorOnly, problemReply, refusalOf, type Reply } from '../protocol/problem-details.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
+import { lateReadError } from './streaming/upload.ts'
 import { endRequestSpan } from './request-span.ts'
 import type { PublicPolicy } from './public-request.ts'
 import { type ValidationResult, publicIssues, validate } from '../../model/serialization/index.ts'
@@ -65,6 +67,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
       if (span?.isRecording === true) {
         // A request that was rejected before the `timeout` stage may have no deadline yet.
         const remainingMs = incoming.timed && Math.round(incoming.deadline.atMs - startedMs)
+        devHooks.onValues?.(span, { response: reply })
         endRequestSpan(span, reply, { caller: callerOf(incoming), remainingMs })
       }
       if (reply === undefined) return
@@ -142,6 +145,8 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
         })
       }
       const effect = incoming.hasCalledCommand ? 'unknown' : failure.effect
+      const invalid = invalidInputReply(serviceContext.system.http, incoming, failure, effect)
+      if (invalid !== undefined) return invalid
       const reply = problemReply(failure, traceId, {
         effect,
         isPublic,
@@ -174,6 +179,12 @@ export function access({ accessControl }: ServerContext): Interceptor {
 export function route({ serviceContext }: ServerContext): Interceptor {
   return {
     onRequest: ({ request, trace, route: found }) => {
+      if (found.kind === 'operation' && !found.isPublic && isStreamed(found.operation)) {
+        throw new HoldfastError('HF_OPERATION_UNKNOWN', {
+          detail: `${found.qualifiedName} streams files or events, which a call cannot carry`,
+          fix: `Use \`fetch\` with its route, ${found.operation.http?.route}.`,
+        })
+      }
       if (found.kind === 'operation' || found.kind === 'events') return undefined
       const [pathname = ''] = request.path.split('?', 1)
       const requestLine = `${request.method} ${escapeText(pathname.slice(0, 200))}`
@@ -271,28 +282,40 @@ function acceptDeadlineMs(incoming: RequestContext, policy: PublicPolicy): numbe
 }
 
 /** Responds to the caller when the deadline passes, even if the inner stages are still running. */
-export function timeout({ serviceContext, drainState }: ServerContext): Interceptor {
+export function timeout(server: ServerContext): Interceptor {
   return {
     // A handler that ignores its signal cannot be stopped, but the caller does not wait beyond the
     // deadline. The handler's transaction has the same deadline.
     around: (incoming, continuation) => {
-      const { deadline: until, startedMs, request } = incoming
-      drainState.recordDeadline(until)
-      const respondTimedOut = (): HoldfastError => {
-        const reason = deadlineExpiredError(until.atMs - startedMs)
-        continuation.respondEarly(reason)
-        return reason
-      }
-      const timed = new TimedSignal({ reason: respondTimedOut }, request.abort ?? request)
-      // Respond even if the caller has already disconnected. Otherwise a hung handler would count
-      // as in flight forever.
-      const onTime = (): void => (timed.aborted ? void respondTimedOut() : timed.onTime())
-      incoming.timed = timed.attachTimer(timerAt(serviceContext.world, until.atMs, { onTime }))
       incoming.continuation = continuation
+      startTimeout(server, incoming, incoming.deadline.atMs - incoming.startedMs)
       runInContext(operationContextOf(incoming), () => continuation.proceed())
     },
-    onResponse: ({ timed }) => timed?.release(),
+    onResponse: ({ timed, files }) => {
+      timed?.release()
+      files?.stop(lateReadError())
+    },
   }
+}
+
+/** Sets the timer for the request's deadline, which was `ms` away when it was set. */
+export function startTimeout(
+  { serviceContext, drainState }: ServerContext,
+  incoming: RequestContext,
+  ms: number,
+): void {
+  const { deadline: until, request } = incoming
+  drainState.recordDeadline(until)
+  const respondTimedOut = (): HoldfastError => {
+    const reason = deadlineExpiredError(ms)
+    incoming.continuation?.respondEarly(reason)
+    return reason
+  }
+  const timed = new TimedSignal({ reason: respondTimedOut }, request.abort ?? request)
+  // Respond even if the caller has already disconnected. Otherwise a hung handler would count
+  // as in flight forever.
+  const onTime = (): void => (timed.aborted ? void respondTimedOut() : timed.onTime())
+  incoming.timed = timed.attachTimer(timerAt(serviceContext.world, until.atMs, { onTime }))
 }
 
 function deadlineExpiredError(ms: number): HoldfastError {
@@ -374,6 +397,7 @@ function storeRawInput(incoming: RequestContext, rawInput: unknown): undefined {
 export function input(): Interceptor {
   return {
     onRequest: (incoming) => {
+      devHooks.onValues?.(incoming.span, { input: incoming.rawInput })
       const result = validate(operationOf(incoming).input, incoming.rawInput)
       if (result instanceof Promise)
         return result.then((settled) => applyValidation(incoming, settled))

@@ -4,7 +4,9 @@
 import { Deadline } from '../../base/time/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import {
+  accountNameOf,
   childTrace,
+  runInContext,
   readTraceBaggage,
   parseTraceparent,
   type PublicClient,
@@ -30,6 +32,8 @@ import type { Reply } from '../protocol/problem-details.ts'
 import type { CallableOperation, Route, Router } from './router.ts'
 import { ANONYMOUS, header } from '../protocol/headers.ts'
 import type { SlowHashQueue } from './slow-hash-queue.ts'
+import type { Transfers } from './streaming/transfers.ts'
+import type { Upload } from './streaming/upload.ts'
 
 /** The state that all stages and requests of one service share. */
 export interface ServerContext {
@@ -41,6 +45,7 @@ export interface ServerContext {
   readonly drainState: DrainState
   readonly loadMonitor: LoadMonitor
   readonly slowHashes: SlowHashQueue
+  readonly transfers: Transfers
   /** Makes the service's outgoing calls. */
   readonly dependencies: CallFactory
   readonly receive: EventReceiver
@@ -73,7 +78,7 @@ export interface RequestContext {
   client: PublicClient | undefined
   /** The name of the caller. Set by the `identity` stage. */
   caller: string
-  /** The request with all of its headers. Only authentication and `http/` may read it. */
+  /** The request with all of its headers. Only authentication, `http/` and `receipts/` may read it. */
   unrestricted: IncomingRequest
   /** The end user's credentials, if there are any. Set by the `credentials` stage. */
   credentials: PresentedCredentials | undefined
@@ -105,6 +110,10 @@ export interface RequestContext {
   admitted: AdmittedRequest | undefined
   /** When the `body` stage began and ceased to wait for a public client's body, if it had to. */
   upload: { readonly sinceMs: number; untilMs?: number } | undefined
+  /** The files of a route with `http.upload`. Set by the `body` stage. */
+  files: Upload | undefined
+  /** What the handler of a download or of server-sent events has returned. */
+  streamed: unknown
   /** The input before validation. Set by the `body` stage. */
   rawInput: unknown
   /** Set by the `body` stage if the request is a webhook with a valid signature. */
@@ -217,6 +226,8 @@ export function createRequestContext(
     quotaRemaining: undefined,
     admitted: undefined,
     upload: undefined,
+    files: undefined,
+    streamed: undefined,
     rawInput: undefined,
     webhook: undefined,
     input: undefined,
@@ -242,6 +253,17 @@ export function operationContextOf(incoming: RequestContext): OperationContext {
   const { trace, deadline, criticality, userPriority, client } = incoming
   const [operation, caller] = [operationNameOf(incoming), callerOf(incoming)]
   return { trace, deadline, criticality, userPriority, client, operation, caller }
+}
+
+/** Runs `work` for the request's principal, with the deadline that the request has now. */
+export function runForRequest<T>(incoming: RequestContext, work: () => T): T {
+  return runInContext({ ...operationContextOf(incoming), principal: incoming.principal }, work)
+}
+
+/** Returns whose share of the slots a transfer uses. All users of a tenant have one share. */
+export function slotOwnerOf(incoming: RequestContext): string {
+  const account = accountNameOf(incoming.principal)
+  return account === undefined ? accountOf(incoming) : `user:${account}`
 }
 
 /** Returns the caller's name for spans and logs. */

@@ -17,7 +17,6 @@
 import { classifyStatement } from '../classify-statement.ts'
 import type { EncodedMessage, Query, WireError, WireResult } from '../postgres.ts'
 import { createDescribeQuery, type WireSession } from '../wire-session.ts'
-import * as backend from './backend-messages.ts'
 import {
   type Command,
   createFailingCommand,
@@ -28,12 +27,13 @@ import {
   parseCommands,
   parsePreparedCommands,
 } from './commands.ts'
+import * as backend from '../../../wire/index.ts'
 import type {
   BindMessage,
   FrontendMessage,
   ParseMessage,
   TargetMessage,
-} from './frontend-messages.ts'
+} from '../../../wire/index.ts'
 
 interface PreparedStatement {
   readonly commands: readonly Command[]

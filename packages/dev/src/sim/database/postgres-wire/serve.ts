@@ -10,7 +10,7 @@ import type { DatabaseServer } from '../server.ts'
 import type { WireSession } from '../wire-session.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import { registerProtocol } from '../../node/sockets/protocols.ts'
-import { isPostgresStartup } from './frontend-messages.ts'
+import { isPostgresStartup } from '../../../wire/index.ts'
 import { WireConnection } from './wire-connection.ts'
 
 /** The server waits for a free connection as long as a timer can. Drivers have their own limits. */

@@ -16,9 +16,9 @@ import { ConnectionLostError, messageOf } from '../statement.ts'
 import type { WireSession } from '../wire-session.ts'
 import type { SocketListener } from '../../node/sockets/memory-socket.ts'
 import type { Connection } from '../../node/sockets/protocols.ts'
-import * as backend from './backend-messages.ts'
 import { type Command, createLoginCommand, createSettingCommands } from './commands.ts'
-import { type FrontendMessage, MessageDecoder, type StartupMessage } from './frontend-messages.ts'
+import * as backend from '../../../wire/index.ts'
+import { type FrontendMessage, MessageDecoder, type StartupMessage } from '../../../wire/index.ts'
 import { QueryProtocol, toQuery } from './query-protocol.ts'
 
 /** What a connection needs from the server. */

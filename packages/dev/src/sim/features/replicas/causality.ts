@@ -12,6 +12,8 @@
  *   K2. A subscription or a saga knows the commits that its trace has already made.
  *   K3. Any response may tell a caller that a failover lost a commit, so afterward the caller no
  *       longer expects to read it.
+ *   K4. A caller knows events as it knows commits. A query passes them on to its calls only if it is
+ *       read-your-writes itself.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import {
@@ -54,6 +56,16 @@ export interface ServedRequest {
   readonly required: ReadonlyMap<string, Known>
   /** The commits of the request and of the calls that it has made. */
   readonly written: Knowledge
+  /** The system as the instance declares it, which can differ during a rolling deploy. */
+  readonly release: System
+  /** The IDs of the events that the caller knew of when it made the call. */
+  readonly requiredEvents: readonly string[]
+  /** The IDs of the events of the request and of the calls that it has made. */
+  readonly emitted: Set<string>
+  /** True while its rule runs. A rule reads the primary, and the caller does not see what it read. */
+  isAuthorizing?: boolean
+  /** True once its own transaction has committed an event. */
+  hasEmitted?: boolean
   /** The latest commit that a query has seen. */
   seen?: Commit | undefined
 }
@@ -62,6 +74,8 @@ export interface ServedRequest {
 export interface Sender {
   readonly operation: string
   readonly traceId: string
+  /** Identifies one run of the handler. */
+  readonly span: object
   /** `undefined` for a handler that no call started. */
   readonly request: ServedRequest | undefined
 }
@@ -70,12 +84,11 @@ const RECORD_HEADER = 'holdfast-simulated-record'
 
 /** The knowledge of all callers in one run. */
 export class Causality {
-  readonly #system: System
   readonly #scheduler: Scheduler
   readonly #current = new AsyncLocalStorage<ServedRequest | undefined>()
   /** A statement is recognized by its array of parameters, which reaches the server unchanged. */
   readonly #senders = new WeakMap<readonly unknown[], Sender>()
-  readonly #calls = new Map<string, Knowledge>()
+  readonly #calls = new Map<string, Pick<ServedRequest, 'required' | 'requiredEvents'>>()
   readonly #responses = new Map<
     string,
     { readonly request: ServedRequest; readonly body: Uint8Array }
@@ -86,8 +99,7 @@ export class Causality {
   readonly #triggers = new WeakMap<object, Knowledge>()
   #records = 0
 
-  constructor(system: System, scheduler: Scheduler) {
-    this.#system = system
+  constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler
   }
 
@@ -114,9 +126,14 @@ export class Causality {
     const { db } = service
     const record = (params: readonly unknown[]): readonly unknown[] => {
       const context = currentContext()
-      if (context === undefined) return params
+      if (context === undefined || this.request?.isAuthorizing === true) return params
       const { operation, trace } = context
-      this.#senders.set(params, { operation, traceId: trace.traceId, request: this.#request })
+      this.#senders.set(params, {
+        operation,
+        traceId: trace.traceId,
+        span: trace,
+        request: this.request,
+      })
       return params
     }
     const watch = (executor: HandlerExecutor): HandlerExecutor => ({
@@ -126,20 +143,38 @@ export class Causality {
         executor.query<Row>(text, Array.isArray(params) ? record([...params]) : params, rowMode),
       defer: (text, params = []) => executor.defer(text, record(copyParams(params))),
     })
+    const rules = Object.entries(service.authorize).map(([name, rule]) => [
+      name,
+      this.#watchRule(rule),
+    ])
     return {
       ...service,
+      authorize: Object.fromEntries(rules),
       db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(watch(executor)) },
     }
   }
 
-  /** Wraps the handler of a service. `onSuccess` is called before it sends a successful response. */
+  #watchRule(rule: Service['authorize'][string]): typeof rule {
+    if (typeof rule === 'string') return rule
+    return async (context) => {
+      const { request } = this
+      if (request === undefined) return rule(context)
+      request.isAuthorizing = true
+      try {
+        return await rule(context)
+      } finally {
+        request.isAuthorizing = false
+      }
+    }
+  }
+
+  /** Wraps the handler of a service. `onResponse` is called before it sends a response. */
   watchRequests(
-    service: Service,
+    { service, system: release }: { readonly service: Service; readonly system: System },
     handle: WireHandler,
-    onSuccess: (request: ServedRequest) => void,
+    onResponse: (request: ServedRequest, response: WireResponse) => void,
   ): WireHandler {
-    // During a rolling deploy, this version may declare other levels than the system's.
-    const system = { ...this.#system, services: [service] }
+    const system = { ...release, services: [service] }
     return async (incoming) => {
       const callId = findCallId(incoming) ?? ''
       const operation = findOperationByRoute(system, service.name, incoming)
@@ -148,18 +183,22 @@ export class Causality {
         operation,
         caller: incoming.caller ?? 'client',
         arrivedAtUs: this.#scheduler.nowUs,
-        required: this.#calls.get(callId) ?? new Map(),
+        ...(this.#calls.get(callId) ?? { required: new Map(), requiredEvents: [] }),
+        release,
+        emitted: new Set(),
         written: new Map(),
       }
       const attempts = [...(this.#attempts.get(callId) ?? []), request]
       if (callId !== '') setBounded(this.#attempts, callId, attempts)
       const response = await this.#current.run(request, handle, incoming)
-      if (response.status >= 300) return response
-      onSuccess(request)
-      if (callId === '') return response
+      onResponse(request, response)
+      if (response.status >= 300 || callId === '') return response
       if (response.headers[header.replayed] === 'true') {
         for (const known of attempts.flatMap(({ written }) => written.get(service.name) ?? []))
           learn(request.written, service.name, known)
+        // Other attempts may have called commands, but the stored response is not theirs.
+        for (const event of attempts.findLast((each) => each.hasEmitted)?.emitted ?? [])
+          request.emitted.add(event)
       }
       const id = String((this.#records += 1))
       setBounded(this.#responses, id, { request, body: response.body })
@@ -170,10 +209,12 @@ export class Causality {
   /** Wraps the network of one workload client, which keeps a session. */
   watchClient(network: Network): Network {
     const session: Knowledge = new Map()
+    const events = new Set<string>()
     return this.#watchCalls(network, () => ({
       known: [session],
       learned: session,
       learnsReads: true,
+      events: { known: [...events], learned: events },
     }))
   }
 
@@ -183,10 +224,12 @@ export class Causality {
    */
   watchService(network: Network): Network {
     return this.#watchCalls(network, () => {
-      const request = this.#request
-      if (request !== undefined)
-        return { known: [request.required, request.written], learned: request.written }
-      return { known: [this.#findTriggers()], learned: new Map() }
+      const request = this.request
+      if (request === undefined) return { known: [this.#findTriggers()], learned: new Map() }
+      const { operation, required, written, requiredEvents, emitted } = request
+      const passesOn = operation.kind !== 'query' || operation.freshness === 'read-your-writes'
+      const events = { known: passesOn ? [...requiredEvents, ...emitted] : [], learned: emitted }
+      return { known: [required, written], learned: written, events }
     })
   }
 
@@ -204,7 +247,7 @@ export class Causality {
   }
 
   /** The request that the running code handles. A worker that a request has woken handles none. */
-  get #request(): ServedRequest | undefined {
+  get request(): ServedRequest | undefined {
     const request = this.#current.getStore()
     const name = request && `${request.operation.contract}.${request.operation.name}`
     return name === currentContext()?.operation ? request : undefined
@@ -215,7 +258,11 @@ export class Causality {
       const callId = findCallId(request)
       if (callId === undefined) return network.send(origin, request)
       const caller = findCaller()
-      if (!this.#calls.has(callId)) setBounded(this.#calls, callId, combine(caller.known))
+      if (!this.#calls.has(callId))
+        setBounded(this.#calls, callId, {
+          required: combine(caller.known),
+          requiredEvents: caller.events?.known ?? [],
+        })
       const response = await network.send(origin, request)
       this.#onResponse(caller, response)
       return response
@@ -223,10 +270,14 @@ export class Causality {
     return { listen: async (address, handler) => network.listen(address, handler), send }
   }
 
-  #onResponse({ known, learned, learnsReads }: Caller, { headers, body }: WireResponse): void {
+  #onResponse(
+    { known, learned, learnsReads, events }: Caller,
+    { headers, body }: WireResponse,
+  ): void {
     const sent = this.#responses.get(headers[RECORD_HEADER] ?? '')
     if (sent !== undefined && Buffer.compare(sent.body, body) === 0) {
-      const { written, seen, operation } = sent.request
+      const { written, seen, operation, emitted } = sent.request
+      for (const id of emitted) events?.learned.add(id)
       for (const [service, each] of written) learn(learned, service, each)
       const isSessionRead = operation.kind === 'query' && operation.freshness === 'read-your-writes'
       if (learnsReads === true && isSessionRead && seen !== undefined)
@@ -242,6 +293,7 @@ interface Caller {
   readonly known: readonly ReadonlyMap<string, Known>[]
   readonly learned: Knowledge
   readonly learnsReads?: boolean
+  readonly events?: { readonly known: readonly string[]; readonly learned: Set<string> }
 }
 
 /** Returns the span ID of a call's first attempt, unless the call leaves the system. */

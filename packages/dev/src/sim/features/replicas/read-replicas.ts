@@ -15,11 +15,14 @@ import {
   type Connection,
   type ConnectionPool,
   freshnessesOf,
+  header,
   HoldfastError,
   type Network,
   type Service,
   type System,
+  type TelemetryEvent,
   type WalState,
+  type WireResponse,
 } from 'holdfast/internal'
 import type { ServiceParts } from '../../cluster/cluster-feature.ts'
 import { classifyStatement } from '../../database/classify-statement.ts'
@@ -33,6 +36,7 @@ import type { Query } from '../../database/postgres.ts'
 import { Causality, type Sender, type ServedRequest } from './causality.ts'
 import { type Commit, CommitLog, latestHandlerCommit } from './commit-log.ts'
 import { checkLinearizable, checkRead } from './consistency-levels.ts'
+import { OwnEvents, readsOwnEvents } from './own-events.ts'
 import { createReplicaPool, type ReplicaServer } from './replica-connection.ts'
 import { type FaultContext, startReplicaFaults } from './replica-faults.ts'
 import { StreamingReplica } from './streaming-replica.ts'
@@ -62,6 +66,7 @@ interface Database {
 export class ReadReplicas implements SimulatedFeature {
   readonly #options: ReadReplicasOptions
   readonly #causality: Causality | undefined
+  readonly #ownEvents: OwnEvents | undefined
   readonly #databases = new Map<string, Database>()
   /** The handlers that have sent statements in each open transaction. */
   readonly #senders = new WeakMap<Session, Sender[]>()
@@ -73,7 +78,9 @@ export class ReadReplicas implements SimulatedFeature {
     const { system, scheduler, replicaCount = {} } = options
     validateCounts(system, replicaCount)
     this.#options = options
-    if (system.services.some(isChecked)) this.#causality = new Causality(system, scheduler)
+    if (system.services.some(readsOwnEvents)) this.#ownEvents = new OwnEvents(scheduler)
+    if (system.services.some(isChecked) || this.#ownEvents !== undefined)
+      this.#causality = new Causality(scheduler)
   }
 
   get faultTargets(): Partial<FaultTargets> {
@@ -110,25 +117,39 @@ export class ReadReplicas implements SimulatedFeature {
   equip(parts: ServiceParts, incarnation: Incarnation): ServiceParts {
     const causality = this.#causality
     if (causality === undefined) return parts
-    const { service, world, connections } = parts
+    const { world, connections } = parts
+    const service = this.#ownEvents?.watchSubscriptions(parts.service) ?? parts.service
     const database = this.#databases.get(service.name)
     const pools = (database?.servers ?? []).map(
       (server) => [server.replica.name, createReplicaPool(server, incarnation)] as const,
     )
-    const onSuccess = (request: ServedRequest): void =>
-      database && this.#onSuccess(database, request)
+    const onResponse = (request: ServedRequest, { status, headers }: WireResponse): void => {
+      if (status >= 300) return
+      if (database !== undefined) this.#onSuccess(database, request)
+      if (headers[header.degraded] === undefined) this.#report(this.#ownEvents?.check(request))
+    }
     return {
       ...parts,
       service: database === undefined ? service : causality.watchStatements(service),
       world: { ...world, network: causality.watchService(world.network) },
       connections: database === undefined ? connections : this.#withReadWal(connections),
       ...(pools.length > 0 && canUseReplicas(service) && { replicas: new Map(pools) }),
-      watch: (handle) => causality.watchRequests(service, parts.watch(handle), onSuccess),
+      watch: (handle) => causality.watchRequests(parts, parts.watch(handle), onResponse),
     }
   }
 
   watchClient(network: Network): Network {
     return this.#causality?.watchClient(network) ?? network
+  }
+
+  onTelemetry(event: TelemetryEvent): void {
+    if (event.type !== 'event.emitted') return
+    const request = this.#causality?.request
+    if (request !== undefined) this.#ownEvents?.onEmitted(request, event)
+  }
+
+  onFailover(): void {
+    this.#ownEvents?.onFailover()
   }
 
   startFaults(): void {
@@ -173,7 +194,10 @@ export class ReadReplicas implements SimulatedFeature {
       const writers = isSuccess && !classifyStatement(query.text).rollsBack ? senders : []
       const commit = log.append(writers[0]?.operation)
       if (commit !== undefined)
-        for (const writer of writers) this.#causality?.onCommit(server.name, writer, commit)
+        for (const writer of writers) {
+          this.#causality?.onCommit(server.name, writer, commit)
+          this.#ownEvents?.onCommit(writer, commit)
+        }
     }
     if (query.text === READ_WAL && query.params !== undefined)
       this.#walStates.set(query.params, log.walState(server.name))

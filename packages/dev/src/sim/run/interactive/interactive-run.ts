@@ -174,10 +174,15 @@ export class InteractiveRun {
   /** Runs `work` in the client process. */
   async runAsClient<T>(work: (context: WorkloadContext) => Promise<T>): Promise<T> {
     return this.#runTask(async () => {
-      if (this.#client === undefined) throw new Error('the system has not started')
+      if (this.#client === undefined) throw new Error('the test system was reset or stopped')
       const { incarnation, context } = this.#client
       return runAs(incarnation, async () => work(context))
     })
+  }
+
+  /** Runs `work` when simulated time next passes, if it ever does. */
+  runLater(work: () => void): void {
+    this.#scheduler.at({ afterUs: 0, label: 'task', run: work })
   }
 
   /** Creates the handler of the public port. Call it in the client process. */
@@ -220,6 +225,7 @@ export class InteractiveRun {
   /** Rejects the pending tasks and kills every process. */
   async stop(): Promise<void> {
     this.#rejectPending(new Error('the test system was reset or stopped. Await every call to it'))
+    this.#client = undefined
     await this.#driving
     await withSimulatedGlobals(async () => {
       for (const process of this.#cluster.processes) process.crash('end of test')

@@ -6,6 +6,7 @@ import type { Feature } from '../../../host/index.ts'
 import { projectionsFeature, streamsFeature } from '../../event-sourcing/index.ts'
 import { jobsFeature } from '../../jobs/index.ts'
 import { sagasFeature } from '../../sagas/index.ts'
+import { serverSentEventsFeature } from '../../server-sent-events/index.ts'
 import { bucketSql } from './bucket.ts'
 
 /**
@@ -17,6 +18,7 @@ export const MOVED_FEATURES: readonly Feature[] = [
   sagasFeature,
   streamsFeature,
   projectionsFeature,
+  serverSentEventsFeature,
 ]
 
 /** The tables whose rows belong to streams, without their schema. */
@@ -35,6 +37,7 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'job',
   'job_schedule',
   'job_start',
+  'pushed_event',
   'saga',
   'saga_step',
   'audit',

@@ -65,6 +65,8 @@ export async function findUnassignedProblems(source: Source): Promise<readonly s
 /** Assigns old sagas, events and streams to buckets. @throws the errors of `prepareUnassignedRows` */
 export async function assignBuckets(source: Source): Promise<void> {
   await assignAll(source, 'assign')
+  // Their channels are hashes. A client that still needs one of them is told to reload.
+  await source.database.query(`delete from hf.pushed_event where ${IS_UNASSIGNED}`, [], TIMEOUT)
 }
 
 const PASSES_MAX = 5

@@ -26,7 +26,9 @@ const ALWAYS_ALLOWED = [
   header.key,
   header.deadline,
   header.position,
+  header.receipts,
   header.traceparent,
+  'last-event-id',
   'tracestate',
   'baggage',
 ]

@@ -27,6 +27,20 @@ export function isForm(contentType: string): boolean {
   return URL_ENCODED.test(contentType) || MULTIPART.test(contentType)
 }
 
+/** True for `multipart/form-data`, even without a boundary. */
+export function isMultipart(contentType: string): boolean {
+  return MULTIPART.test(`${contentType};`)
+}
+
+/** Decodes the text fields of an upload. @throws HF_REQUEST_MALFORMED (effect none) */
+export function decodeFormFields(fields: readonly (readonly [string, Uint8Array])[]): SentFields {
+  if (fields.length > VALUES_MAX) throw tooManyError()
+  return groupFields(
+    fields.map(([name, bytes]) => [name, decodeUtf8(bytes)]),
+    { source: 'form' },
+  )
+}
+
 /** Parses a query string without its `?`. @throws HF_REQUEST_MALFORMED (effect none) */
 export function parseQuery(text: string): SentFields {
   return groupFields(splitPairs(text), {})

@@ -18,10 +18,7 @@ const PART_HEADERS_MAX = 8
  * @throws HF_REQUEST_MALFORMED (effect none)
  */
 export function checkMultipart(bytes: Uint8Array, contentType: string, partsMax: number): string {
-  const [, quoted, bare] = BOUNDARY.exec(contentType) ?? []
-  const boundary = quoted ?? bare
-  if (boundary === undefined)
-    throw malformedError('a multipart form needs a boundary of 1 to 70 characters')
+  const boundary = readBoundary(contentType)
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const delimiter = `--${boundary}`
   let at = body.indexOf(delimiter)
@@ -32,6 +29,14 @@ export function checkMultipart(bytes: Uint8Array, contentType: string, partsMax:
     at = body.indexOf(delimiter, start)
   }
   return `multipart/form-data; boundary="${boundary}"`
+}
+
+/** @throws HF_REQUEST_MALFORMED (effect none) if the content type has no valid boundary. */
+export function readBoundary(contentType: string): string {
+  const [, quoted, bare] = BOUNDARY.exec(contentType) ?? []
+  const boundary = quoted ?? bare
+  if (boundary !== undefined) return boundary
+  throw malformedError('a multipart form needs a boundary of 1 to 70 characters')
 }
 
 /** `text` follows a delimiter. The last delimiter is followed by `--` instead of a part. */

@@ -12,6 +12,8 @@ export interface ResponseHead {
   readonly status: number
   readonly headers?: Readonly<Record<string, string>>
   readonly cookies?: readonly string[]
+  /** The receipts of a command's events. Internal callers receive these too. */
+  readonly receipts?: readonly string[]
 }
 
 /** Common proxies and clients reject responses with much larger headers. */

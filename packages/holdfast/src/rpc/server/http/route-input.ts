@@ -23,11 +23,15 @@ import {
 import { header } from '../../protocol/headers.ts'
 import { excerpt, malformedError, parseJsonBody, readBytes } from '../body.ts'
 import type { Params } from '../router.ts'
+import { Upload } from '../streaming/upload.ts'
 import type { RequestContext, ServerContext } from '../types.ts'
 import { readCookie } from './cookies.ts'
 import { assertNotForged } from './csrf.ts'
 import { isForm, parseForm, parseQuery, type SentFields } from './form.ts'
 import { verifyWebhook } from './webhook.ts'
+
+/** The part of the deadline in which an upload must reach its first file. */
+const FORM_FIELDS_TIME_RATIO = 0.8
 
 /** Everything that was sent outside the body. */
 interface Envelope {
@@ -60,7 +64,17 @@ export function readRouteInput(
   assertNotForged(request.method, headers, serviceContext.system.http.cors, () =>
     authentication.trustedOrigins(),
   )
-  const { webhook } = http
+  const { webhook, upload } = http
+  if (upload !== undefined) {
+    const isKeyed = route.operation.kind === 'command' && route.operation.keyed
+    incoming.files = new Upload(serviceContext, upload, { isKeyed })
+    return incoming.files
+      .open(incoming.unrestricted, incoming.deadline.remainingMs() * FORM_FIELDS_TIME_RATIO)
+      .then(
+        (form) =>
+          combine(envelope, namesOf(form).length > 0 ? form : undefined) ?? emptyInput(schema),
+      )
+  }
   if (webhook !== undefined && namesOf(query).length > 0)
     throw malformedError('a webhook cannot have a query string, because it is not signed')
   return andThen(readBytes(request), (body) => {

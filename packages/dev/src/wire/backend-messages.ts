@@ -4,16 +4,19 @@
  *
  * Source: PostgreSQL 18, section 54.7, "Message Formats", protocol version 3.
  */
-import type { EncodedMessage, Notification } from '../postgres.ts'
-import type { TransactionStatus } from '../wire-session.ts'
 import { formatAt } from './frontend-messages.ts'
+import type { Notification } from './protocol.ts'
+
+type EncodedMessage = string
 
 const int16 = (value: number): string => String.fromCharCode((value >>> 8) & 0xff, value & 0xff)
 const int32 = (value: number): string => int16(value >>> 16) + int16(value)
 const string = (text: string): string => `${Buffer.from(text).toString('latin1')}\0`
 const encode = (type: string, body = ''): EncodedMessage => type + int32(body.length + 4) + body
 
-/** Accepts the client without asking for a password. */
+/** Asks for the password in clear text. */
+export const PASSWORD_REQUEST: EncodedMessage = encode('R', int32(3))
+/** Accepts the client. */
 export const AUTHENTICATION_OK: EncodedMessage = encode('R', int32(0))
 /** The response to Parse. */
 export const PARSE_COMPLETE: EncodedMessage = encode('1')
@@ -69,13 +72,13 @@ export function parameterStatus(name: string, value: string): EncodedMessage {
   return encode('S', string(name) + string(value))
 }
 
-/** The secret key is constant, because only the program's own process can connect. */
+/** The secret key is constant. A server that others can reach must choose a random process ID. */
 export function backendKeyData(processId: number): EncodedMessage {
   return encode('K', int32(processId) + int32(1))
 }
 
 /** Ends a response, with the status of the transaction. */
-export function readyForQuery(status: TransactionStatus): EncodedMessage {
+export function readyForQuery(status: 'idle' | 'open' | 'failed'): EncodedMessage {
   return encode('Z', STATUS_CODES[status])
 }
 
@@ -99,6 +102,11 @@ export function errorResponse(severity: 'ERROR' | 'FATAL', error: object): Encod
     return typeof value === 'string' ? code + string(value) : ''
   })
   return encode('E', `S${string(severity)}V${string(severity)}${fields.join('')}\0`)
+}
+
+/** Encodes a warning. */
+export function warning(message: string): EncodedMessage {
+  return encode('N', `SWARNING\0VWARNING\0C01000\0M${string(message)}\0`)
 }
 
 /** Returns true if the message is a notice with this SQLSTATE. */

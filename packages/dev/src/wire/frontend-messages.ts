@@ -88,6 +88,18 @@ export class MessageDecoder {
     return body && decode(type, body)
   }
 
+  /** Like `next`, but also returns the message as it was sent. */
+  nextWithBytes(): { readonly message: FrontendMessage; readonly bytes: Buffer } | undefined {
+    const before = this.#bytes
+    const message = this.next()
+    return message && { message, bytes: before.subarray(0, before.length - this.#bytes.length) }
+  }
+
+  /** Returns the response to a request for the password, if all of it has arrived. */
+  nextPassword(): string | undefined {
+    return this.#take(1, STARTUP_BYTES_MAX)?.string()
+  }
+
   #take(lengthAt: number, bytesMax: number): Body | undefined {
     if (this.#bytes.length < lengthAt + 4) return undefined
     const length = this.#bytes.readUInt32BE(lengthAt)

@@ -1,0 +1,2 @@
+-- The routes use no table of their own.
+select 1;

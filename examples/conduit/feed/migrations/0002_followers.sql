@@ -1,0 +1,1 @@
+create index on follows (author_id, follower_id);

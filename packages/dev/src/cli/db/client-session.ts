@@ -1,0 +1,226 @@
+/**
+ * Gives a client the appearance of its own session in an embedded database, which has only one. The
+ * client borrows that session from the service's pool for each transaction.
+ *
+ * Invariants:
+ *   S1. A client's message never runs inside another's transaction.
+ *   S2. The service gets the session back with its own settings and role, and with nothing of the
+ *       client's. If that fails, the database is reopened.
+ *   S3. A client keeps its settings, its role and its driver's prepared statements between
+ *       transactions. It gets a warning when it loses temporary tables, locks, cursors or channels.
+ */
+import type { BorrowedSession } from 'holdfast/internal'
+import pg from 'pg'
+import * as backend from '../../wire/index.ts'
+import { type FrontendMessage, parseResponse, Writer } from '../../wire/index.ts'
+
+/** Waits for the session of one database. */
+export type Borrow = (waitMsMax: number) => Promise<BorrowedSession>
+
+type Settings = readonly (readonly [name: string, value: string])[]
+
+const WAIT_MS_MAX = 60_000
+const NAMES_MAX = 1_000
+
+const FLUSH = encode((writer) => writer.flush())
+const SYNC = encode((writer) => writer.sync())
+/** PGlite exits if a statement waits for more input. Outside of COPY, it ignores this message. */
+const COPY_FAIL = encode((writer) =>
+  writer.copyFail('the embedded database does not support it. Use INSERT, or pg_dump --inserts.'),
+)
+const IDLE = Buffer.from(backend.readyForQuery('idle'), 'latin1')
+
+/** Finds the names of custom settings in a statement, because `pg_settings` does not list them. */
+const CUSTOM_SETTING =
+  /(?<=\bset\s{1,9}(?:session\s{1,9})?"?|\bset_config\s?\(\s?')\w{1,63}\.[\w.]{1,200}/gi
+
+/** The settings that a server reports to a new client. */
+const SELECT_REPORTED = `
+  select name, current_setting(name) from unnest(array['server_version', 'server_encoding',
+    'client_encoding', 'DateStyle', 'IntervalStyle', 'TimeZone', 'integer_datetimes', 'is_superuser',
+    'session_authorization', 'standard_conforming_strings', 'application_name']) as name`
+
+const SELECT_LOST_STATE = `
+  select 'temporary tables' from pg_class where relnamespace = pg_my_temp_schema()
+  union select 'advisory locks' from pg_locks where locktype = 'advisory'
+  union select 'cursors' from pg_cursors
+  union select 'PREPARE' from pg_prepared_statements where from_sql
+  union select 'LISTEN' from pg_listening_channels()`
+
+/** The time during which a client has the session. */
+interface Loan {
+  readonly session: BorrowedSession
+  /** The client's prepared statements that the session has. */
+  readonly parsed: Set<string>
+  readonly onEnd: () => void
+  serviceSettings: Settings
+}
+
+/** The state of one client. Only `close` may be called while another method is running. */
+export class ClientSession {
+  readonly #borrow: Borrow
+  readonly #onLoan: () => () => void
+  /** The Parse message of each prepared statement. */
+  readonly #statements = new Map<string, Buffer>()
+  readonly #customNames = new Set<string>()
+  #settings: Settings = []
+  #loan: Loan | undefined
+  #isBusy = false
+  #isClosed = false
+
+  /** `onLoan` is called when the client gets the session, and its result when the client returns it. */
+  constructor(borrow: Borrow, onLoan: () => () => void) {
+    this.#borrow = borrow
+    this.#onLoan = onLoan
+  }
+
+  /** Applies the settings of the startup message, and returns those that the client must be told. */
+  async open(settings: Settings): Promise<Settings> {
+    this.#settings = settings
+    for (const [name] of settings) if (name.includes('.')) this.#customNames.add(name)
+    return this.#withLoan(async (loan) => {
+      const reported = await query(loan.session, SELECT_REPORTED)
+      await this.#giveBack(loan)
+      return reported
+    })
+  }
+
+  /** Returns the response to a message. After an error, the session must be closed. */
+  async send(message: FrontendMessage, bytes: Buffer): Promise<Buffer> {
+    if ('text' in message)
+      for (const name of message.text.match(CUSTOM_SETTING) ?? []) this.#customNames.add(name)
+    if (this.#statements.size + this.#customNames.size > NAMES_MAX)
+      throw new Error(`a connection can have ${NAMES_MAX} prepared statements and custom settings`)
+    return this.#withLoan(async (loan) => {
+      const response = await this.#forward(loan, message, bytes)
+      const canEnd = message.kind === 'query' || message.kind === 'sync'
+      if (!canEnd || !response.subarray(-IDLE.length).equals(IDLE)) return response
+      this.#settings = await this.#readSettings(loan.session)
+      const lost = await query(loan.session, SELECT_LOST_STATE)
+      await this.#giveBack(loan)
+      const warnings = lost.map(([what]) =>
+        backend.warning(
+          `the embedded database keeps ${what} only until the end of the transaction`,
+        ),
+      )
+      return Buffer.concat([Buffer.from(warnings.join(''), 'latin1'), response])
+    })
+  }
+
+  /** Rolls back the open transaction, and stops a running statement. It never rejects. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    const loan = this.#loan
+    if (loan === undefined) return
+    if (this.#isBusy) return this.#release({ broken: true })
+    try {
+      // Sync would commit an unfinished batch, so a rollback comes first. After an error, the
+      // server skips that rollback and needs the second.
+      await loan.session.exchange(
+        Buffer.concat([encode((writer) => writer.query('rollback')), SYNC]),
+      )
+      await query(loan.session, 'rollback')
+      await this.#giveBack(loan)
+    } catch {
+      this.#release({ broken: true })
+    }
+  }
+
+  async #withLoan<T>(work: (loan: Loan) => Promise<T>): Promise<T> {
+    if (this.#isClosed) throw new Error('the connection is closed')
+    this.#isBusy = true
+    try {
+      return await work(this.#loan ?? (await this.#take()))
+    } finally {
+      this.#isBusy = false
+    }
+  }
+
+  async #take(): Promise<Loan> {
+    const session = await this.#borrow(WAIT_MS_MAX)
+    if (this.#isClosed) {
+      session.release({ broken: false })
+      throw new Error('the connection is closed')
+    }
+    const loan: Loan = { session, parsed: new Set(), onEnd: this.#onLoan(), serviceSettings: [] }
+    this.#loan = loan
+    loan.serviceSettings = await this.#readSettings(session)
+    await resetSession(session, this.#settings)
+    return loan
+  }
+
+  async #giveBack({ session, serviceSettings }: Loan): Promise<void> {
+    await resetSession(session, serviceSettings)
+    this.#release({ broken: false })
+  }
+
+  #release(options: { readonly broken: boolean }): void {
+    this.#loan?.onEnd()
+    this.#loan?.session.release(options)
+    this.#loan = undefined
+  }
+
+  async #forward(
+    { session, parsed }: Loan,
+    message: FrontendMessage,
+    bytes: Buffer,
+  ): Promise<Buffer> {
+    const exchange = async (sent: Buffer): Promise<Buffer> =>
+      Buffer.from(await session.exchange(Buffer.concat([sent, COPY_FAIL, FLUSH])))
+    const used = statementUsedBy(message)
+    const parse = used === undefined || parsed.has(used) ? undefined : this.#statements.get(used)
+    if (used !== undefined && parse !== undefined) {
+      const response = await exchange(parse)
+      if (!parseResponse(response).isParsed) return response
+      parsed.add(used)
+    }
+    const response = await exchange(bytes)
+    if (message.kind === 'parse' && parseResponse(response).isParsed) {
+      this.#statements.set(message.name, Buffer.from(bytes))
+      parsed.add(message.name)
+    }
+    if (message.kind === 'close' && !message.isPortal) this.#statements.delete(message.name)
+    return response
+  }
+
+  /** The role comes last, because it may not be allowed to change the other settings. */
+  async #readSettings(session: BorrowedSession): Promise<Settings> {
+    const unlisted = [...this.#customNames, 'session_authorization', 'role'].map(pg.escapeLiteral)
+    return query(
+      session,
+      `select name, setting from pg_settings where source = 'session' and name !~ '^transaction_'
+       union all select name, current_setting(name) from unnest(array[${unlisted.join()}]) as name
+       where current_setting(name, true) <> ''`,
+    )
+  }
+}
+
+function statementUsedBy(message: FrontendMessage): string | undefined {
+  if (message.kind === 'bind') return message.statement
+  return message.kind === 'describe' && !message.isPortal ? message.name : undefined
+}
+
+async function resetSession(session: BorrowedSession, settings: Settings): Promise<void> {
+  await query(session, 'discard all')
+  const changes = settings.map(
+    (pair) => `select set_config(${pair.map(pg.escapeLiteral).join()}, false)`,
+  )
+  // In PGlite, DISCARD does not reset the session's user.
+  await query(session, ['set session authorization postgres', ...changes].join('; '))
+}
+
+/** Returns the first two columns of each row. */
+async function query(session: BorrowedSession, text: string): Promise<Settings> {
+  const { rows, error } = parseResponse(
+    await session.exchange(encode((writer) => writer.query(text))),
+  )
+  if (error !== undefined) throw error
+  return rows.map(([name, value]) => [name ?? '', value ?? ''])
+}
+
+function encode(write: (writer: Writer) => void): Uint8Array {
+  const writer = new Writer()
+  write(writer)
+  return writer.take()
+}

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { globSync, readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { devHooks } from 'holdfast/internal'
+import { recordValues } from './record-values.ts'
+
+test('nothing is recorded if NODE_ENV is production', () => {
+  assert.equal(
+    recordValues({ NODE_ENV: 'production' }, () => assert.fail()),
+    undefined,
+  )
+  assert.deepEqual(devHooks, {})
+})
+
+test('the runtime only calls the hooks, so nothing in production can set one', () => {
+  const otherUses = globSync('packages/holdfast/src/**/*.ts').flatMap((file) => {
+    const code = readFileSync(file, 'utf8').replaceAll(/^(import|export) \{[^}]*\} from/gm, '')
+    return code.match(/\bdevHooks\b(?!\.\w+\?\.\().*/g) ?? []
+  })
+
+  assert.deepEqual(otherUses, ['devHooks: RuntimeHooks = {}'])
+})

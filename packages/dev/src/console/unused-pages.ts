@@ -1,0 +1,31 @@
+/**
+ * Decides which pages the console's navigation leaves out.
+ */
+import type { Service, ServiceSnapshot, System } from 'holdfast/internal'
+
+/** A feature is used if it is declared, or if an instance reports it, as one of another release can. */
+export function listUnusedPages(
+  { services, eventEdges }: System,
+  snapshots: readonly ServiceSnapshot[],
+): string[] {
+  const declares = (select: (service: Service) => readonly unknown[]): boolean =>
+    services.flatMap(select).length > 0
+  const reports = (
+    select: (snapshot: ServiceSnapshot) => readonly unknown[] | undefined,
+  ): boolean => snapshots.flatMap((each) => select(each) ?? []).length > 0
+  const isUsed = {
+    slos: declares(({ objectives }) => objectives),
+    jobs: declares(({ jobs }) => jobs) || reports(({ database }) => database?.jobs),
+    sagas: declares(({ sagas }) => sagas) || reports(({ database }) => database?.sagas),
+    'dead-letters': eventEdges.length > 0,
+    'unknown-outcomes': declares(({ uses }) => uses),
+    leaders: declares(({ leaders, schedules }) => [...leaders, ...schedules]),
+    streams: declares(({ streams, followers }) => [...streams, ...followers]),
+    consistency:
+      declares(({ leaders }) =>
+        leaders.filter(({ reconciliation }) => reconciliation !== undefined),
+      ) || reports(({ replicas }) => replicas),
+    shards: services.some(({ db }) => db.sharding !== undefined),
+  }
+  return Object.entries(isUsed).flatMap(([page, used]) => (used ? [] : page))
+}

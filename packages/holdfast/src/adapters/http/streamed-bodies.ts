@@ -1,0 +1,64 @@
+/**
+ * Connects the streamed body of a response to `node:http`, to Node.js streams and to web streams.
+ */
+import type { ServerResponse } from 'node:http'
+import { type Duplex, Readable } from 'node:stream'
+import type { ResponseStream } from '../../base/world/index.ts'
+
+/** The latest response of each connection that has streamed a body in either direction. */
+export const streamingResponses: WeakMap<Duplex, ServerResponse> = new WeakMap()
+
+/** Writes the body of a response whose head is set, with backpressure. It never rejects. */
+export async function writeStream(response: ServerResponse, stream: ResponseStream): Promise<void> {
+  if (response.req.socket.destroyed) return stream.cancel()
+  streamingResponses.set(response.req.socket, response)
+  let drained: PromiseWithResolvers<void> | undefined
+  stream.onCut = () => response.destroy()
+  response.on('close', () => stream.cancel()).on('drain', () => drained?.resolve())
+  try {
+    for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read()) {
+      drained = response.write(chunk) ? undefined : Promise.withResolvers()
+      await drained?.promise
+    }
+    response.end()
+  } catch {
+    stream.cancel()
+    response.destroy()
+  }
+}
+
+/** Converts a body to a stream of Node.js. */
+export function toReadable(stream: ResponseStream): Readable {
+  const readable: Readable = new Readable({
+    read: () =>
+      void stream.read().then(
+        (chunk) => readable.push(chunk ?? null),
+        () => readable.destroy(cutError()),
+      ),
+  })
+  stream.onCut = () => readable.destroy(cutError())
+  return readable.on('close', () => stream.cancel()).on('error', () => {})
+}
+
+/** Converts a body to a web stream, which reads nothing in advance. */
+export function toWebStream(stream: ResponseStream): ReadableStream<Uint8Array> {
+  return new ReadableStream(
+    {
+      start(controller) {
+        stream.onCut = () => controller.error(cutError())
+      },
+      async pull(controller) {
+        const chunk = await stream.read()
+        if (chunk === undefined) controller.close()
+        else controller.enqueue(chunk)
+      },
+      cancel: () => stream.cancel(),
+    },
+    { highWaterMark: 0 },
+  )
+}
+
+/** It has no details, because a framework may show its message to the client. */
+function cutError(): Error {
+  return new Error('the response was cut off')
+}

@@ -1,0 +1,51 @@
+/**
+ * The points at which `holdfast dev` observes the runtime (ADR 0093).
+ *
+ * Invariant: nothing in this package sets a hook, so no option or variable can turn one on.
+ */
+import type { WireResponse } from './network.ts'
+
+/** Identifies a span. */
+export interface SpanIds {
+  readonly traceId: string
+  readonly spanId: string
+}
+
+/** What the work in a span has received or produced. It is not redacted, and can hold streams. */
+export interface ObservedValues {
+  readonly input?: unknown
+  readonly output?: unknown
+  readonly response?: WireResponse | undefined
+  /** Reported before the authenticators run. */
+  readonly credentials?: readonly string[]
+  /** Reported when the authenticators have let the request pass. */
+  readonly user?: object | null
+}
+
+/** The only session of an embedded database. The service waits until it is released. */
+export interface BorrowedSession {
+  /** Sends messages of the wire protocol, and returns the responses. */
+  exchange(bytes: Uint8Array): Promise<Uint8Array>
+  /** With `broken`, the database is reopened, which ends a running statement. */
+  release(options: { readonly broken: boolean }): void
+}
+
+/** A hook must not throw or change what it receives. */
+interface RuntimeHooks {
+  /** True while a debugger can pause the process. */
+  isDebugging?: () => boolean
+  onValues?: (span: SpanIds | undefined, values: ObservedValues) => void
+  /** Receives the application's statements in one round trip. */
+  onStatements?: (
+    span: SpanIds | undefined,
+    statements: readonly { readonly text: string; readonly params?: readonly unknown[] }[],
+    result: Promise<unknown>,
+  ) => void
+  onEmbeddedDatabase?: (
+    directory: string,
+    borrow: (waitMsMax: number) => Promise<BorrowedSession>,
+  ) => void
+}
+
+/** The hooks of this process. */
+export const devHooks: RuntimeHooks = {}

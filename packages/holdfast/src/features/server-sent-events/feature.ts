@@ -1,0 +1,77 @@
+/**
+ * Attaches server-sent events to the core.
+ */
+import { BackgroundLoop, combineWorkers } from '../../execution/background/index.ts'
+import {
+  type EventRoute,
+  runsBackground,
+  type ServiceContext,
+} from '../../execution/context/index.ts'
+import type { Feature } from '../../host/index.ts'
+import type { Service } from '../../model/index.ts'
+import { CHANNEL_LOOKUP, channelEvents, type Page } from './channel-events.ts'
+import { JOB_LOOKUP, jobEvents, type JobState } from './job-events.ts'
+import { openPushScope } from './push.ts'
+import { purge, PUSH_MIGRATIONS } from './tables.ts'
+import { channelId } from './values.ts'
+import { Watcher } from './watcher.ts'
+
+const PURGE_INTERVAL_MS = 600_000
+
+/** The shards of a service share their watchers, so that a wait follows its bucket. */
+const watchers = new WeakMap<object, { channels: Watcher<Page>; jobs: Watcher<JobState> }>()
+
+/** Server-sent events. */
+export const serverSentEventsFeature: Feature = {
+  name: 'push',
+  isUsedBy: ({ service }) => eventRoutesOf(service).length > 0,
+  migrations: PUSH_MIGRATIONS,
+  attach(host) {
+    const routes = eventRoutesOf(host.service)
+    if (routes.length === 0) return {}
+    const { channels, jobs } = watchers.get(host.shards ?? host) ?? {
+      channels: new Watcher<Page>(CHANNEL_LOOKUP),
+      jobs: new Watcher<JobState>(JOB_LOOKUP),
+    }
+    watchers.set(host.shards ?? host, { channels, jobs })
+    return {
+      hooks: {
+        openWriteScope: (context, { tx }) =>
+          openPushScope(context, tx, routes, (ids) => channels.notify(ids)),
+        openEventStream(context, request) {
+          const { route, selection } = request
+          return 'job' in selection
+            ? jobEvents(context, jobs, selection, request)
+            : channelEvents(
+                context,
+                channels,
+                channelId(context, route, selection.channel),
+                request,
+              )
+        },
+      },
+      createWorker() {
+        const loops = [channels.createLoop(host), jobs.createLoop(host)]
+        if (runsBackground(host.role)) loops.push(createPurgeLoop(host))
+        return { ...combineWorkers(loops), startsInEveryRole: true }
+      },
+    }
+  },
+}
+
+function eventRoutesOf({ contract }: Service): readonly EventRoute[] {
+  return Object.values(contract['~contract'].operations).flatMap((each) =>
+    each.kind === 'query' && each.streaming?.kind === 'events' ? each : [],
+  )
+}
+
+function createPurgeLoop(context: ServiceContext): BackgroundLoop {
+  let fromMs: number | undefined
+  return new BackgroundLoop(context, {
+    name: 'server-sent event cleanup',
+    async step() {
+      fromMs = await purge(context.database, fromMs ?? -Infinity)
+      return fromMs === undefined ? PURGE_INTERVAL_MS : 0
+    },
+  })
+}

@@ -1,0 +1,159 @@
+/**
+ * Polls for the changes that event streams wait for, with one statement for all of them.
+ *
+ * A stream says what it has seen, and the statement compares that with the database. There is no
+ * notification to lose, so failovers, moves and connection poolers need no special handling.
+ *
+ * Invariants:
+ *   W1. A watcher runs one statement at a time on each shard, and none while nothing waits.
+ *   W2. Streams that have seen the same share one lookup.
+ *   W3. A wait that was answered returns to the end of the queue, so a busy channel starves no other.
+ *   W4. Only the shard that owns a bucket answers for it.
+ */
+import type { Abort } from '../../base/world/index.ts'
+import { isOwnedSql, queryByIndex, sqlTag, UNASSIGNED_BUCKET } from '../../db/index.ts'
+import { BackgroundLoop } from '../../execution/background/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+
+/** A poll of all waits takes at most this part of the time, within these intervals. */
+const POLL = { timeRatio: 0.05, intervalMsMin: 200, intervalMsMax: 2_000 }
+
+/** A wait ends after this time, so that its stream can send a heartbeat. */
+const WAIT_MS = 15_000
+
+const IDLE_MS = 3_600_000
+const STEP_MS_MIN = 10
+
+/** Bounds the size of one result. */
+const ANSWERS_MAX = 200
+
+/** How to look for one kind of change. */
+export interface Lookup {
+  /** Defines the columns of `wanted`, besides `id` and `bucket`. */
+  readonly columns: string
+  /** Selects a JSON value if something has changed for the row `wanted`. */
+  readonly select: string
+}
+
+interface Wait<Answer> {
+  /** The row `wanted`, as JSON. */
+  readonly row: string
+  readonly id: string
+  readonly bucket: number
+  readonly listeners: Set<(answer: Answer) => void>
+  isDue: boolean
+}
+
+/** The waits of one kind in one service instance. */
+export class Watcher<Answer> {
+  readonly #text: string
+  readonly #waits = new Map<string, Wait<Answer>>()
+  readonly #loops: BackgroundLoop[] = []
+  /** The IDs that this instance has changed since the last step. */
+  readonly #changed = new Set<string>()
+
+  constructor({ columns, select }: Lookup) {
+    this.#text = `
+      select ${sqlTag('job-poll')} wanted.ordinality::int as position, answer
+      from rows from (json_to_recordset($1::text::json) as (id uuid, bucket int, ${columns})) with ordinality as wanted,
+        lateral (select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as answer offset 0) as found
+      where answer is not null limit ${ANSWERS_MAX}`
+  }
+
+  /** Resolves with the answer to a lookup, or with `undefined` after 15 s or when `ended` aborts. */
+  wait(
+    { world, bucket = UNASSIGNED_BUCKET }: ServiceContext,
+    wanted: { readonly id: string } & Readonly<Record<string, string>>,
+    ended: Abort,
+    { isLikely }: { readonly isLikely: boolean },
+  ): Promise<Answer | undefined> {
+    const row = JSON.stringify({ ...wanted, bucket })
+    const wait = this.#waits.get(row) ?? {
+      row,
+      id: wanted.id,
+      bucket,
+      listeners: new Set(),
+      isDue: false,
+    }
+    wait.isDue ||= isLikely
+    if (isLikely || this.#waits.size === 0) this.#wake()
+    this.#waits.set(row, wait)
+    return new Promise((resolve) => {
+      const settle = (answer?: Answer): void => {
+        cancel()
+        ended.removeEventListener('abort', onEnd)
+        wait.listeners.delete(settle)
+        if (wait.listeners.size === 0) this.#waits.delete(row)
+        resolve(answer)
+      }
+      const onEnd = { handleEvent: () => settle() }
+      const cancel = world.timers.after(WAIT_MS, onEnd.handleEvent)
+      ended.addEventListener('abort', onEnd, { once: true })
+      wait.listeners.add(settle)
+    })
+  }
+
+  /** Looks these IDs up without waiting for the next poll. */
+  notify(ids: readonly string[]): void {
+    if (this.#waits.size === 0) return
+    for (const id of ids) this.#changed.add(id)
+    this.#wake()
+  }
+
+  /** Creates the loop that polls one database. */
+  createLoop(context: ServiceContext): BackgroundLoop {
+    const { clock } = context.world
+    let nextPollMs = 0
+    const step = async (): Promise<number> => {
+      const startedMs = clock.monotonicMs()
+      const isPoll = startedMs >= nextPollMs
+      const hasMore = await this.#lookUp(context, this.#takeDue(context, isPoll))
+      const nowMs = clock.monotonicMs()
+      const intervalMs = Math.max(POLL.intervalMsMin, (nowMs - startedMs) / POLL.timeRatio)
+      if (isPoll) nextPollMs = nowMs + Math.min(intervalMs, POLL.intervalMsMax)
+      if (hasMore) return 0
+      // Each step scans the waits, so frequent commits have to share one.
+      await loop.pause(STEP_MS_MIN)
+      return this.#waits.size === 0 ? IDLE_MS : Math.max(1, nextPollMs - clock.monotonicMs())
+    }
+    const loop = new BackgroundLoop(context, { name: 'server-sent events', step })
+    this.#loops.push(loop)
+    return loop
+  }
+
+  #takeDue({ shards, shard }: ServiceContext, isPoll: boolean): readonly Wait<Answer>[] {
+    const due: Wait<Answer>[] = []
+    for (const wait of this.#waits.values()) {
+      wait.isDue ||= this.#changed.has(wait.id)
+      if (!(isPoll || wait.isDue) || (shards?.routeOf(wait.bucket) ?? shard) !== shard) continue
+      wait.isDue = false
+      due.push(wait)
+    }
+    this.#changed.clear()
+    return due
+  }
+
+  /** Returns true if the result was full, so that some waits are still due. */
+  async #lookUp(
+    { database, shards }: ServiceContext,
+    waits: readonly Wait<Answer>[],
+  ): Promise<boolean> {
+    if (waits.length === 0) return false
+    const params = [`[${waits.map(({ row }) => row).join(',')}]`]
+    const statement = { text: this.#text, params, isPlannedOnce: true }
+    const { rows } = await queryByIndex<{ position: number; answer: string }>(database, statement)
+    const owned = rows.filter(({ answer }) => answer !== '')
+    if (owned.length < rows.length) void shards?.refresh()
+    for (const { position, answer } of owned) {
+      const parsed: Answer = JSON.parse(answer)
+      for (const listener of waits[position - 1]?.listeners ?? []) listener(parsed)
+    }
+    if (rows.length < ANSWERS_MAX) return false
+    for (const wait of waits.slice(rows.at(-1)?.position)) wait.isDue = true
+    return true
+  }
+
+  #wake(): void {
+    for (const loop of this.#loops) loop.wake()
+  }
+}

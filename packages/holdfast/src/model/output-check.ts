@@ -1,0 +1,78 @@
+/**
+ * Types that make the compiler name the field when a handler returns a wrong output.
+ *
+ * The compiler's own message prints the handler's whole signature several times before it gets to the
+ * field. These types only replace that message. If they find no field, the ordinary check applies.
+ */
+import type { Refusal } from './handler.ts'
+import type { FieldMustBeJson } from './sendable.ts'
+
+/**
+ * `Expected`, unless a handler in `Actual` returns a wrong field. The branch for `never` exists so that
+ * the compiler infers `Actual`. It is `unknown` in the compiler's first pass, which skips plain functions,
+ * and which would otherwise already reject the result of `withPrepare`.
+ */
+export type CheckedHandlers<Expected, Actual> = unknown extends Actual
+  ? Expected | object
+  : [ProblemsOf<Expected, Actual>] extends [never]
+    ? Expected
+    : [Actual] extends [never]
+      ? Actual
+      : ValidHandlers<ProblemsOf<Expected, Actual>, ValidNames<Expected, Actual>>
+
+/** It lacks the invalid handlers, so the compiler reports the first of them, and prints `Problems`. */
+type ValidHandlers<Problems extends string, Names extends PropertyKey> = {
+  readonly [K in Problems | Names]: object
+}
+
+type ValidNames<Expected, Actual> = {
+  [K in keyof Actual]: [ProblemsOf<Expected, Actual, K>] extends [never] ? K : never
+}[keyof Actual]
+
+type ProblemsOf<Expected, Actual, Name = keyof Actual> = Name extends keyof Expected &
+  keyof Actual &
+  string
+  ? FieldProblems<OutputOf<Expected[Name]>, OutputOf<Actual[Name]>, `${Name}: output`>
+  : never
+
+type OutputOf<Definition> = Definition extends
+  | ((context: never) => infer Result)
+  | { readonly run: (context: never) => infer Result }
+  ? Exclude<Awaited<Result>, Refusal | FieldMustBeJson<string>>
+  : never
+
+/** Stops at 6 levels, so that recursive types terminate. */
+type FieldProblems<Expected, Actual, Path extends string, Levels extends readonly 0[] = []> = [
+  Actual,
+] extends [Expected]
+  ? never
+  : Levels['length'] extends 6
+    ? never
+    : Actual extends Expected
+      ? never
+      : [Actual, NonNullable<Expected>] extends [
+            readonly (infer Item)[],
+            readonly (infer ExpectedItem)[],
+          ]
+        ? FieldProblems<ExpectedItem, Item, `${Path}[]`, [...Levels, 0]>
+        : [Actual, NonNullable<Expected>] extends [object, Record<string, unknown>]
+          ? PropertyProblems<NonNullable<Expected>, Actual, Path, [...Levels, 0]>
+          : Levels extends []
+            ? never
+            : `${Path} has the wrong type`
+
+type PropertyProblems<
+  Expected,
+  Actual,
+  Path extends string,
+  Levels extends readonly 0[],
+  Key = keyof Expected,
+> = string extends Key
+  ? never
+  : Key extends keyof Expected & string
+    ? Key extends keyof Actual
+      ? FieldProblems<Expected[Key], Actual[Key], `${Path}.${Key}`, Levels>
+      : undefined extends Expected[Key]
+        ? never
+        : `${Path}.${Key} is missing`
+    : never

@@ -1,0 +1,17 @@
+/**
+ * `npm run test:realworld -- FOLDER` runs RealWorld's suite against `examples/conduit`, without delays
+ * or retries. FOLDER is `specs/api/hurl` in a clone of https://github.com/realworld-apps/realworld.
+ */
+import { globSync } from 'node:fs'
+import { installTool } from '../../../tools/test/install-servers.ts'
+import { runTool, startConduit } from './deployments.ts'
+
+const [folder, ...others] = process.argv.slice(2)
+const files = folder === undefined ? [] : globSync('*.hurl', { cwd: folder }).toSorted()
+if (files.length === 0 || others.length > 0)
+  throw new Error('Pass one folder with .hurl files: npm run test:realworld -- FOLDER')
+
+const hurl = installTool('hurl')
+await using stack = new AsyncDisposableStack()
+const variables = [`--variable=host=${await startConduit(stack)}`, '--variable=uid=run1']
+await runTool(hurl, ['--test', '--jobs=1', ...variables, ...files], folder)

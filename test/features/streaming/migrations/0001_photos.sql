@@ -1,0 +1,1 @@
+create table photo (album text not null, title text not null, sizes text not null, primary key (album, title));

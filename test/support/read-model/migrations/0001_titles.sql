@@ -1,0 +1,1 @@
+create table title (name text primary key);
