@@ -64,6 +64,14 @@ for (const isolation of ['read committed', 'serializable'] as const) {
       assert.deepEqual(new Set(received), new Set(texts))
     })
 
+    test('events of the largest size arrive in order, across pages', async () => {
+      const next = await connect('large')
+      await next()
+      const texts = ['a', 'é'.repeat(8_191), 'b', '"'.repeat(8_191), 'c']
+      await say('large', ...texts)
+      for (const text of texts) assert.equal((await next()).data, text)
+    })
+
     test('a writer waits for an earlier one that has not committed', async () => {
       await say('slow', 'opening')
       const next = await connect('slow')

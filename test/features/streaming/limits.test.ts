@@ -49,17 +49,21 @@ test('a form has the same files wherever its chunks end', async () => {
   }
 })
 
-test('a form is read no faster than its handler reads the file', async () => {
-  let sent = 0
-  function* endless() {
-    yield START
-    for (; sent < 1_000; sent += 1) yield 'x'.repeat(65_536)
-  }
-  const upload = await open(new ManualWorld(), endless())
-  await upload.toContext().file.stream[Symbol.asyncIterator]().next()
-  for (let count = 0; count < 50; count += 1) await settle()
-  assert.ok(sent < 20, `${sent} chunks were read`)
-})
+for (const [name, chunk] of Object.entries({
+  'one large file': 'x'.repeat(65_536),
+  'many small files': `\r\n--b\r\n${filePart('x'.repeat(15_000))}`,
+}))
+  test(`a form with ${name} is read no faster than its handler reads`, async () => {
+    let sent = 0
+    function* endless() {
+      yield START
+      for (; sent < 1_000; sent += 1) yield chunk
+    }
+    const upload = await open(new ManualWorld(), endless())
+    await upload.toContext().file.stream[Symbol.asyncIterator]().next()
+    for (let count = 0; count < 50; count += 1) await settle()
+    assert.ok(sent < 20, `${sent} chunks were read`)
+  })
 
 test('a client that pauses before or within its file is too slow', async () => {
   for (const start of ['--b\r\n', START]) {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request as httpRequest } from 'node:http'
+import { connect } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { after, before, beforeEach, suite, test } from 'node:test'
@@ -82,6 +83,14 @@ function begin(path: string, headers: Record<string, string> = { 'content-type':
   return { request, status }
 }
 
+async function statusOverHttp10(): Promise<number> {
+  const socket = connect(Number(new URL(running.origin).port), '127.0.0.1')
+  socket.write('GET /photos/a HTTP/1.0\r\nhost: test\r\nx-tenant: one\r\n\r\n')
+  const [response] = await once(socket, 'data')
+  socket.destroy()
+  return Number(String(response).split(' ')[1])
+}
+
 function testUploads(): void {
   test('the handler reads a file before the client has finished sending it', async () => {
     const { request, status } = begin('/photos/a', FORM_HEADERS)
@@ -153,6 +162,23 @@ function testDownloads(): void {
     await assert.rejects(response.text())
   })
 
+  test('a silent web stream is canceled when the client leaves', async () => {
+    const { promise, resolve: cancel } = Promise.withResolvers<void>()
+    behavior.download = {
+      body: () => new ReadableStream({ start: (each) => each.enqueue('start'), cancel }),
+    }
+    await (await get('/photos/a')).body?.cancel()
+    await promise
+  })
+}
+
+function testFraming(): void {
+  test('a download over HTTP/1.0 needs a size', async () => {
+    assert.equal(await statusOverHttp10(), 400)
+    behavior.download = { body: 'whole' }
+    assert.equal(await statusOverHttp10(), 200)
+  })
+
   test('a body that fails directly after its first chunk is not taken for a whole one', async () => {
     behavior.download = {
       async *body() {
@@ -188,6 +214,7 @@ for (const [name, framework] of Object.entries(FRAMEWORKS)) {
     after(() => running.drain())
     testUploads()
     testDownloads()
+    testFraming()
 
     test('events arrive after a commit, and a shutdown ends their stream but lets an upload finish', async () => {
       const events = readEvents(await get('/comments/a'))

@@ -196,7 +196,8 @@ function mentionsSecret({ text }: Statement): boolean {
   return [...new Set(text.match(/[a-z_]\w*/gi))].some(namesSecret)
 }
 
-function readBody({ headers, body }: WireResponse): unknown {
+function readBody({ headers, body, stream }: WireResponse): unknown {
+  if (stream !== undefined) return `[a stream of ${headers['content-type']}]`
   const isJson = headers['content-type']?.includes('json') === true
   if (!isJson || !(body instanceof Uint8Array) || body.length > BODY_BYTES_MAX) return body
   try {

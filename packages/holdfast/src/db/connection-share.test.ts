@@ -42,6 +42,13 @@ test('S1: each group leaves room for its neighbors', async () => {
   assert.deepEqual(granted, [5, 1, 1, 1, 0, 3])
 })
 
+test('S1: transfers get half of the pool, also anonymous ones', async () => {
+  const { flood } = setUp()
+  assert.equal(await flood({ operation: 'export', isTransfer: true }), 5)
+  assert.equal(await flood({ operation: 'export', account: 'acme', isTransfer: true }), 0)
+  assert.equal(await flood({ operation: 'request', account: 'acme' }), 8)
+})
+
 test('S1: a pool of one connection admits every kind of work', async () => {
   assert.equal(await setUp(1).flood({ kind: 'events', operation: 'a', account: 'acme' }), 1)
 })

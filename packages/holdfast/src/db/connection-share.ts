@@ -28,6 +28,8 @@ export interface ShareClaim {
   readonly account?: string | undefined
   /** The number of transactions that the operation was declared to run at once, if any. */
   readonly concurrency?: number | undefined
+  /** True for an upload or a download. Load shedding does not limit those. */
+  readonly isTransfer?: boolean
 }
 
 /** Returns the claim of the current operation, or `undefined` if it belongs to no group. */
@@ -36,6 +38,7 @@ export function currentShareClaim(): ShareClaim | undefined {
   if (context === undefined) return undefined
   const { operation, background, principal } = context
   const account = background?.account ?? accountNameOf(principal)
+  if (context.isTransfer === true) return { operation, account, isTransfer: true }
   if (background === undefined && account === undefined) return undefined
   return { operation, kind: background?.kind, account, concurrency: background?.concurrency }
 }
@@ -50,6 +53,8 @@ interface Group {
 
 const OPERATION_RATIO = 0.6
 
+const TRANSFERS: Group = { name: 'transfers', description: 'all uploads and downloads', ratio: 0.5 }
+
 /** Only an operation that declares a high concurrency lets background work reach this limit. */
 const ALL_BACKGROUND: Group = { name: 'all', description: 'all background work', ratio: 0.95 }
 
@@ -59,11 +64,11 @@ const ALL_BACKGROUND: Group = { name: 'all', description: 'all background work',
  * that declares more than its part gives up that room, and its neighbors then depend on S3.
  */
 function groupsOf(
-  { operation, kind, account, concurrency = 0 }: ShareClaim,
+  { operation, kind, account, concurrency = 0, isTransfer = false }: ShareClaim,
   poolSize: number,
 ): readonly Group[] {
   const ofAccount = { name: `account ${account}`, description: 'one tenant or user', ratio: 0.8 }
-  if (kind === undefined) return [ofAccount]
+  if (kind === undefined) return isTransfer ? [ofAccount, TRANSFERS] : [ofAccount]
   const own = { name: `operation ${operation}`, description: `'${operation}'` }
   const ofBackground =
     concurrency > OPERATION_RATIO * poolSize

@@ -68,6 +68,8 @@ export interface OperationContext {
     readonly account?: string | undefined
     readonly concurrency?: number | undefined
   }
+  /** Set while an upload or a download runs. Together, they can use only a part of the connections. */
+  readonly isTransfer?: boolean
   /** Set while a saga performs a step. Outgoing requests carry it. */
   readonly sagaAttempt?: SagaAttempt
 }

@@ -33,12 +33,21 @@ export function forward(
   request: IncomingRequest,
   { path = request.path, readBody, user }: Replacements,
 ): IncomingRequest {
-  const { method, headers, signal, remoteAddress } = request
+  const { method, headers, signal, remoteAddress, httpVersion } = request
   const body =
     readBody === undefined
       ? { readBody: request.readBody, streamBody: request.streamBody?.bind(request) }
       : { readBody }
-  return { method, path, headers, signal, remoteAddress, ...body, applicationUser: user }
+  return {
+    method,
+    path,
+    headers,
+    signal,
+    remoteAddress,
+    httpVersion,
+    ...body,
+    applicationUser: user,
+  }
 }
 
 /** Converts the result of a `UserOf` to JSON. */

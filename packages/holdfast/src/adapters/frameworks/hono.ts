@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Context, Env, MiddlewareHandler } from 'hono'
+import type { IncomingRequest } from '../../base/world/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
 import { fetchHandler } from '../http/mount.ts'
 import {
@@ -59,7 +60,7 @@ export function honoMiddleware<E extends Env = Env>(
     const user = encodeUser(await options.user?.(c))
     const replacements = { path, user, readBody: c.req.raw.bodyUsed ? readCached : undefined }
     const handle = fetchHandler(async (each) => mounted.handlePublic(forward(each, replacements)))
-    const response = await handle(c.req.raw, { remoteAddress: remoteAddressOf(c.env) })
+    const response = await handle(c.req.raw, connectionOf(c.env))
     // Keep the headers of earlier middleware.
     for (const [name, value] of response.headers)
       c.header(name, value, { append: name === 'set-cookie' || name === 'vary' })
@@ -69,7 +70,7 @@ export function honoMiddleware<E extends Env = Env>(
 }
 
 /** `@hono/node-server` passes the request of `node:http` in the bindings. */
-function remoteAddressOf(bindings: unknown): string | undefined {
+function connectionOf(bindings: unknown): Pick<IncomingRequest, 'remoteAddress' | 'httpVersion'> {
   const incoming: IncomingMessage | undefined = Reflect.get(Object(bindings), 'incoming')
-  return incoming?.socket.remoteAddress
+  return { remoteAddress: incoming?.socket.remoteAddress, httpVersion: incoming?.httpVersion }
 }

@@ -18,7 +18,7 @@ import {
   type WireHandler,
   type WireResponse,
 } from '../../base/world/index.ts'
-import { streamingResponses, toWebStream, writeStream } from './streamed-bodies.ts'
+import { markStreaming, toWebStream, writeStream } from './streamed-bodies.ts'
 import { verifiedPeers } from './verified-peer.ts'
 
 /**
@@ -117,6 +117,10 @@ export class NodeRequest implements IncomingRequest {
     return this.#request.socket.remoteAddress
   }
 
+  get httpVersion(): string {
+    return this.#request.httpVersion
+  }
+
   /** Created lazily, because most handlers never use it. */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
@@ -150,7 +154,7 @@ export class NodeRequest implements IncomingRequest {
   streamBody(): AsyncIterable<Uint8Array> {
     const request = this.#request
     if (request.readableDidRead) throw alreadyReadError()
-    streamingResponses.set(request.socket, this.#response)
+    markStreaming(this.#response, () => this.#response.headersSent)
     return request.iterator({ destroyOnReturn: false })
   }
 
@@ -306,12 +310,17 @@ function linger(request: IncomingMessage, response: ServerResponse, body: Uint8A
   }
   const cancel = nodeTimers.after(LINGER_MS_MAX, end)
   response.write(body)
-  request.once('end', end).once('close', end).resume()
+  discardBody(request).once('end', end).once('close', end)
+}
+
+/** The listener of an abandoned `streamBody` would keep the request paused. */
+function discardBody(request: IncomingMessage): IncomingMessage {
+  return request.removeAllListeners('readable').resume()
 }
 
 /** Like `linger`, for a response that a framework sends. */
 export function discardRest(request: IncomingMessage): void {
-  if (request.resume().complete) return
+  if (discardBody(request).complete) return
   request.once(
     'close',
     nodeTimers.after(LINGER_MS_MAX, () => request.destroy()),
@@ -339,7 +348,7 @@ export function fetchHandler(
   handle: WireHandler,
 ): (
   request: Request,
-  connection?: Pick<IncomingRequest, 'remoteAddress' | 'caller'>,
+  connection?: Pick<IncomingRequest, 'remoteAddress' | 'caller' | 'httpVersion'>,
 ) => Promise<Response> {
   return async (request, connection) => {
     const { host, pathname, search } = new URL(request.url)
@@ -354,6 +363,7 @@ export function fetchHandler(
         signal: request.signal,
         remoteAddress: connection?.remoteAddress,
         caller: connection?.caller,
+        httpVersion: connection?.httpVersion,
       })
       return toFetchResponse(request.method, response)
     } finally {

@@ -16,8 +16,18 @@ export async function* parseMultipart(
   const headers = { 'content-type': contentType }
   // As streams, the text fields keep their place among the files.
   const parser = new Busboy({ headers, limits: LIMITS, isPartAFile: () => true })
-  const source = Readable.from(body, { objectMode: false })
   const contents: Readable[] = []
+  let takenCount = 0
+  let taken = Promise.withResolvers<void>()
+  const isBehind = (): boolean => contents.length > takenCount
+  // Busboy pauses only for a part that fills its own buffer, so it would buffer many small ones.
+  async function* paced(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of body) {
+      yield chunk
+      while (isBehind()) await taken.promise
+    }
+  }
+  const source = Readable.from(paced(), { objectMode: false })
   const fail = (error: Error): void => void parser.emit('error', error)
   source.on('error', fail)
   parser.on('partsLimit', () => fail(new Error(`it has more than ${LIMITS.parts} parts`)))
@@ -26,10 +36,13 @@ export async function* parseMultipart(
     for (const content of contents) content.destroy(error)
   })
   try {
-    for await (const [field, content, name, , type] of on(source.pipe(parser), 'file', {
-      close: ['finish'],
-    }))
+    const parts = on(source.pipe(parser), 'file', { close: ['finish'] })
+    for await (const [field, content, name, , type] of parts) {
+      takenCount += 1
+      taken.resolve()
+      taken = Promise.withResolvers()
       yield { field, name, contentType: type, content: content[Symbol.asyncIterator]() }
+    }
     // Busboy skips a part that it cannot name, and only its own counter shows that.
     if (Reflect.get(parser, '_parser')['_nparts'] !== contents.length)
       throw new Error('a part has no valid Content-Disposition header')

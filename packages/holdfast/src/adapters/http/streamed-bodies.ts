@@ -8,10 +8,18 @@ import type { ResponseStream } from '../../base/world/index.ts'
 /** The latest response of each connection that has streamed a body in either direction. */
 export const streamingResponses: WeakMap<Duplex, ServerResponse> = new WeakMap()
 
+/** Exempts a response from the server's timeouts until `isOver`, because a transfer has its own. */
+export function markStreaming(response: ServerResponse, isOver: () => boolean): void {
+  streamingResponses.set(response.req.socket, response)
+  response.on('timeout', () => {
+    if (isOver()) response.destroy()
+  })
+}
+
 /** Writes the body of a response whose head is set, with backpressure. It never rejects. */
 export async function writeStream(response: ServerResponse, stream: ResponseStream): Promise<void> {
   if (response.req.socket.destroyed) return stream.cancel()
-  streamingResponses.set(response.req.socket, response)
+  markStreaming(response, () => response.writableEnded)
   let drained: PromiseWithResolvers<void> | undefined
   stream.onCut = () => response.destroy()
   response.on('close', () => stream.cancel()).on('drain', () => drained?.resolve())
@@ -48,7 +56,7 @@ export function toWebStream(stream: ResponseStream): ReadableStream<Uint8Array> 
         stream.onCut = () => controller.error(cutError())
       },
       async pull(controller) {
-        const chunk = await stream.read()
+        const chunk = await stream.read().catch(() => Promise.reject(cutError()))
         if (chunk === undefined) controller.close()
         else controller.enqueue(chunk)
       },

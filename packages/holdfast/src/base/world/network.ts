@@ -98,6 +98,8 @@ export interface IncomingRequest {
    * @defaultValue the transport has only whole bodies
    */
   readonly streamBody?: (() => AsyncIterable<Uint8Array>) | undefined
+  /** The version of HTTP, such as `'1.1'`, if it is known. */
+  readonly httpVersion?: string | undefined
   /** Aborts when the caller disconnects or cancels the request. */
   readonly signal: AbortSignal
   /**

@@ -6,7 +6,7 @@
  */
 import type { EventStreamRequest, ServiceContext } from '../../execution/context/index.ts'
 import { RETENTION_MS } from './tables.ts'
-import { formatRetry, HEARTBEAT } from './values.ts'
+import { EVENT_BYTES_MAX, formatRetry, HEARTBEAT } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'
 
 /** The position in a channel that has no events. Any other position is the ID of an event. */
@@ -17,22 +17,26 @@ const UNKNOWN = '-1'
 
 const PAGE_EVENTS = 32
 
-/** The newest position of a channel, and its events from the client's last one on. */
+/** The newest position of a channel, and the events after the client's last one, if that still exists. */
 export interface Page {
   readonly newest: string
   readonly events: readonly { readonly id: string; readonly data: string }[]
 }
 
 const EVENT_ID = `number || '.' || (extract(epoch from pushed_at) * 1000000)::bigint`
+const SEEN_NUMBER = `split_part(seen, '.', 1)::bigint`
 
-/** Finds the channels whose newest position is not the one that was seen. */
+/** Finds the channels whose newest position is not the one that was seen. A page is at most as large as one event can be. */
 export const CHANNEL_LOOKUP: Lookup = {
   columns: 'seen text',
   select: `
     select json_build_object('newest', newest, 'events', array(
-      select json_build_object('id', ${EVENT_ID}, 'data', data) from hf.pushed_event
-      where channel = wanted.id and number >= split_part(seen, '.', 1)::bigint and seen <> '${UNKNOWN}'
-      order by number limit ${PAGE_EVENTS}))
+      select json_build_object('id', ${EVENT_ID}, 'data', data) from (
+        select *, sum(octet_length(data)) over (order by number) as bytes from hf.pushed_event
+        where channel = wanted.id and number > ${SEEN_NUMBER} and (seen = '${EMPTY}' or
+          seen = (select ${EVENT_ID} from hf.pushed_event where channel = wanted.id and number = ${SEEN_NUMBER}))
+        order by number limit ${PAGE_EVENTS}) as page
+      where bytes <= ${EVENT_BYTES_MAX} order by number))
     from (select coalesce((select ${EVENT_ID} from hf.pushed_event where channel = wanted.id order by number desc limit 1),
       '${EMPTY}') as newest offset 0) as head
     where newest <> seen`,
@@ -76,11 +80,7 @@ function parsePosition(eventId: string, emptyPrefix: string, nowMs: number): str
 
 /** Returns the events that follow a position, or none if there is a gap. */
 function eventsAfter(seen: string, { events }: Page): Page['events'] {
-  if (seen !== EMPTY && events[0]?.id !== seen) return []
-  const following = seen === EMPTY ? events : events.slice(1)
-  return following.every(({ id }, index) => numberOf(id) === numberOf(seen) + index + 1)
-    ? following
-    : []
+  return events.every(({ id }, index) => numberOf(id) === numberOf(seen) + index + 1) ? events : []
 }
 
 function numberOf(position: string): number {

@@ -9,7 +9,8 @@ import { type Channel, describeIssues } from '../../model/index.ts'
 import { parsedAsData, serialize } from '../../model/serialization/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
 
-const EVENT_BYTES_MAX = 16_384
+/** The largest event, as JSON. */
+export const EVENT_BYTES_MAX = 16_384
 
 /** A comment, which keeps proxies from closing an idle connection. */
 export const HEARTBEAT = ':\n\n'

@@ -9,11 +9,14 @@
  *   W2. Streams that have seen the same share one lookup.
  *   W3. A wait that was answered returns to the end of the queue, so a busy channel starves no other.
  *   W4. Only the shard that owns a bucket answers for it.
+ *   W5. During a backlog, the accounts that have received the least go first, and results stay small.
  */
 import type { Abort } from '../../base/world/index.ts'
 import { isOwnedSql, queryByIndex, sqlTag, UNASSIGNED_BUCKET } from '../../db/index.ts'
 import { BackgroundLoop } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { accountNameOf, currentPrincipal } from '../../telemetry/index.ts'
+import { ResultBudget } from './result-budget.ts'
 
 /** A poll of all waits takes at most this part of the time, within these intervals. */
 const POLL = { timeRatio: 0.05, intervalMsMin: 200, intervalMsMax: 2_000 }
@@ -23,9 +26,6 @@ const WAIT_MS = 15_000
 
 const IDLE_MS = 3_600_000
 const STEP_MS_MIN = 10
-
-/** Bounds the size of one result. */
-const ANSWERS_MAX = 200
 
 /** How to look for one kind of change. */
 export interface Lookup {
@@ -40,6 +40,7 @@ interface Wait<Answer> {
   readonly row: string
   readonly id: string
   readonly bucket: number
+  readonly account: string | undefined
   readonly listeners: Set<(answer: Answer) => void>
   isDue: boolean
 }
@@ -57,7 +58,7 @@ export class Watcher<Answer> {
       select ${sqlTag('job-poll')} wanted.ordinality::int as position, answer
       from rows from (json_to_recordset($1::text::json) as (id uuid, bucket int, ${columns})) with ordinality as wanted,
         lateral (select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as answer offset 0) as found
-      where answer is not null limit ${ANSWERS_MAX}`
+      where answer is not null limit $2::int`
   }
 
   /** Resolves with the answer to a lookup, or with `undefined` after 15 s or when `ended` aborts. */
@@ -72,6 +73,7 @@ export class Watcher<Answer> {
       row,
       id: wanted.id,
       bucket,
+      account: accountNameOf(currentPrincipal()),
       listeners: new Set(),
       isDue: false,
     }
@@ -103,11 +105,16 @@ export class Watcher<Answer> {
   /** Creates the loop that polls one database. */
   createLoop(context: ServiceContext): BackgroundLoop {
     const { clock } = context.world
+    const budget = new ResultBudget()
     let nextPollMs = 0
     const step = async (): Promise<number> => {
       const startedMs = clock.monotonicMs()
       const isPoll = startedMs >= nextPollMs
-      const hasMore = await this.#lookUp(context, this.#takeDue(context, isPoll))
+      const hasMore = await this.#lookUp(
+        context,
+        budget.order(this.#takeDue(context, isPoll)),
+        budget,
+      )
       const nowMs = clock.monotonicMs()
       const intervalMs = Math.max(POLL.intervalMsMin, (nowMs - startedMs) / POLL.timeRatio)
       if (isPoll) nextPollMs = nowMs + Math.min(intervalMs, POLL.intervalMsMax)
@@ -137,18 +144,26 @@ export class Watcher<Answer> {
   async #lookUp(
     { database, shards }: ServiceContext,
     waits: readonly Wait<Answer>[],
+    budget: ResultBudget,
   ): Promise<boolean> {
     if (waits.length === 0) return false
-    const params = [`[${waits.map(({ row }) => row).join(',')}]`]
+    const limit = budget.begin()
+    const params = [`[${waits.map(({ row }) => row).join(',')}]`, limit]
     const statement = { text: this.#text, params, isPlannedOnce: true }
     const { rows } = await queryByIndex<{ position: number; answer: string }>(database, statement)
+    budget.end(
+      rows.map(({ position, answer }) => ({
+        account: waits[position - 1]?.account,
+        chars: answer.length,
+      })),
+    )
     const owned = rows.filter(({ answer }) => answer !== '')
     if (owned.length < rows.length) void shards?.refresh()
     for (const { position, answer } of owned) {
       const parsed: Answer = JSON.parse(answer)
       for (const listener of waits[position - 1]?.listeners ?? []) listener(parsed)
     }
-    if (rows.length < ANSWERS_MAX) return false
+    if (rows.length < limit) return false
     for (const wait of waits.slice(rows.at(-1)?.position)) wait.isDue = true
     return true
   }

@@ -260,6 +260,12 @@ export function runForRequest<T>(incoming: RequestContext, work: () => T): T {
   return runInContext({ ...operationContextOf(incoming), principal: incoming.principal }, work)
 }
 
+/** Like `runForRequest`, for the code of an upload or a download. */
+export function runForTransfer<T>(incoming: RequestContext, work: () => T): T {
+  const { principal } = incoming
+  return runInContext({ ...operationContextOf(incoming), principal, isTransfer: true }, work)
+}
+
 /** Returns whose share of the slots a transfer uses. All users of a tenant have one share. */
 export function slotOwnerOf(incoming: RequestContext): string {
   const account = accountNameOf(incoming.principal)

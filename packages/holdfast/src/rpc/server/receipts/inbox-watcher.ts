@@ -15,6 +15,9 @@ import { captureContext, reportError } from '../../../telemetry/index.ts'
 /** The interval is a quarter of the youngest waiter's age, within these bounds. */
 const POLL_MS = { min: 5, max: 100 }
 
+/** How long a waiter that awaits nothing waits for the other shards, once one has answered. */
+const SLOW_SHARD_MS = 500
+
 interface Waiter {
   readonly sinceMs: number
   readonly missing: Set<string>
@@ -92,11 +95,13 @@ export class InboxWatcher {
   }
 
   #record(database: Database, batch: readonly Waiter[], found: ReadonlySet<string>): void {
+    const nowMs = this.#context.world.clock.monotonicMs()
     for (const waiter of batch) {
       const { missing, awaited, unasked, done } = waiter
       unasked.delete(database)
       for (const id of missing) if (found.has(id)) missing.delete(id)
-      if (missing.size > 0 && (unasked.size > 0 || awaited.some((id) => missing.has(id)))) continue
+      const isAsking = unasked.size > 0 && nowMs - waiter.sinceMs < SLOW_SHARD_MS
+      if (missing.size > 0 && (isAsking || awaited.some((id) => missing.has(id)))) continue
       this.#waiters.delete(waiter)
       done.signal()
     }

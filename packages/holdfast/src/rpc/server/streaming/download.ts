@@ -10,9 +10,10 @@ import {
   type Download,
   type Streaming,
 } from '../../../model/index.ts'
+import { header } from '../../protocol/headers.ts'
 import type { Reply } from '../../protocol/problem-details.ts'
 import { runPreparePhase, toPrepareError } from '../prepare-phase.ts'
-import { type RequestContext, runForRequest, type ServerContext } from '../types.ts'
+import { type RequestContext, runForTransfer, type ServerContext } from '../types.ts'
 import { BodyStream } from './body-stream.ts'
 
 /** Larger chunks are split, so that a slow client is not mistaken for one that has stalled. */
@@ -39,35 +40,45 @@ export async function sendDownload(
   }
   if (fileName !== undefined) headers['content-disposition'] = formatAttachment(fileName)
   if (size !== undefined) headers['content-length'] = String(size)
+  else if (incoming.unrestricted.httpVersion === '1.0') throw unframedError()
   const request = {
     ...incoming,
     deadline: Deadline.in(server.serviceContext.world.clock, timeoutMs),
   }
+  let isSentUnmarked = false
   async function* open(timed: TimedSignal): AsyncGenerator<Uint8Array> {
-    if (incoming.request.method === 'HEAD') return undefined
-    if (typeof body !== 'function') return yield* toBytes([body], size)
-    const handler = { prepare: async (context: never) => body(context) }
+    if (incoming.request.method === 'HEAD') return
+    request.timed = timed
+    const handler = {
+      prepare: async (context: never) => (typeof body === 'function' ? body(context) : [body]),
+    }
     // The prepare phase returns the result of `body`.
-    const chunks = (await runPreparePhase(server, { ...request, timed }, handler)) as Chunks
-    destroyOnAbort(chunks, timed.signal)
-    return yield* toBytes(chunks, size)
+    const chunks = (await runPreparePhase(server, request, handler)) as Chunks
+    const isMisleading = (): boolean => isSentUnmarked && request.degraded !== undefined
+    for await (const bytes of toBytes(stopOnAbort(chunks, timed.signal), size)) {
+      if (isMisleading()) break
+      yield bytes
+    }
+    if (isMisleading()) throw lateDegradationError()
   }
-  const stream = await runForRequest(request, () =>
+  const stream = await runForTransfer(request, () =>
     BodyStream.open(server, incoming, { kind: 'downloads', timeoutMs, open }),
   )
+  incoming.degraded = request.degraded
+  if (request.degraded === undefined) isSentUnmarked = true
+  else headers[header.degraded] = request.degraded
   return { ...reply, headers, body: new Uint8Array(), stream }
 }
 
-/** An iterator cannot be stopped while it waits, so a silent stream of Node.js would stay open. */
-function destroyOnAbort(chunks: Chunks & { destroy?(): unknown }, signal: AbortSignal): void {
+/** An iterator cannot be stopped while it waits, so a silent stream would stay open. */
+function stopOnAbort(chunks: Chunks & { destroy?(): unknown }, signal: AbortSignal): Chunks {
+  if (chunks instanceof ReadableStream) return chunks.pipeThrough(new TransformStream(), { signal })
   if (signal.aborted) chunks.destroy?.()
   else signal.addEventListener('abort', () => chunks.destroy?.())
+  return chunks
 }
 
-async function* toBytes(
-  chunks: Chunks | readonly (Uint8Array | string)[],
-  size: number | undefined,
-): AsyncGenerator<Uint8Array> {
+async function* toBytes(chunks: Chunks, size: number | undefined): AsyncGenerator<Uint8Array> {
   let total = 0
   // The last byte waits for the end of the source, because it tells the client that all is well.
   let last: Uint8Array | undefined
@@ -118,4 +129,18 @@ function formatAttachment(fileName: string): string {
 
 function invalidDownload(problem: string): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', { detail: `the download ${problem}` })
+}
+
+function unframedError(): HoldfastError {
+  return new HoldfastError('HF_REQUEST_MALFORMED', {
+    detail: 'over HTTP/1.0, a download of unknown size would look complete even if it failed',
+    fix: 'Use HTTP/1.1. In nginx, set `proxy_http_version 1.1`.',
+  })
+}
+
+function lateDegradationError(): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: 'a call returned stale data or a fallback, too late to mark the download as degraded',
+    fix: 'Make the call before the first chunk.',
+  })
 }

@@ -7,7 +7,7 @@ import { Deadline } from '../../../base/time/index.ts'
 import { withDeadline } from '../../../base/world/index.ts'
 import { uploadTimeoutMs } from '../../../model/index.ts'
 import { startTimeout } from '../stages.ts'
-import { type RequestContext, runForRequest, type ServerContext, slotOwnerOf } from '../types.ts'
+import { type RequestContext, runForTransfer, type ServerContext, slotOwnerOf } from '../types.ts'
 import { slowUploadError, type Upload } from './upload.ts'
 
 /**
@@ -46,7 +46,7 @@ export async function runUploadPhase<T>(
   incoming.admitted = undefined
   try {
     server.transfers.enter('uploads', slotOwnerOf(incoming), transfer)
-    const result = await runForRequest(incoming, work)
+    const result = await runForTransfer(incoming, work)
     await upload.finish()
     timed.release()
     incoming.deadline = Deadline.in(clock, requestMs)

@@ -68,7 +68,7 @@ export class Upload {
     if (Number(request.headers['content-length']) > bytesMax) throw this.#tooLargeError()
     const body = this.#readBody(request, bytesMax)
     if (!isMultipart(type)) {
-      const contentType = type.replace(/\s*;.*/, '').toLowerCase()
+      const contentType = type.replace(/;.*/, '').trim().toLowerCase()
       this.#startFile({ field: undefined, name: undefined, contentType, content: body })
       return decodeFormFields([])
     }
