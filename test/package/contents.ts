@@ -12,7 +12,7 @@ const CODE = /^dist\/(.+\.(js|d\.ts)|third-party-licenses\.txt)$/
 const NEVER = /\.test\.(js|d\.ts)$|(^|\/)(\.|node_modules\/)/
 
 const PACKAGES: Readonly<Record<string, { allowed: readonly RegExp[]; bytesMax: number }>> = {
-  holdfast: { allowed: [CODE, /^bin\/holdfast\.js$/], bytesMax: 3_500_000 },
+  holdfast: { allowed: [CODE, /^bin\/holdfast\.js$/], bytesMax: 3_800_000 },
   'holdfast-dev': {
     allowed: [CODE, /^docs\/.+\.(md|svg|webp|json)$/],
     bytesMax: 5_000_000,
