@@ -141,6 +141,7 @@ const ONE_VERSION = new RegExp(
   [
     '^test/(chaos|failures|stress)/',
     'conformance/mounting',
+    'conformance/streaming/servers',
     'conformance/broker-http',
     'events/dead-letters-cli',
     'leaders/rounds',
@@ -158,7 +159,6 @@ const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
 export const FULL_ONLY: readonly string[] = [
   'examples/conduit/conduit.test.ts',
   'examples/homegrown/homegrown.test.ts',
-  'examples/recipes/s3/s3.test.ts',
   'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',
   'test/chaos/console-attached.test.ts',
@@ -174,6 +174,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/sim-interrupt.test.ts',
   'test/conformance/nats-replicas.test.ts',
   'test/conformance/nats-start.test.ts',
+  'test/conformance/streaming/s3-recipe.test.ts',
   'test/core/read-your-writes/faults.test.ts',
   'test/core/events/dead-letters-cli.test.ts',
   'test/core/events/queued-broker.test.ts',

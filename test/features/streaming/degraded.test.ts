@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { contract, download, edge, query, service, sql, system } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
+import { sleep } from './gallery.ts'
 
 const rates = contract('rates', { get: query({ input: z.object({}), output: z.string() }) })
 const reports = contract('reports', {
@@ -19,10 +20,7 @@ const database = () => sql({ migrations: new URL('./migrations/', import.meta.ur
 const services = [
   service(rates, database(), {
     handlers: {
-      get: () =>
-        new Promise<string>((resolve) =>
-          AbortSignal.timeout(2_000).addEventListener('abort', () => resolve('late')),
-        ),
+      get: () => sleep(2_000).then(() => 'late'),
     },
   }),
   service(reports, database(), {

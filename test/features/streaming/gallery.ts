@@ -178,3 +178,7 @@ export const textPart = (name: string, text: string): string =>
 
 export const filePart = (content: string, type = 'image/png', name = 'a.png'): string =>
   `content-disposition: form-data; name="file"; filename="${name}"\r\ncontent-type: ${type}\r\n\r\n${content}`
+
+/** Waits inside a simulated process, where timers are virtual. */
+export const sleep = (ms: number): Promise<void> =>
+  new Promise((resolve) => void setTimeout(resolve, ms))

@@ -14,6 +14,7 @@ import {
   gallery,
   HEADERS,
   MAX_BYTES,
+  sleep,
   textPart,
 } from './gallery.ts'
 
@@ -28,8 +29,6 @@ const say = (texts: string[], headers = HEADERS) =>
 const get = (path: string, headers = {}) => app.fetch(path, { headers: { ...HEADERS, ...headers } })
 const first = async (id = '') =>
   (await readEvents(await get('/comments/a', { 'last-event-id': id })).next()).value
-const sleep = (ms: number) =>
-  new Promise((resolve) => AbortSignal.timeout(ms).addEventListener('abort', resolve))
 
 function inSystem(name: string, declareTests: () => void): void {
   suite(name, () => {

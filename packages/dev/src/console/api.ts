@@ -336,7 +336,7 @@ export interface MapArrow {
   readonly kind: EdgeKind
   readonly source: string
   readonly target: string
-  /** Draw a curve between consecutive points of different heights. Empty if source is target. */
+  /** Draw a curve between consecutive points of different heights. */
   readonly points: Point[]
   /** The space for the label. The arrow runs along its bottom. */
   readonly label: Box

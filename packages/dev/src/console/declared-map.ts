@@ -53,16 +53,17 @@ function buildDeclaredMap(system: System): DeclaredMap {
         ({ name, kind: isExternal ? 'external' : 'service', team }) as const,
     ),
   ]
-  const groups = Map.groupBy(edges, ({ kind, source, target }) => `${kind}:${source}>${target}`)
+  // The layout has no place for a service's edge to itself, so only the table lists it.
+  const drawn = edges.filter(({ source, target }) => source !== target)
+  const groups = Map.groupBy(drawn, ({ kind, source, target }) => `${kind}:${source}>${target}`)
   const arrows = [...groups].flatMap(([id, all]) =>
     all.slice(0, 1).map(({ kind, source, target }) => {
       return { id, kind, source, target, edges: all.map((each) => each.id) }
     }),
   )
-  const routed = arrows.filter(({ source, target }) => source !== target)
   const layout = layOut(
     nodes.map(({ name }) => ({ id: name, ...NODE })),
-    routed.map(({ source, target }) => ({ source, target, label: LABEL })),
+    arrows.map(({ source, target }) => ({ source, target, label: LABEL })),
     COLUMN_GAP,
   )
   return {
@@ -72,8 +73,8 @@ function buildDeclaredMap(system: System): DeclaredMap {
       ...node,
       box: { x: 0, y: 0, ...layout.nodes[index], ...NODE },
     })),
-    arrows: arrows.map((arrow) => {
-      const { points = [], label = { x: 0, y: 0 } } = layout.routes[routed.indexOf(arrow)] ?? {}
+    arrows: arrows.map((arrow, index) => {
+      const { points = [], label = { x: 0, y: 0 } } = layout.routes[index] ?? {}
       return { ...arrow, points: [...points], label: { ...label, ...LABEL } }
     }),
     edges,

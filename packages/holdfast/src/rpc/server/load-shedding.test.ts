@@ -49,6 +49,7 @@ function createServerContext(
   const service = paymentsService()
   const serviceContext = {
     world,
+    system: paymentsSystem(service),
     service: quotaDeclared === undefined ? service : { ...service, quota: quotaDeclared },
   }
   // The stages under test read no other fields of the server context.

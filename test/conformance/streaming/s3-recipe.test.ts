@@ -3,10 +3,10 @@ import { test } from 'node:test'
 import { serve } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { Client } from 'pg'
-import { freshPostgresUrl } from '../../../test/support/databases.ts'
-import { waitFor } from '../../../test/support/leaders/wait-for.ts'
-import { startSeaweedFs } from '../../../test/support/seaweedfs-server.ts'
-import { recipe } from './system.ts'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { waitFor } from '../../support/leaders/wait-for.ts'
+import { startSeaweedFs } from '../../support/seaweedfs-server.ts'
+import { recipe } from '../../../examples/recipes/s3/system.ts'
 
 test('a confirmed file stays, and an abandoned or removed one is deleted', async () => {
   await using stack = new AsyncDisposableStack()
