@@ -167,7 +167,9 @@ test('an application on an embedded database', OPTIONS, async (t) => {
       )
       const trace = JSON.stringify(await readTrace(dev, response))
 
-      await dev.find(/PostgreSQL 22007: invalid input syntax for type date: .{2}someday/)
+      await dev.find(
+        /PostgreSQL 22007: invalid input syntax for type date: .{2}someday.{2} \(\S+\.ts:\d+\)/,
+      )
       assert.match(trace, /"\$2":"someday"\},"databaseError":"22007/)
       assert.doesNotMatch(trace + dev.output(), /hunter2|confidential/)
       assert.doesNotMatch(

@@ -355,6 +355,7 @@ export {
   bodyStyleOf,
   isStreamed,
   type Streaming,
+  findEventDependents,
   uploadBodyBytesMax,
   uploadTimeoutMs,
 } from './model/index.ts'

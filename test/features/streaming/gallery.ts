@@ -152,6 +152,7 @@ export function createGallery(
         behavior.download ?? { body: (context) => listTitles(context, input.album) },
       say({ input: { album, texts, to = album }, push, refuse }) {
         for (const text of texts) push.comments(to, text)
+        if (texts.includes('unreturned')) refuse.rude({})
         return texts.includes('rude') ? refuse.rude({}) : undefined
       },
       comments: ({ input }) => ({ channel: input.album }),

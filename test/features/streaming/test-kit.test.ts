@@ -45,7 +45,7 @@ function inSystem(name: string, declareTests: () => void): void {
 const INVALID_FORMS: readonly (readonly [readonly string[], number, RegExp])[] = [
   [[TITLE], 400, /has no file/],
   [[TITLE, filePart('', 'application/octet-stream', '')], 400, /has no file/],
-  [[filePart('a')], 400, /HF_INPUT_INVALID/],
+  [[filePart('a'), TITLE], 400, /title: is missing. A form must send it before/],
   [[TITLE, filePart('a'), textPart('late', '')], 400, /'late' must be sent before/],
   [[TITLE, filePart('a'), 'x-other: 1\r\n\r\nb'], 400, /Content-Disposition/],
   [[TITLE, filePart('a', 'image/png', 'a\0.png')], 400, /control characters|no file|Disposition/],
@@ -140,6 +140,7 @@ inSystem('server-sent events', () => {
     const events = readEvents(await get('/comments/a'))
     const texts = ['first', ...Array.from({ length: 70 }, (_, index) => `${index}\n\ndata: \u2028`)]
     await say(['rude'])
+    await assert.rejects(say(['unreturned']), /called `refuse` but did not return/)
     await say(['foreign'], { 'x-tenant': 'two' })
     await assert.rejects(say(['valid', '']), /violates the contract/)
     await Promise.all([say(texts), say(texts)])

@@ -7,6 +7,13 @@ import { asArray, isObject, type JsonObject } from '../map/index.ts'
 
 const BYTES = { type: 'string', format: 'binary' }
 
+/** Describes the ways in which an upload is rejected, by status. */
+export const UPLOAD_FAILURES: Readonly<Record<number, string>> = {
+  408: 'The files arrived too slowly.',
+  413: 'A file is too large, or there are too many.',
+  415: 'The type of a file is not accepted.',
+}
+
 /** Returns the Request Body Object of an upload. `fields` is the schema of the input's other fields. */
 export function describeUpload(
   { maxBytes, maxFiles = 1, contentTypes = ['*/*'] }: UploadOptions,

@@ -32,8 +32,9 @@ import {
   keyName,
 } from '../map/index.ts'
 import { describeErrorSchemas, withDeclaredErrors } from './openapi-errors.ts'
+import { describeEchoedHeaders } from './openapi-headers.ts'
 import { describeDenials, describeSecurity } from './openapi-security.ts'
-import { describeStream, describeUpload } from './openapi-streaming.ts'
+import { describeStream, describeUpload, UPLOAD_FAILURES } from './openapi-streaming.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
 /** A command or a query. */
@@ -195,6 +196,7 @@ function buildOperation(
       ...boundParameters(input, 'header', headers),
       ...boundParameters(input, 'cookie', cookies),
       ...webhookParameters(operation),
+      ...describeEchoedHeaders(system, operation),
       { $ref: '#/components/parameters/deadline' },
       ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
@@ -322,7 +324,10 @@ function requiredIn(required: unknown): readonly string[] {
 }
 
 function buildResponses(service: Service, operation: CallableOperation, name: string): JsonObject {
-  const denials = Object.entries(describeDenials(service, operation.name))
+  const denials = Object.entries({
+    ...describeDenials(service, operation.name),
+    ...(operation.http?.upload && UPLOAD_FAILURES),
+  })
   // A public route sends the result after the schema has parsed it. The internal route sends it
   // unparsed, so the schema's input side describes it (ADR 0030).
   const side = operation.http === undefined ? 'input' : 'output'

@@ -234,6 +234,7 @@ class OpenTransaction implements Transaction {
   }
 
   #query<Row>(statement: Statement): Promise<Rows<Row>> {
+    devHooks.onQuery?.(statement)
     const result = new Promise<Rows<Row>>((resolve, reject) => {
       this.#assertUsable(statement)
       this.#noteRole(statement.text, statement.params)
@@ -249,6 +250,7 @@ class OpenTransaction implements Transaction {
 
   async queryAll(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]> {
     for (const statement of statements) this.#assertUsable(statement)
+    for (const statement of statements) devHooks.onQuery?.(statement)
     return this.#queue.send(statements)
   }
 

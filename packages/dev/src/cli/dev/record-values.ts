@@ -5,6 +5,7 @@ import {
   currentContext,
   devHooks,
   type Environment,
+  findUserLocation,
   type LogListener,
   nodeClock,
 } from 'holdfast/internal'
@@ -17,6 +18,10 @@ export function recordValues(environment: Environment, log: LogListener): TraceV
   devHooks.onValues = (span, observed) => {
     if (span !== undefined) values.add(span, observed)
   }
+  const origins = new WeakMap<object, Error>()
+  devHooks.onQuery = (statement) => {
+    if (statement.isApplication === true) origins.set(statement, new Error('origin'))
+  }
   devHooks.onStatements = (span, statements, result) => {
     const context = currentContext()
     if (span === undefined || context === undefined || statements.length === 0) return
@@ -24,10 +29,15 @@ export function recordValues(environment: Environment, log: LogListener): TraceV
     result.catch((error: unknown) => {
       const text = values.addError(span, statements, error)
       if (text === undefined) return
+      // The error does not say which statement of a round trip has failed.
+      const locations = new Set(
+        statements.map((each) => findUserLocation(origins.get(each)?.stack)),
+      )
+      const where = locations.has(undefined) ? '' : ` (${[...locations].join(' or ')})`
       log({
         timeMs: nodeClock.wallMs(),
         level: 'warn',
-        message: `PostgreSQL ${text}`,
+        message: `PostgreSQL ${text}${where}`,
         // The name of an operation starts with that of its service.
         service: /^[\w-]*/.exec(context.operation)?.[0] ?? '',
         operation: context.operation,

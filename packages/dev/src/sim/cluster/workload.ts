@@ -442,6 +442,8 @@ async function retryUntilResolved<Op>(
 
 /** Describes an error that the workload threw. */
 export function describeWorkloadError(error: unknown): string {
+  if (error instanceof TypeError && error.message === 'fetch failed')
+    return `${describeErrorWithLocation(error)} (faults make \`fetch\` fail, so catch this)`
   return isHoldfastError(error)
     ? `${describeError(error)} (catch it, use \`.outcome\`, or call through \`concurrently\`)`
     : describeErrorWithLocation(error)

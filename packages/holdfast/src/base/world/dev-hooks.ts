@@ -35,6 +35,8 @@ interface RuntimeHooks {
   /** True while a debugger can pause the process. */
   isDebugging?: () => boolean
   onValues?: (span: SpanIds | undefined, values: ObservedValues) => void
+  /** Runs while the code that issues a statement is still on the stack. */
+  onQuery?: (statement: { readonly isApplication?: boolean | undefined }) => void
   /** Receives the application's statements in one round trip. */
   onStatements?: (
     span: SpanIds | undefined,

@@ -136,9 +136,12 @@ async function invoke(
     principal: call.principal,
     operation: runtime.name,
   }
-  return runInContext(context, () =>
+  const result: unknown = await runInContext(context, () =>
     run(call.validated, { signal, idempotencyKey: key, attempt, remainingMs, refuse }),
   )
+  if (refusals.size > 0 && !refusals.has(result))
+    throw new TypeError('the function called `refuse` but did not return the result')
+  return result
 }
 
 async function unlessAborted(signal: AbortSignal, invocation: Promise<unknown>): Promise<unknown> {

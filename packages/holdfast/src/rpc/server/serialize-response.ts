@@ -63,11 +63,13 @@ export class ResultEncoder {
   /**
    * Validates and serializes the handler's result.
    *
-   * @throws HF_HANDLER_FAILED (effect none) if the result violates the contract.
+   * @throws HF_HANDLER_FAILED (effect none) if the result violates the contract, or if the handler
+   *   created a business error but returned a success.
    */
   encode(result: unknown): EncodedResult | Promise<EncodedResult> {
     const operation = this.#operation
     const code = this.isRefusal(result) ? result['~refusal'] : undefined
+    if (code === undefined && (this.#created?.size ?? 0) > 0) throw unreturnedRefusalError()
     if (code === undefined && operation.kind === 'query' && operation.streaming !== undefined) {
       const body = ['', '', JSON.stringify(this.response.build(200))].join(SEPARATOR)
       return { status: 200, body, isRefused: false, streamed: result }
@@ -124,6 +126,13 @@ function createRefuse(operation: CallableOperation, created: Set<unknown>): Refu
       },
     ]),
   )
+}
+
+function unreturnedRefusalError(): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: 'the handler called `refuse` but did not return the result',
+    fix: 'Write `return refuse.name(data)`. It does not throw.',
+  })
 }
 
 function isEmpty(record: object): boolean {

@@ -174,7 +174,7 @@ function decodeSegment(text: string): string {
  * it can quote the value, and a script must not learn the value of an `HttpOnly` cookie.
  */
 export function describeRouteIssues(
-  { route }: RequestContext,
+  { route, rawInput }: RequestContext,
   issues: readonly Issue[],
 ): readonly Issue[] {
   const http = route.kind === 'operation' && route.isPublic ? route.operation.http : undefined
@@ -186,6 +186,9 @@ export function describeRouteIssues(
     if (field === undefined && http.cookies !== undefined)
       return { message: 'the input is invalid' }
     const source = describeSource(http, String(field))
+    const isAbsent = field !== undefined && !Object.hasOwn(Object(rawInput), field)
+    if (http.upload !== undefined && source === undefined && isAbsent)
+      return { path: issue.path, message: 'is missing. A form must send it before the files' }
     return source === undefined
       ? issue
       : { path: issue.path, message: `${source} is missing or invalid` }

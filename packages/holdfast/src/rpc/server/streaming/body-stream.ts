@@ -29,6 +29,7 @@ export class BodyStream implements ResponseStream {
   readonly #server: ServerContext
   readonly #kind: BodySource['kind']
   readonly #operation: string
+  readonly #traceId: string
   readonly #ended: TimedSignal
   readonly #bind = captureContext()
   #source: AsyncIterator<Uint8Array> | undefined
@@ -44,7 +45,7 @@ export class BodyStream implements ResponseStream {
     incoming: RequestContext,
     source: BodySource,
   ): Promise<BodyStream> {
-    const stream = new BodyStream(server, operationNameOf(incoming), source)
+    const stream = new BodyStream(server, incoming, source)
     const onAbort = { handleEvent: () => stream.cancel() }
     try {
       server.transfers.enter(source.kind, slotOwnerOf(incoming), stream)
@@ -61,10 +62,15 @@ export class BodyStream implements ResponseStream {
     }
   }
 
-  private constructor(server: ServerContext, operation: string, { kind, timeoutMs }: BodySource) {
+  private constructor(
+    server: ServerContext,
+    incoming: RequestContext,
+    { kind, timeoutMs }: BodySource,
+  ) {
     this.#server = server
     this.#kind = kind
-    this.#operation = operation
+    this.#operation = operationNameOf(incoming)
+    this.#traceId = incoming.trace.traceId
     this.#ended = withDeadline(server.serviceContext.world.timers, timeoutMs, () => {
       const reason = new StreamEnded(
         this.#isClosed ? 'the response has ended' : `the response took over ${timeoutMs} ms`,
@@ -80,7 +86,9 @@ export class BodyStream implements ResponseStream {
     if (first !== undefined) return Promise.resolve(first)
     return this.#pull().catch((error: unknown) => {
       if (!(error instanceof StreamEnded))
-        this.#bind(reportError)(this.#server.serviceContext, this.#operation, error)
+        this.#bind(reportError)(this.#server.serviceContext, this.#operation, error, {
+          traceId: this.#traceId,
+        })
       throw error
     })
   }
