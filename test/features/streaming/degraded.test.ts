@@ -14,7 +14,7 @@ const reports = contract('reports', {
     http: { route: 'GET /report' },
   }),
 })
-const toRates = edge(rates, { deadline: '1s', ops: { get: { fallback: () => 'unknown' } } })
+const toRates = edge(rates, { deadline: '1s', ops: { get: { fallback: 'unknown' } } })
 const database = () => sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const services = [

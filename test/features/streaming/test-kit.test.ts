@@ -29,6 +29,7 @@ const say = (texts: string[], headers = HEADERS) =>
 const get = (path: string, headers = {}) => app.fetch(path, { headers: { ...HEADERS, ...headers } })
 const first = async (id = '') =>
   (await readEvents(await get('/comments/a', { 'last-event-id': id })).next()).value
+const causedBy = (pattern: RegExp) => (error: Error) => pattern.test(String(error.cause))
 
 function inSystem(name: string, declareTests: () => void): void {
   suite(name, () => {
@@ -124,13 +125,13 @@ inSystem('downloads', () => {
     await app.advance('30s')
     assert.equal(await slow.text(), 'title\nsea\n')
     await app.advance('40s')
-    await assert.rejects(stalled.text(), /read nothing/)
+    await assert.rejects(stalled.text(), causedBy(/read nothing/))
   })
 
   test('a body with another size than it declares fails', async () => {
     for (const size of [2, 4]) {
       behavior.download = { body: 'abc', size }
-      await assert.rejects(async () => (await get('/photos/a')).text(), /declares a size/)
+      await assert.rejects(async () => (await get('/photos/a')).text(), causedBy(/declares a size/))
     }
   })
 })

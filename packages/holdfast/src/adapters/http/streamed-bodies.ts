@@ -56,7 +56,7 @@ export function toWebStream(stream: ResponseStream): ReadableStream<Uint8Array> 
         stream.onCut = () => controller.error(cutError())
       },
       async pull(controller) {
-        const chunk = await stream.read().catch(() => Promise.reject(cutError()))
+        const chunk = await stream.read().catch((cause: unknown) => Promise.reject(cutError(cause)))
         if (chunk === undefined) controller.close()
         else controller.enqueue(chunk)
       },
@@ -66,7 +66,7 @@ export function toWebStream(stream: ResponseStream): ReadableStream<Uint8Array> 
   )
 }
 
-/** It has no details, because a framework may show its message to the client. */
-function cutError(): Error {
-  return new Error('the response was cut off')
+/** The message has no details, because a framework may show it to the client. */
+function cutError(cause?: unknown): Error {
+  return new Error('the response was cut off', { cause })
 }
