@@ -29,7 +29,7 @@ const say = (texts: string[], headers = HEADERS) =>
 const get = (path: string, headers = {}) => app.fetch(path, { headers: { ...HEADERS, ...headers } })
 const first = async (id = '') =>
   (await readEvents(await get('/comments/a', { 'last-event-id': id })).next()).value
-const causedBy = (pattern: RegExp) => (error: Error) => pattern.test(String(error.cause))
+const causedBy = (pattern: RegExp) => (error: Error) => pattern.test(String(error.cause ?? error))
 
 function inSystem(name: string, declareTests: () => void): void {
   suite(name, () => {
