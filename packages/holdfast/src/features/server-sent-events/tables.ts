@@ -55,9 +55,7 @@ end $$;
 `
 
 /** See `Feature.migrations` for the rules. */
-export const PUSH_MIGRATIONS: readonly Migration[] = [
-  { number: 1, name: 'pushed_events', sql: INITIAL },
-]
+export const PUSH_MIGRATIONS: readonly Migration[] = [{ number: 1, name: 'push', sql: INITIAL }]
 
 const PURGE_ROWS = 1_000
 
