@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { buffer } from 'node:stream/consumers'
 import { after, before, beforeEach, suite, test } from 'node:test'
+import { inspect } from 'node:util'
 import { edge } from 'holdfast'
 import { jwt } from 'holdfast/jwt'
 import { readEvents, startTestSystem, type TestSystem } from 'holdfast-dev/testing'
@@ -29,7 +30,7 @@ const say = (texts: string[], headers = HEADERS) =>
 const get = (path: string, headers = {}) => app.fetch(path, { headers: { ...HEADERS, ...headers } })
 const first = async (id = '') =>
   (await readEvents(await get('/comments/a', { 'last-event-id': id })).next()).value
-const causedBy = (pattern: RegExp) => (error: Error) => pattern.test(String(error.cause ?? error))
+const causedBy = (pattern: RegExp) => (error: Error) => pattern.test(inspect(error))
 
 function inSystem(name: string, declareTests: () => void): void {
   suite(name, () => {
