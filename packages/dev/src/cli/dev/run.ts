@@ -34,8 +34,11 @@ export async function runDev(
     if (url !== undefined && shouldOpenConsole(options, process.env, process.stdout.isTTY))
       void openInBrowser(url)
   }
-  if (!options.watch)
-    return (await import('./dev.ts')).dev(target, options, { onReady }).finally(exitSoon)
+  if (!options.watch) {
+    const { dev } = await import('./dev.ts')
+    // An application has its own server. A system exits by itself, unless it leaks something.
+    return dev(target, options, { onReady }).finally(target.application && exitSoon)
+  }
   process.exitCode = await supervise({ asJson: options.json === true, onFirstReady: onReady })
 }
 
