@@ -10,7 +10,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { readDocument } from '../../packages/dev/src/cli/import.ts'
+import { readDocument } from '../../packages/dev/src/sim/node/read-document.ts'
 import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
 import { listOperations } from '../../packages/dev/src/codegen/openapi-import/document.ts'
 import { withModules } from '../support/generated-modules.ts'

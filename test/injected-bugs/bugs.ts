@@ -19,3 +19,8 @@ export const bugs: readonly Bug[] = [
   ...programBugs,
   ...jobBugs,
 ]
+
+/** The bugs that are not in Holdfast itself. */
+export const applicationBugs: readonly Bug[] = bugs.filter(({ patches }) =>
+  patches.every(({ file }) => !file.startsWith('packages/')),
+)

@@ -1,7 +1,7 @@
 /**
  * Injects one bug, runs seeds until one fails, shrinks the failure, and prints the result as JSON.
  *
- *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres]
+ *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres] [--no-scenario]
  *
  * Each bug needs its own process, because a patched module cannot be unloaded. The CPU time covers
  * the whole process, including the startup of Node and the databases, but not a PostgreSQL server.
@@ -46,7 +46,11 @@ const SETUP_VIOLATIONS: ReadonlySet<string> = new Set(['start', 'unsimulated-io'
 /** Runs seeds against the patched system. */
 type RunSeeds = (seeds: readonly number[]) => Promise<readonly Violation[]>
 
-async function findBug(name: string, database: 'pglite' | 'postgres'): Promise<SearchResult> {
+async function findBug(
+  name: string,
+  database: 'pglite' | 'postgres',
+  generate: boolean,
+): Promise<SearchResult> {
   const bug = bugs.find((each) => each.name === name)
   if (bug === undefined) throw new Error(`unknown bug '${name}'`)
   const assertInjected = injectBug(bug)
@@ -62,7 +66,7 @@ async function findBug(name: string, database: 'pglite' | 'postgres'): Promise<S
   } = await import('../../packages/dev/src/sim/index.ts')
   const { loadTarget } = await import('../../packages/dev/src/cli/sim/load-target.ts')
   const folder = fileURLToPath(new URL(`../../${bug.folder}`, import.meta.url))
-  const { system, scenario } = await loadTarget(folder)
+  const { system, scenario } = await loadTarget(folder, { generate })
   const options = { ...scenario, database, postgres }
   const run: RunSeeds = async (seeds) =>
     (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
@@ -77,6 +81,16 @@ async function findBug(name: string, database: 'pglite' | 'postgres'): Promise<S
     explanation: 'silent' as const,
   }
   if (first === undefined) return { name, found: false, cpuSeconds: cpu, seeds, ...notFound }
+  if (generate)
+    return {
+      name,
+      found: true,
+      cpuSeconds: cpu,
+      seeds,
+      ...notFound,
+      check: first.check,
+      summary: [first.detail],
+    }
   const shrunk = await shrinkSimplest(system, options, first)
   const shrinkCpuSeconds = cpuSeconds() - cpu
   const summary = shrunk === undefined ? [] : summarizeFailure(shrunk)
@@ -122,6 +136,10 @@ function cpuSeconds(): number {
 }
 
 if (import.meta.main) {
-  const result = await findBug(argv[2] ?? '', argv[3] === 'postgres' ? 'postgres' : 'pglite')
+  const result = await findBug(
+    argv[2] ?? '',
+    argv[3] === 'postgres' ? 'postgres' : 'pglite',
+    argv.includes('--no-scenario'),
+  )
   console.log(JSON.stringify(result))
 }

@@ -5,30 +5,38 @@
  *   npm run injected-bugs -- lost-update dual-write    runs only these bugs
  *   npm run injected-bugs -- --baseline --seeds 1000   runs the same systems without the bugs
  *   npm run injected-bugs -- --database postgres       searches on a real server
+ *   npm run injected-bugs -- --no-scenario             generates the workloads, and uses no invariants
  *
  * Exits with 1 if a bug is not found within 60 CPU seconds or needs more than 3 faults, or if a
  * system fails without a bug. It also does if an explanation names an innocent operation, or if fewer than
- * 90% of the explanations name the place of their bug (`places.ts`).
+ * 90% of the explanations name the place of their bug (`places.ts`). With `--no-scenario`, it runs the
+ * bugs in applications without shrinking, and exits with 1 if it finds fewer than 70% of them in time.
  */
 import { execFile } from 'node:child_process'
 import { argv } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
-import { bugs } from './bugs.ts'
-import { FAULTS_MAX, type SearchResult } from './find-bug.ts'
+import { applicationBugs, bugs } from './bugs.ts'
+import { CPU_SECONDS_MAX, FAULTS_MAX, type SearchResult } from './find-bug.ts'
 import { runBaseline } from './baseline.ts'
 
 const RIGHT_SHARE_MIN = 0.9
+const FOUND_SHARE_MIN = 0.7
 
 const FIND_BUG = fileURLToPath(new URL('./find-bug.ts', import.meta.url))
 
 /** Injects one bug in a child process and searches for it with the simulator. */
-export async function searchForBug(name: string, database = 'pglite'): Promise<SearchResult> {
+export async function searchForBug(
+  name: string,
+  database = 'pglite',
+  ...flags: readonly string[]
+): Promise<SearchResult> {
   const { stdout } = await promisify(execFile)(process.execPath, [
     '--conditions=holdfast-src',
     FIND_BUG,
     name,
     database,
+    ...flags,
   ])
   // `find-bug.ts` prints a `SearchResult` as its last line.
   return JSON.parse(stdout.trim().split('\n').at(-1) ?? '') as SearchResult
@@ -47,15 +55,18 @@ async function main(): Promise<void> {
       json: { type: 'boolean' },
       database: { type: 'string', default: 'pglite' },
       baseline: { type: 'boolean' },
+      'no-scenario': { type: 'boolean', default: false },
       seeds: { type: 'string', default: '100' },
     },
   })
-  if (values.baseline === true) return runBaseline(positionals, Number(values.seeds))
+  if (values.baseline === true)
+    return runBaseline(positionals, Number(values.seeds), values['no-scenario'])
   const known = new Set(bugs.map(({ name }) => name))
   const unknown = positionals.find((name) => !known.has(name))
   if (unknown !== undefined) throw new Error(`unknown bug '${unknown}'`)
   if (!['pglite', 'postgres'].includes(values.database))
     throw new Error(`unknown database '${values.database}'`)
+  if (values['no-scenario']) return searchWithoutScenarios(positionals, values)
   const names = positionals.length === 0 ? [...known] : positionals
   let right = 0
   for (const name of names) {
@@ -67,6 +78,24 @@ async function main(): Promise<void> {
   if (values.json !== true)
     console.log(`${right} of ${names.length} explanations name the place of the bug`)
   if (positionals.length === 0 && right < RIGHT_SHARE_MIN * names.length) process.exitCode = 1
+}
+
+async function searchWithoutScenarios(
+  only: readonly string[],
+  { database, json }: { readonly database: string; readonly json?: boolean },
+): Promise<void> {
+  const names = only.length === 0 ? applicationBugs.map(({ name }) => name) : only
+  let count = 0
+  for (const name of names) {
+    const result = await searchForBug(name, database, '--no-scenario')
+    const { cpuSeconds, seeds, check, summary } = result
+    const found = result.found && cpuSeconds <= CPU_SECONDS_MAX
+    count += Number(found)
+    const line = `${found ? '✓' : '✗'} ${name}  ${cpuSeconds.toFixed(1)} CPU s, seed ${seeds}  ${[check ?? 'not found', ...summary].join(': ')}`
+    console.log(json === true ? JSON.stringify({ ...result, found }) : line)
+  }
+  if (json !== true) console.log(`${count} of ${names.length} bugs found without a scenario`)
+  if (count < FOUND_SHARE_MIN * names.length) process.exitCode = 1
 }
 
 function formatResult({

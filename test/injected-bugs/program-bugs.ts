@@ -67,7 +67,7 @@ export const programBugs: readonly Bug[] = [
     'lost-update-after-insert',
     'A transaction does an unlocked read-modify-write after an insert.',
     'redeem/shop.ts',
-    { original: ' for update', replacement: '' },
+    { original: ' for no key update', replacement: '' },
   ),
   programBug(
     'paused-leader',

@@ -20,7 +20,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Test: inFolder(
     'test',
-    'testing stubs simulation simulate-existing sim-compatibility map check shard-rehearsal',
+    'testing stubs generated-workloads simulation simulate-existing sim-compatibility map check shard-rehearsal',
   ),
   'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
   'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),

@@ -291,6 +291,7 @@ export {
   ON_COMPENSATED,
   REPEAT_WHILE,
 } from './features/sagas/index.ts'
+export { rebuildProjection, STORED_EVENTS } from './features/event-sourcing/index.ts'
 export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export {
   createMover,

@@ -84,7 +84,7 @@ const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
     // A program cannot read the real CPU time itself.
     outside: `const { cpuUsage } = process; Reflect.set(globalThis, 'readCpuMs', () => cpuUsage().user / 1_000)`,
     top: `const { readCpuMs } = globalThis as any; for (const end = readCpuMs() + ${HEAVY_CPU_MS}; readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`,
-    output: /no violation/,
+    output: /no check failed, but the workload wrote nothing/,
     exit: 0,
   },
   loops: {

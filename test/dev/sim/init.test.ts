@@ -25,13 +25,14 @@ test('the scenario of a project with Knex migrations runs, has no secrets, and i
       '{"name":"@acme/Shop_API","type":"commonjs","scripts":{"start":"node -r dotenv/config src/server"}}',
     '.env':
       'JWT_SECRET=do-not-copy\nSMTP_HOST=do-not-copy\nCREDIT_URL=https://me:do-not-copy@api.credits.example/v1\nSELF_URL=http://localhost:3000',
+    'docs/openapi.json': '{"openapi":"3.1.0","paths":{"/":{"post":{}}}}',
     'knexfile.js': "module.exports = { client: 'pg', connection: process.env.DATABASE_URL }",
     'migrations/1_items.js':
       "exports.up = (knex) => knex.schema.createTable('items', (t) => t.increments())\nexports.down = () => {}",
     'src/server.js': `const knex = require('knex')(require('../knexfile'))
 if (!process.env.JWT_SECRET || !process.env.DATABASE_URL) throw new Error('not configured')
 require('net').connect(587, process.env.SMTP_HOST).on('error', () => {})
-require('express')().get('/', async (_, response) => response.json(await knex('items'))).listen(process.env.PORT)`,
+require('express')().post('/', async (_, response) => response.json(await knex('items').insert({}, 'id'))).listen(process.env.PORT)`,
   })
   await symlink(new URL('../../../node_modules', import.meta.url), files.url('node_modules'))
 
@@ -41,21 +42,26 @@ require('express')().get('/', async (_, response) => response.json(await knex('i
   const { violations, outcomes } = await runScenario(files)
 
   assert.equal(first.code, 0, first.output)
-  assert.match(text, /GET \/ \(src\/server\.js\)/)
+  assert.match(text, /POST \/ \(src\/server\.js\)/)
   assert.match(text, /\/\/ hosts: \{ 'api\.credits\.example': null \},/)
   assert.doesNotMatch(text + first.output, /do-not-copy/)
   assert.match(second.output, /already has a scenario, shop-api\.sim\.mjs/)
-  assert.deepEqual([violations, outcomes], [[], { 'shop-api GET /': { 200: 20 } }])
+  assert.deepEqual([violations, Object.keys(outcomes)], [[], ['shop-api POST /']])
 })
 
-test('the scenario of a Holdfast project calls its first operation', async (t) => {
+test('the scenario of a Holdfast project generates requests', async (t) => {
   const source = new URL('counter/system.ts', import.meta.url)
   const files = await project(t, { 'system.ts': `export * from '${source.href}'` })
 
   await files.holdfast('sim', 'init')
   const { violations, outcomes } = await runScenario(files)
 
-  assert.deepEqual([violations, outcomes], [[], { 'counter.count': { 200: 20 } }])
+  assert.deepEqual(
+    violations.map(({ check }) => check),
+    ['the workload writes data'],
+    'it counts only in memory',
+  )
+  assert.ok(outcomes['counter.count']?.['200'])
 })
 
 for (const [scripts, entry] of [
@@ -132,5 +138,10 @@ test("only the files in Drizzle's journal are applied", async (t) => {
 
   await files.holdfast('sim', 'init')
 
-  assert.deepEqual((await runScenario(files)).violations, [])
+  const { violations } = await runScenario(files)
+  assert.deepEqual(
+    violations.map(({ check }) => check),
+    ['the workload writes data'],
+    'the program starts, but has no known requests',
+  )
 })

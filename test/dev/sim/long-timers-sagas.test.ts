@@ -77,7 +77,7 @@ test('a bug in the step after a 72-hour timeout shrinks to at most three faults'
     faults: ['db-connection-lost', 'sql-error'],
     workload: async (w) => {
       closed = []
-      await ORDERS.workload(w)
+      await ORDERS.workload?.(w)
     },
     finally: { 'each order is closed once': () => new Set(closed).size === closed.length },
   }

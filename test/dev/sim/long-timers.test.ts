@@ -209,7 +209,7 @@ test('a bug behind a 72-hour timer is found and shrinks to at most three faults'
     faults: ['duplicate', 'db-connection-lost', 'sql-error', 'response-loss'],
     workload: async (w) => {
       mails = []
-      await remindAfter(72 * HOUR, 12)(w)
+      await remindAfter(72 * HOUR, 12)?.(w)
     },
     finally: { 'each reminder is mailed once': () => new Set(mails).size === mails.length },
   }

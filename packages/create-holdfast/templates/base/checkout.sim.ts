@@ -1,16 +1,12 @@
-// `npm run sim` runs this workload many times, while it crashes services and drops messages.
+// `npm run sim` generates requests from the contracts, and sends them while it crashes services and
+// drops messages. It finds races and repeated effects by itself. This file adds the rules of this shop.
 import assert from 'node:assert/strict'
 import type { Scenario } from 'holdfast-dev/sim'
-import { orders } from './orders/contract.ts'
 import { paymentsStub } from './payments/stub.ts'
 
 const INITIAL_STOCK = { mug: 100, sofa: 5 }
 
 export const scenario: Scenario = {
-  workload: (w) =>
-    w.concurrently(4, (n) =>
-      w.client(orders).place({ orderId: `o${n}`, sku: n === 3 ? 'sofa' : 'mug', quantity: 1 }),
-    ),
   // These invariants are checked after the faults have stopped and the system has recovered.
   finally: {
     'no order stays pending': async ({ sql }) =>

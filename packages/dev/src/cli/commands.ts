@@ -16,6 +16,14 @@ const TARGET_ARGUMENT = [
   'folder with a system.ts, or a program with a .sim.ts file next to it',
   '.',
 ] as const
+const GENERATE_OPTION = [
+  '--generate',
+  "generate requests in place of the scenario's workload and its invariants",
+] as const
+const TRACE_OPTION = [
+  '--from-trace <file>',
+  'reproduce the requests and failed calls of a trace, from OTLP JSON or the console',
+] as const
 const DEV_SETTINGS = `
 Environment:
   PORT          public port (default: 4000); services follow in alphabetical order
@@ -151,8 +159,8 @@ function addConsoleCommands(cli: Command): void {
     )
 }
 
-function addTestingCommands(cli: Command): void {
-  cli
+function addSimCommand(cli: Command): void {
+  const sim = cli
     .command('sim')
     .description('search for failures by simulating the system with injected faults, once per seed')
     .argument(...TARGET_ARGUMENT)
@@ -163,6 +171,8 @@ function addTestingCommands(cli: Command): void {
       '--database <engine>',
       "pglite, or postgres for a temporary real server (default: the scenario's, or pglite)",
     )
+    .option(...GENERATE_OPTION)
+    .option(...TRACE_OPTION)
     .option('--keep-going', 'run all seeds, instead of stopping at the first failure')
     .option('--coverage', 'list the outcomes, the injected faults and what was not covered')
     .option(
@@ -185,10 +195,25 @@ function addTestingCommands(cli: Command): void {
         (await import('./sim/sim.ts')).sim(folder, options),
       ),
     )
+
+  sim
     .command('init')
     .description('inspect a project and write its first scenario')
     .argument('[path]', "the project's folder, or the file that starts its server", '.')
     .action(async (path) => (await import('./sim/init/init.ts')).init(path))
+  sim
+    .command('record')
+    .description('save HTTP requests, without credentials, as a workload for the simulator')
+    .argument('<name>', 'writes NAME.recording.json')
+    .argument(
+      '<source...>',
+      'a HAR file, or after -- a command that serves requests, such as npm test or npm run dev',
+    )
+    .action(async (name, source) => (await import('./sim/record/record.ts')).record(name, source))
+}
+
+function addTestingCommands(cli: Command): void {
+  addSimCommand(cli)
   cli
     .command('replay')
     .description('rerun a seed or a repro token, and print every step')
@@ -198,6 +223,8 @@ function addTestingCommands(cli: Command): void {
       '--previous-version <version>',
       'previous version used in the original run, such as git:main',
     )
+    .option(...GENERATE_OPTION)
+    .option(...TRACE_OPTION)
     .option(...JSON_OPTION)
     .action(async (seed, folder, options) =>
       (await import('./sim/run-and-exit.ts')).runAndExit(options, async () =>

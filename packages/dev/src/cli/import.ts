@@ -6,11 +6,10 @@
  *
  * Exit codes: 0 on success; 2 if the file or an option is invalid, or if nothing was imported.
  */
-import { readFile, stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { HoldfastError, paint, print } from 'holdfast/internal'
-import { parse as parseYaml } from 'yaml'
 import { importOpenApi } from '../codegen/index.ts'
+import { readDocument } from '../sim/index.ts'
 
 interface ImportOptions {
   readonly name?: string
@@ -19,9 +18,6 @@ interface ImportOptions {
   readonly idempotencyHeader?: string
   readonly trustResponses?: boolean
 }
-
-/** GitHub's document has 13 MB. */
-const FILE_BYTES_MAX = 100_000_000
 
 /** The names that the generated module cannot give to its constant. */
 const RESERVED_NAMES = new Set(
@@ -60,34 +56,4 @@ export async function importContract(file: string, options: ImportOptions): Prom
 /** Returns `parcels` for `./api/parcels.openapi.json`. */
 function defaultName(file: string): string {
   return basename(file).split('.', 1)[0] ?? ''
-}
-
-/** Reads a file in JSON or YAML. @throws HF_USAGE */
-export async function readDocument(file: string): Promise<unknown> {
-  const text = await readText(file)
-  const isJson = text.startsWith('{')
-  try {
-    // The YAML parser limits the expansion of aliases, and does not run custom tags.
-    return isJson ? JSON.parse(text) : parseYaml(text, { merge: true, logLevel: 'error' })
-  } catch (cause) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${file} is not valid ${isJson ? 'JSON' : 'YAML'}`,
-      fix: 'Correct the error that the cause describes.',
-      cause,
-    })
-  }
-}
-
-async function readText(file: string): Promise<string> {
-  try {
-    if ((await stat(file)).size > FILE_BYTES_MAX) throw new RangeError('the file is too large')
-    // This also removes a byte order mark.
-    return (await readFile(file, 'utf8')).replace(/^\uFEFF|^\s+(?=\{)/, '')
-  } catch (cause) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${file} cannot be read`,
-      fix: 'Check that the file exists and has at most 100 MB.',
-      cause,
-    })
-  }
 }

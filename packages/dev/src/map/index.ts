@@ -26,7 +26,7 @@ export {
   aggregateTelemetry,
   TelemetryAggregator,
 } from './observed/aggregate.ts'
-export { readOtlp } from './observed/otlp.ts'
+export { readOtlp, type Span } from './observed/otlp.ts'
 export { renderTraceSvg } from './observed/trace-svg.ts'
 export { renderTraceText } from './observed/trace-text.ts'
 export { type TraceMap, buildTraceMap } from './observed/traces.ts'

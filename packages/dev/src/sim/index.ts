@@ -3,7 +3,11 @@
  * invariants, and shrinks a failing seed. Start with `run/run.ts`.
  */
 export { diagnose } from './explain/diagnosis/root-cause.ts'
-export { selectDiagramSteps, summarizeFailure } from './explain/diagnosis/explanation.ts'
+export {
+  listEvidence,
+  selectDiagramSteps,
+  summarizeFailure,
+} from './explain/diagnosis/explanation.ts'
 export type { EngineLimit } from './database/engine-limit.ts'
 export { useDiskCache } from './node/disk-cache.ts'
 export type { FaultCoverage } from './kernel/faults/coverage.ts'
@@ -15,12 +19,11 @@ export type { Check, Checks, CheckContext, ReadSql } from './checks/invariants/i
 export { createSqlFunction } from './checks/invariants/invariants.ts'
 export { observeSimulation } from './run/observe-simulation.ts'
 export type { Scenario, SimulateOptions, SimulateOptionsWithEngine } from './run/options.ts'
-export type { SeedResult, SimulationResult } from './run/results.ts'
+export type { Exercised, SeedResult, SimulationResult } from './run/results.ts'
 export type { Outcomes } from './checks/verdict/outcomes.ts'
 export type { Violation, ViolationKind } from './checks/violation.ts'
 export type { Allow, AllowedError } from './checks/verdict/allow.ts'
 export { findWorkingDirectory, type LaunchOptions, type SetupScript } from './node/loader/launch.ts'
-export { findValidData } from './features/sagas/refusals.ts'
 export { sharedPackages } from './node/patch/modules.ts'
 export { exitIfKeptAlive, onFatalStall, withWatchdog } from './node/patch/watchdog.ts'
 export type { CustomServer, CustomServerContext } from './cluster/external-stub.ts'
@@ -45,3 +48,8 @@ export { withResultCheck } from './run/result-check.ts'
 export type { Client, WorkloadContext } from './cluster/workload.ts'
 export { signWebhook, SIMULATED_WEBHOOK_SECRET, type WebhookToSign } from './cluster/public-http.ts'
 export { readEvents, type ServerSentEvent } from './cluster/streamed-responses.ts'
+export { chooseNeglectedFaults } from './run/neglected-faults.ts'
+export type { GenerateOptions } from './requests/options.ts'
+export type { GeneratedUser } from './requests/session.ts'
+export { convertHar } from './requests/har.ts'
+export { readDocument, readText } from './node/read-document.ts'

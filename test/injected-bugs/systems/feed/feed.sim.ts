@@ -9,7 +9,10 @@ const program = (name: string): Program => ({
 })
 
 export const scenario: Scenario = {
-  programs: { feed: program('feed'), reader: program('reader') },
+  programs: {
+    feed: { ...program('feed'), openapi: new URL('openapi.yaml', import.meta.url) },
+    reader: program('reader'),
+  },
   // A failing run lasts this long, and the reader polls 20 times in each second of it.
   recoveryTimeout: '30s',
   workload: async (w) =>

@@ -19,7 +19,8 @@ app.post('/redemptions', async (request, response) => {
       'insert into redemptions (member, points) values ($1, $2) returning id',
       [member, points],
     )
-    const found = await client.query('select points from members where id = $1 for update', [
+    // FOR UPDATE would deadlock with the lock that another insert's foreign key holds.
+    const found = await client.query('select points from members where id = $1 for no key update', [
       member,
     ])
     const left = found.rows[0].points - points

@@ -33,5 +33,5 @@ export async function loadScenario(file: string): Promise<Scenario> {
 }
 
 function isScenario(value: unknown): value is Scenario {
-  return typeof value === 'object' && value !== null && 'workload' in value
+  return typeof value === 'object' && value !== null
 }

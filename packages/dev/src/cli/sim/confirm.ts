@@ -32,10 +32,10 @@ export interface Confirmation {
 
 /** Returns the `holdfast replay` argument that repeats the whole run of a violation. */
 export function unshrunkToken(
-  { seed, plan, faults, database }: Violation,
+  { seed, plan, faults, database, stage }: Violation,
   scenario: ScenarioPath,
 ): string {
-  if (plan === undefined && faults.length > 0)
+  if (plan === undefined && (faults.length > 0 || stage !== undefined))
     // A plain seed runs on the scenario's engine, which `--database` may have replaced.
     return scenario.database === 'pglite'
       ? `${seed}.pglite`

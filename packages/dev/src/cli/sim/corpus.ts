@@ -3,7 +3,8 @@
  * them.
  *
  * A seed adds coverage if it injects a fault at a new target or satisfies a `sometimes` condition
- * for the first time. A few dozen such seeds reproduce an hour's coverage in a minute.
+ * for the first time, or if its generated workload reaches a new operation or statement.
+ * A few dozen such seeds reproduce an hour's coverage in a minute.
  *
  * Invariants:
  *   C1. A seed is saved only if it covers something that no earlier seed covered.
@@ -62,7 +63,18 @@ export class Corpus {
   }
 }
 
-function coverageKeys({ faultsFired, operationsFaulted, reached }: SeedResult): readonly string[] {
+function coverageKeys({
+  faultsFired,
+  operationsFaulted,
+  reached,
+  exercised,
+}: SeedResult): readonly string[] {
   const faults = faultsFired.map((fault) => fault.replace(/#\d+$/, ''))
-  return [...new Set([...faults, ...operationsFaulted, ...reached])]
+  const counts = Object.entries({
+    ...exercised?.operations,
+    ...exercised?.statements,
+    ...exercised?.faults,
+  })
+  const generated = counts.filter(([, count]) => count > 0).map(([name]) => name)
+  return [...new Set([...faults, ...operationsFaulted, ...reached, ...generated])]
 }

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { openPgliteMemory } from '../../pglite/index.ts'
 import type { System } from 'holdfast/internal'
 import {
+  listEvidence,
   renderReport,
   appendCodeHash,
   selectDiagramSteps,
@@ -35,6 +36,8 @@ export interface FailureReport {
   /** True if every remaining fault was shown to be necessary. Otherwise fewer may be enough. */
   readonly isMinimal: boolean
   readonly summary: readonly string[]
+  /** The requests of a generated workload, and what a comparison has found. */
+  readonly evidence: readonly string[]
   /** The path of the HTML report, or `undefined` if it was not written. */
   readonly file: string | undefined
 }
@@ -60,9 +63,19 @@ export interface SimTarget extends ScenarioPath {
 /** Returns the command that replays a repro token. */
 export function formatReplayCommand(
   token: string,
-  { path, version }: Pick<SimTarget, 'path' | 'version'>,
+  {
+    path,
+    version,
+    generate,
+    fromTrace,
+  }: Pick<SimTarget, 'path' | 'version' | 'generate' | 'fromTrace'>,
 ): string {
-  return `holdfast replay ${token} ${path}${version === undefined ? '' : ` --previous-version ${version}`}`
+  const flags = [
+    version && `--previous-version ${version}`,
+    generate && '--generate',
+    fromTrace && `--from-trace ${fromTrace}`,
+  ]
+  return ['holdfast replay', token, path, ...flags].filter(Boolean).join(' ')
 }
 
 /** How to follow and stop the work on a failure. */
@@ -158,7 +171,15 @@ async function reportShrunk(target: SimTarget, shrunk: ShrinkResult): Promise<Fa
     )
     await saveSeed(target, violation, token)
   })
-  return { violation, token, faults, isMinimal, summary, file: isSaved ? file : undefined }
+  return {
+    violation,
+    token,
+    faults,
+    isMinimal,
+    summary,
+    evidence: listEvidence(shrunk.result),
+    file: isSaved ? file : undefined,
+  }
 }
 
 async function reportUnshrunk(
@@ -166,11 +187,19 @@ async function reportUnshrunk(
   violation: Violation,
   reason: readonly string[],
 ): Promise<FailureReport> {
-  const { check, detail, faults } = violation
+  const { check, detail, faults, evidence = [] } = violation
   const summary = [`“${check}” failed, and failed again in a fresh process: ${detail}`, ...reason]
   const token = unshrunkToken(violation, target)
   await trySave(async () => saveSeed(target, violation, token))
-  return { violation, token, faults, isMinimal: faults.length === 0, summary, file: undefined }
+  return {
+    violation,
+    token,
+    faults,
+    isMinimal: faults.length === 0,
+    summary,
+    evidence,
+    file: undefined,
+  }
 }
 
 /** A seed that needs a fault plan or a previous version would pass on its own, so it is not saved. */

@@ -13,12 +13,11 @@ import {
   findSystemFile,
 } from 'holdfast/internal'
 import { type Scenario, withWatchdog } from '../../sim/index.ts'
-import {
-  programScenarioTemplate,
-  systemScenarioTemplate,
-  toProgramName,
-} from './scenario-template.ts'
+import { programScenarioTemplate, toProgramName } from './scenario-template.ts'
 import { findScenarioFile, loadScenario } from '../project/load-scenario.ts'
+
+/** The recordings in a project's folder have names that end with this. */
+export const RECORDING_SUFFIX = '.recording.json'
 
 /** The paths from which a worker loads the scenario. */
 export interface ScenarioPath {
@@ -26,6 +25,10 @@ export interface ScenarioPath {
   readonly previousPath?: string | undefined
   /** The value of `--database`. */
   readonly database?: Scenario['database'] | undefined
+  /** The value of `--generate`. */
+  readonly generate?: boolean | undefined
+  /** The value of `--from-trace`. */
+  readonly fromTrace?: string | undefined
 }
 
 /** A system and the scenario to run against it. */
@@ -37,31 +40,61 @@ export interface LoadedTarget {
 }
 
 /**
- * Loads the target at `path`, which is a folder that contains a `*.sim.ts` file (with or without a
- * `system.ts`), a `*.sim.ts` file, or a program with such a file next to it.
+ * Loads the target at `path`, which is a folder that contains a `system.ts`, a `*.sim.ts` file or
+ * both, a `*.sim.ts` file, or a program with such a file next to it.
  *
  * `previousPath` is the folder of a previous version of the system, which runs alongside the
  * current one. `database` replaces the scenario's option.
  *
- * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is no scenario; the error includes a template.
+ * @throws HF_SYSTEM_NOT_FOUND (effect none) if a program has no scenario; the error includes a template.
  *   HF_USAGE (effect none) if the folder has several scenarios.
  */
 export async function loadTarget(
   path: string,
-  previousPath?: string,
-  database?: Scenario['database'],
+  { previousPath, database, ...flags }: Omit<ScenarioPath, 'path'> = {},
 ): Promise<LoadedTarget> {
   guardPgPools()
   const loaded = await withWatchdog(`the top-level code of ${path} and its imports`, async () =>
     loadFromPath(path),
   )
-  const target = { ...loaded, scenario: { ...loaded.scenario, ...(database && { database }) } }
+  const target = {
+    ...loaded,
+    scenario: { ...(await selectWorkload(loaded, flags)), ...(database && { database }) },
+  }
   if (previousPath === undefined) return target
   const previousVersion = await withWatchdog(
     'the top-level code of the previous version',
     async () => loadSystem(previousPath),
   )
   return { ...target, scenario: { ...target.scenario, previousVersion } }
+}
+
+/** A scenario's invariants are left out together with its workload, because they may depend on it. */
+async function selectWorkload(
+  { scenario, folder }: LoadedTarget,
+  { generate, fromTrace }: Pick<ScenarioPath, 'generate' | 'fromTrace'>,
+): Promise<Scenario> {
+  const {
+    workload,
+    always: _always,
+    finally: _finally,
+    eventually: _eventually,
+    sometimes: _sometimes,
+    ...settings
+  } = scenario
+  if (workload !== undefined && generate !== true && fromTrace === undefined) return scenario
+  const recordings = (await readdir(folder))
+    .filter((name) => name.endsWith(RECORDING_SUFFIX))
+    .toSorted()
+    .map((name) => pathToFileURL(join(folder, name)))
+  return {
+    ...(workload === undefined ? scenario : settings),
+    generate: {
+      recordings,
+      ...scenario.generate,
+      ...(fromTrace !== undefined && { trace: pathToFileURL(fromTrace) }),
+    },
+  }
 }
 
 async function loadFromPath(path: string): Promise<LoadedTarget> {
@@ -75,11 +108,8 @@ async function loadFromPath(path: string): Promise<LoadedTarget> {
   if (names.some(isScenarioFile))
     return loadFromScenario(await findScenarioFile(path), basename(resolve(path)))
   const declared = await loadSystem(path)
-  throw missingScenarioError(
-    `${declared.name}.sim.ts`,
-    declared.name,
-    await systemScenarioTemplate(declared, `${declared.name}.sim.ts`),
-  )
+  const modules = pathToFileURL(await findSystemFile(path))
+  return { system: declared, scenario: { modules }, folder: resolve(path) }
 }
 
 /** True for the name of a scenario file. */

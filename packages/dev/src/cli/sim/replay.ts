@@ -7,12 +7,13 @@ import { useCache } from './cache.ts'
 import { printEngineLimits } from './engine-limits.ts'
 import { hashSources } from './source-hash.ts'
 import { foldPolling } from './fold-polling.ts'
-import { loadTarget } from './load-target.ts'
+import { loadTarget, type ScenarioPath } from './load-target.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
 import { withVersion } from '../project/revision.ts'
 import { parseInteger } from '../parse-integer.ts'
+import { printPassed } from './exercised.ts'
 
-interface ReplayOptions {
+interface ReplayOptions extends Pick<ScenarioPath, 'generate' | 'fromTrace'> {
   readonly json?: boolean
   /** The `git:REV` that was passed to `holdfast sim --previous-version` when the seed failed. */
   readonly previousVersion?: string
@@ -37,7 +38,7 @@ async function runReplay(
   options: ReplayOptions,
   previousPath?: string,
 ): Promise<void> {
-  const { system, scenario, folder } = await loadTarget(path, previousPath)
+  const { system, scenario, folder } = await loadTarget(path, { ...options, previousPath })
   await useCache()
   await warnIfSourcesChanged(parseReproToken(seedOrToken)?.code, folder)
   const runOptions = { ...scenario, ...parseReplayArgument(seedOrToken), keepTrace: true }
@@ -47,10 +48,11 @@ async function runReplay(
   if (options.json) return printJson(result)
   for (const line of foldPolling(result.trace ?? [])) print(line)
   for (const each of result.violations) print(`${paint('red', '✗')} ${each.check}  ${each.detail}`)
+  for (const line of result.violations[0]?.evidence ?? []) print(`  ${line}`)
   printEngineLimits(result)
   if (result.violations.length > 0) print(paint('red', 'violation found'))
   else if (result.unconfirmed.length > 0) print(paint('yellow', 'inconclusive'))
-  else print(paint('green', 'no violation'))
+  else printPassed(result)
 }
 
 /**
@@ -86,6 +88,7 @@ export function parseReplayArgument(seedOrToken: string): {
   return {
     seeds: [seed],
     onlyFaults,
+    ...repro.generated,
     database,
     ...(plan === undefined ? {} : { plan }),
     ...(onlyClients === undefined ? {} : { onlyClients }),

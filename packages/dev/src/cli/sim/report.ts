@@ -12,6 +12,7 @@ import { unshrunkToken } from './confirm.ts'
 import { formatReplayCommand, type FailureReport, type SimTarget } from './failure-report.ts'
 import { listSeeds, printEngineLimits } from './engine-limits.ts'
 import { formatJobCoverage, formatSagaCoverage } from './case-coverage.ts'
+import { formatExercised, printPassed } from './exercised.ts'
 
 /** The maximum number of targets listed as not covered. */
 const UNCOVERED_MAX = 6
@@ -24,8 +25,13 @@ export function printSummary(
   result: SimulationResult,
   {
     extraSeeds = [],
+    directedRuns = 0,
     coverage,
-  }: { readonly extraSeeds?: readonly number[] | undefined; readonly coverage: boolean },
+  }: {
+    readonly extraSeeds?: readonly number[] | undefined
+    readonly directedRuns?: number | undefined
+    readonly coverage: boolean
+  },
 ): void {
   const { seeds, simulatedMs, wallMs, events, traceHash, violations, injectionPoints } = result
   const rate = (seeds / (wallMs / 1_000)).toFixed(1)
@@ -37,6 +43,11 @@ export function printSummary(
     print(
       `${paint('dim', 'also ran')}  ${plural(extraSeeds.length, 'saved regression seed')} (${listSeeds(extraSeeds)})`,
     )
+  if (directedRuns > 0)
+    print(
+      `${paint('dim', 'also ran')}  ${plural(directedRuns, 'run')} with one fault where the seeds had few or none`,
+    )
+  for (const line of formatExercised(result, { coverage })) print(line)
   if (injectionPoints !== undefined)
     print(
       `${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`,
@@ -66,7 +77,7 @@ export function printUnshrunkReplay(target: SimTarget, violations: readonly Viol
 
 /** Prints the failure report, if there is one, and then the overall result in one line. */
 export function printVerdict(
-  { seeds, violations, unconfirmed }: SimulationResult,
+  { seeds, violations, unconfirmed, writes }: SimulationResult,
   target: SimTarget & { readonly keepGoing: boolean },
   report: FailureReport | undefined,
 ): void {
@@ -83,9 +94,9 @@ export function printVerdict(
     print(
       paint('yellow', 'inconclusive: a check failed, but the simulated database may be the cause'),
     )
-  else if (process.exitCode === 130)
+  else if (process.exitCode === 130 && writes > 0)
     print(paint('yellow', `interrupted: no violation in ${plural(seeds, 'seed')}`))
-  else print(paint('green', 'no violation'))
+  else printPassed({ writes })
 }
 
 /** Formats a failed check with the seeds in which it failed and the detail of the first failure. */
@@ -97,14 +108,14 @@ function formatFailedCheck(check: string, all: readonly Violation[]): string {
 }
 
 function printFailureReport(
-  { violation, token, faults, isMinimal, summary, file }: FailureReport,
+  { violation, token, faults, isMinimal, summary, evidence, file }: FailureReport,
   target: SimTarget,
 ): void {
   const ratio = `${faults.length} of ${violation.faults.length} faults`
   const withFaults = isMinimal ? `${ratio} needed` : `reproduces with ${ratio}, not fully shrunk`
   const needed = faults.length === 0 ? 'no fault needed' : withFaults
   print(`\n${paint('red', 'FAIL')}  “${violation.check}”  seed ${violation.seed}  ${needed}`)
-  for (const line of summary) print(`  ${line}`)
+  for (const line of [...summary, ...evidence]) print(`  ${line}`)
   print(`  replay   ${formatReplayCommand(token, target)}`)
   print(file === undefined ? '' : `  diagram  ${file}\n`)
 }

@@ -4,7 +4,6 @@
  */
 import { inspect } from 'node:util'
 import type { System } from 'holdfast/internal'
-import { findValidData } from '../../sim/index.ts'
 import type { Command } from './init/scripts.ts'
 
 /** What is known about a program. Paths are relative to the scenario. */
@@ -14,6 +13,7 @@ export interface ProgramFacts extends Partial<Command> {
   /** The HTTP hosts that the program may call. */
   readonly outboundHosts?: readonly string[]
   readonly schema?: string | undefined
+  readonly openapi?: string | undefined
   readonly setup?: readonly Command[]
   readonly seeds?: readonly Command[]
   readonly routes?: readonly string[]
@@ -32,26 +32,13 @@ export function toProgramName(text: string): string {
   return name === '' || name === 'client' || name.length > 20 ? 'app' : name
 }
 
-/** Returns the template of `file` for a declared system. It calls the first command or query. */
-export async function systemScenarioTemplate({ services }: System, file: string): Promise<string> {
-  const [first] = services.flatMap(({ contract }) =>
-    Object.values(contract['~contract'].operations).flatMap((each) =>
-      'input' in each ? [each] : [],
-    ),
-  )
-  const { contract, name } = first ?? { contract: 'orders', name: 'place' }
-  const input = first && (await findValidData(first.input))
+/** Returns the template of `file` for a declared system. */
+export function systemScenarioTemplate({ services }: System, file: string): string {
   return [
     ...declareScenario(file),
-    '  workload: (w) =>',
-    '    w.concurrently(20, async () => {',
-    `      const body = ${quote(input?.data ?? {})} // the input of ${contract}.${name}`,
-    `      await w.request('${contract}', { method: 'POST', path: '/${contract}/${name}', body })`,
-    `      // Or, with types: await w.client(${contract}).${name}(body)`,
-    '    }),',
-    '  // Remove this once the requests above succeed.',
-    `  allow: { noResult: ['${contract}.${name}'] },`,
-    ...suggestInvariant(contract),
+    '  // Requests are generated from the contracts. Add only what the simulator cannot know.',
+    "  // generate: { fields: { coupon: (random) => random.pick(['TEN', 'FREE']) } },",
+    ...suggestInvariant(services[0]?.name ?? 'orders'),
   ].join('\n')
 }
 
@@ -75,13 +62,8 @@ export function programScenarioTemplate(file: string, facts: ProgramFacts): stri
       : ['  // Routes in the sources, without the prefixes of their routers:']),
     ...routes.map((route) => `  //   ${route}`),
     ...suggestHosts(facts),
-    '  workload: (w) =>',
-    '    w.concurrently(20, async () => {',
-    `      await w.request('${name}', { method: 'GET', path: '/' })`,
-    `      // await w.request('${name}', { method: 'POST', path: '/orders', body: { id: 1 } })`,
-    '    }),',
-    '  // Remove this once the workload sends real requests.',
-    `  allow: { noResult: ['${name} GET /'] },`,
+    '  // Requests are generated from `openapi`, and from the files of `holdfast sim record`. To write your own:',
+    `  // workload: (w) => w.request('${name}', { method: 'POST', path: '/orders', body: { id: 1 } }),`,
     ...suggestInvariant(name),
   ].join('\n')
 }
@@ -107,6 +89,7 @@ function describeProgram(facts: ProgramFacts): readonly string[] {
     ...(setup.length > 0
       ? []
       : [`${schema === undefined ? '// ' : ''}schema: ${toUrl(schema ?? 'schema.sql')},`]),
+    `${facts.openapi === undefined ? '// ' : ''}openapi: ${toUrl(facts.openapi ?? 'openapi.yaml')},`,
     ...list('setup: [', scripts, '],'),
     ...(envFile === undefined ? [] : [`envFile: ${toUrl(envFile)},`]),
     ...list('env: {', variables, '},'),

@@ -2,7 +2,8 @@
  * Chooses the runs of `holdfast sim`, and merges their results.
  *
  * A run without faults comes first, because a failure in it is the quickest to find and to explain.
- * Seeds that failed before come next. With a number of seeds, neither kind is counted or hashed.
+ * Seeds that failed before come next. With a number of seeds, neither kind is counted or hashed. Nor are
+ * the runs that follow the seeds, which direct one fault each at a place that has had few or none.
  *
  * With `--duration`, the corpus follows, and then new seeds until the time is up. They start at a
  * random number unless `--seed` is given, so that nightly runs do not repeat each other.
@@ -24,6 +25,7 @@ import {
 } from 'holdfast/internal'
 import {
   appendDatabase,
+  chooseNeglectedFaults,
   formatReproToken,
   mergeSummaries,
   type SimulationResult,
@@ -50,6 +52,9 @@ const DURATION_MS_MAX = 86_400_000
  */
 const FIRST_SEED_MAX = 2 ** 31
 
+/** Fewer seeds than `seedsMin` are a quick check, and neglect almost every place. */
+const DIRECTED = { seedsMin: 10, runsPerSeed: 0.5, runsMax: 100 }
+
 const NO_FAULTS = { faults: [], halvings: {}, clients: undefined, operations: undefined }
 
 /** The system to search, and how. */
@@ -66,6 +71,8 @@ export interface SearchOutcome {
   readonly failure: unknown
   /** The saved regression seeds that ran but are not counted in `result.seeds`. */
   readonly extraSeeds?: readonly number[]
+  /** The number of runs with one directed fault, which are not counted either. */
+  readonly directedRuns?: number
 }
 
 /** Runs the given seeds. */
@@ -101,7 +108,53 @@ export async function searchSeeds(
   )
   const violations = [...failed.flatMap((each) => each.violations), ...result.violations]
   const extraSeeds = others.map(([index]) => extras[index]).filter((run) => typeof run === 'number')
-  return { result: { ...result, violations }, failure, extraSeeds }
+  if (violations.length > 0 || failure !== undefined)
+    return { result: { ...result, violations }, failure, extraSeeds }
+  const fired = own.flatMap(([, each]) => each.faultsFired)
+  const { found, ...directed } = await directFaults(search, workers, { seeds, fired, signal })
+  return { result: { ...result, violations: found }, extraSeeds, ...directed }
+}
+
+/** Repeats the first seed with single faults at the places that the seeds have neglected. */
+async function directFaults(
+  { scenario, keepGoing, progress }: Search,
+  workers: Workers,
+  {
+    seeds,
+    fired,
+    signal,
+  }: {
+    readonly seeds: readonly number[]
+    readonly fired: readonly string[]
+    readonly signal: AbortSignal
+  },
+): Promise<Omit<SearchOutcome, 'result'> & { readonly found: SimulationResult['violations'] }> {
+  // A generated workload directs its own faults, except at the start of a program.
+  const isCovered = scenario.workload === undefined && scenario.programs === undefined
+  if (isCovered || seeds.length < DIRECTED.seedsMin || scenario.faults?.length === 0)
+    return { found: [], failure: undefined }
+  const toToken = (faults: readonly string[]): string =>
+    appendDatabase(
+      formatReproToken(seeds[0] ?? 1, { ...NO_FAULTS, faults }, 'planned'),
+      scenario.database,
+    )
+  const control = { signal, keepGoing, onResult: progress.countRuns('directing faults') }
+  const probe = await workers.run([toToken([])], control)
+  const count = Math.min(seeds.length * DIRECTED.runsPerSeed, DIRECTED.runsMax)
+  const faults = chooseNeglectedFaults(probe.results.get(0)?.injectionPoints ?? [], {
+    fired,
+    count,
+    kinds: scenario.faults,
+  })
+  const { results, failure = probe.failure } = await workers.run(
+    faults.map((fault) => toToken([fault])),
+    control,
+  )
+  // A token has only the hashes of its plan.
+  const found = [...results].flatMap(([index, { violations }]) =>
+    violations.map((each) => ({ ...each, plan: faults.slice(index, index + 1) })),
+  )
+  return { found, failure, directedRuns: results.size }
 }
 
 /** Runs seeds for a duration such as `10m`, starting at `first` or else at a random seed. */
@@ -155,9 +208,9 @@ async function runRounds(
   return { result, failure: undefined }
 }
 
-/** Returns the token of the seed's run without faults, unless the scenario has none anyway. */
+/** Returns the token of the seed's run without faults, unless every seed has such a run anyway. */
 function listFaultlessRun({ scenario }: Search, seed: number): readonly string[] {
-  if (scenario.faults?.length === 0) return []
+  if (scenario.faults?.length === 0 || scenario.workload === undefined) return []
   return [appendDatabase(formatReproToken(seed, NO_FAULTS, 'drawn'), scenario.database)]
 }
 

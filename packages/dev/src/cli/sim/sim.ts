@@ -33,7 +33,7 @@ import { buildFailureReport, toSimulateOptions } from './failure-report.ts'
 import type { Confirmation } from './confirm.ts'
 import { parseInteger } from '../parse-integer.ts'
 
-interface SimOptions {
+interface SimOptions extends Pick<Search, 'generate' | 'fromTrace'> {
   readonly json?: boolean
   readonly seeds: string
   readonly seed?: string
@@ -91,10 +91,10 @@ async function readConfig(
     throw new HoldfastError('HF_USAGE', {
       detail: `--mode ${options.mode} cannot be used with --duration or --check-determinism`,
     })
+  const source = { ...given, database, generate: options.generate, fromTrace: options.fromTrace }
   return {
-    ...given,
-    ...(await loadTarget(given.path, given.previousPath, database)),
-    database,
+    ...source,
+    ...(await loadTarget(given.path, source)),
     version: options.previousVersion,
     first,
     seeds: Array.from({ length: count }, (_, index) => (first ?? 1) + index),
@@ -111,13 +111,13 @@ async function runCommand(config: SimConfig, options: SimOptions): Promise<void>
     const runs = parseInteger('--check-determinism', options.checkDeterminism, 1_000_000)
     return checkDeterminism({ ...config, seed: first, count: runs })
   }
-  let { result, failure, extraSeeds } = await search(config, options)
+  let { result, failure, extraSeeds, directedRuns } = await search(config, options)
   const onConfirmed = ({ violations, leak }: Confirmation): void => {
     result = withResultCheck({ ...result, violations }, config.scenario, first)
     failure ??= leak
     progress.clear()
     if (asJson) return
-    printSummary(result, { extraSeeds, coverage: options.coverage === true })
+    printSummary(result, { extraSeeds, directedRuns, coverage: options.coverage === true })
     printUnshrunkReplay(config, violations)
   }
   const report = await runInterruptibly(async ({ signal }) =>

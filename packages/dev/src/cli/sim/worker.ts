@@ -48,11 +48,7 @@ if (import.meta.main) {
 
 /** Does what a worker does. */
 export async function runInThisProcess(request: WorkerRequest): Promise<SeedResult | undefined> {
-  const { system, scenario } = await loadTarget(
-    request.path,
-    request.previousPath,
-    request.database,
-  )
+  const { system, scenario } = await loadTarget(request.path, request)
   const options = { ...scenario, postgres: openPgliteMemory }
   if (request.run === undefined) return prepareSimulation(system, options).then(() => undefined)
   const [result] = await simulateEach(system, {

@@ -106,8 +106,8 @@ export class Worker {
   /** The memory use after the first run, which includes the databases. */
   #baselineBytes: number | undefined
 
-  constructor({ path, previousPath, database }: ScenarioPath) {
-    this.#scenario = { path, previousPath, database }
+  constructor({ path, previousPath, database, generate, fromTrace }: ScenarioPath) {
+    this.#scenario = { path, previousPath, database, generate, fromTrace }
   }
 
   /**

@@ -17,6 +17,8 @@
  * - `handler`: a handler failed and no injected fault explains it, or it used the network inside
  *   its transaction.
  * - `saga`: a saga is stuck, or broke a guarantee about its compensations.
+ * - `comparison`: a check that needs no invariant found a race, a repeated or lost effect, an
+ *   incomplete compensation, a projection that depends on order, or access to another user's data.
  * - `no-result`: across all seeds, an operation of the workload never returned a success or a
  *   business error, or the workload sent nothing.
  */
@@ -32,7 +34,22 @@ export type ViolationKind =
   | 'builtin-invariant'
   | 'handler'
   | 'saga'
+  | 'comparison'
   | 'no-result'
+
+/** The runs of a generated workload that make one kind of check. */
+export type Stage = NonNullable<Violation['stage']>
+
+/** The stages of a seed, in order. */
+export const STAGES: readonly Stage[] = [
+  'serial',
+  'trace',
+  'compensations',
+  'races',
+  'effects',
+  'access',
+  'faults',
+]
 
 /**
  * A failure found by the simulator. To reproduce it, pass `seeds: [seed]` with the same options.
@@ -43,6 +60,10 @@ export interface Violation {
   /** The name of the check that failed. */
   readonly check: string
   readonly detail: string
+  /** For a `comparison`, lines with the requests of both runs, the rows that differ, and how to allow them. */
+  readonly evidence?: readonly string[]
+  /** The stage that failed, if the workload was generated. */
+  readonly stage?: 'serial' | 'trace' | 'compensations' | 'effects' | 'races' | 'access' | 'faults'
   /** The edge on which a built-in invariant was violated. */
   readonly edge?: string
   /** The simulated time since the start of the run, in milliseconds. */

@@ -133,6 +133,12 @@ export class RunningStubs {
     })
   }
 
+  /** Returns a hash of a stub's state, or `undefined` if it has none. */
+  hashState(name: string): number | undefined {
+    const memory = this.#memories.get(name)
+    return memory?.state === undefined ? undefined : hashState(memory)
+  }
+
   /** Creates the main function of a stub. Each incarnation is added to `ready` once it listens. */
   createMain(name: string, ready: WeakSet<Incarnation>): ProcessMain {
     const stub = this.#stubs[name] ?? throwMissingStub(name)

@@ -103,7 +103,9 @@ export function maybeCrashAtCommit(
   // Each shard counts its own commits.
   const target = `${process.name} at commit${database.includes('/') ? ` on ${database}` : ''}`
   if (process.alive === undefined) return
-  if (!faults.maybeInject('crash', target, ordinal, COMMIT_WEIGHT)) return
+  // A Holdfast service starts from migrated tables, and runs no SQL of its own until it is ready.
+  const isAtStart = process.isProgram && faults.injectAtFirstStart(process.name, ordinal)
+  if (!isAtStart && !faults.maybeInject('crash', target, ordinal, COMMIT_WEIGHT)) return
   process.crash(`killed at commit ${ordinal}`)
   process.start(chooseDownMs({ seed, faults }, target, ordinal))
 }

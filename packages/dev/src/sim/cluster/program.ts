@@ -55,6 +55,13 @@ export interface Program extends LaunchOptions {
    * @defaultValue the program's name
    */
   readonly database?: string
+  /**
+   * Its OpenAPI 2.0, 3.0 or 3.1 document, as one local JSON or YAML file. A scenario without a
+   * `workload` generates requests from it.
+   *
+   * @defaultValue none
+   */
+  readonly openapi?: URL
 }
 
 /** A program that runs to its end. `onEnd` receives its exit code, or why it crashed. */

@@ -60,6 +60,8 @@ export interface StatementInfo {
   readonly commitsNothing: boolean
   /** Involves more than transaction control and the framework's own tables. */
   readonly isUserStatement: boolean
+  /** True if it inserts, updates or deletes the application's rows. */
+  readonly changesRows: boolean
   /** The errors that can be injected in its place. */
   readonly injectableErrors: readonly InjectedError[]
   /** The text without real timeouts. The simulated server applies them in virtual time. */
@@ -216,6 +218,9 @@ function classify(original: string): StatementInfo {
     commitsNothing: !isScript && /^\s*(?:select|rollback|abort)\b/i.test(text),
     isUserStatement:
       USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
+    changesRows:
+      USER_WRITE.test(text.replaceAll(/\bfor (?:no key )?update\b/gi, '')) ||
+      (isFrameworkWrite && hasTag(original, 'application-data')),
     injectableErrors: listInjectableErrors(text),
     textWithoutTimeouts: withoutTimeouts(original.replaceAll(TIMEOUT_SETTINGS, '')),
     summary: summarize(original),

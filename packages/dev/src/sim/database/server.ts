@@ -107,6 +107,15 @@ export interface ServerObserver {
   onSnapshot(): () => void
 }
 
+/** Lets a generated workload follow and delay statements. */
+export interface StatementHooks {
+  /** Returns the extra latency of a statement, in microseconds. */
+  delayUs(session: Session, query: Query): number
+  onStatement(session: Session, query: Query, hasWritten: boolean): void
+  /** Receives the SQLSTATE of a failed statement. */
+  onError(code: string): void
+}
+
 /** The server of one database, which belongs to one service or is shared by several programs. */
 export class DatabaseServer {
   readonly name: string
@@ -120,6 +129,7 @@ export class DatabaseServer {
     this.isIdle ? this.peek(text) : undefined,
   )
   observer: ServerObserver | undefined
+  hooks: StatementHooks | undefined
   readonly #seed: number
   readonly #scheduler: Scheduler
   readonly #faults: Faults
@@ -149,6 +159,7 @@ export class DatabaseServer {
   #commits = 0
   #transactions = 0
   #changes = 0
+  #writes = 0
   #isUsed = false
   #connectsAsOwner = false
   /** True while a standby is being promoted. */
@@ -380,6 +391,11 @@ export class DatabaseServer {
     return this.#changes
   }
 
+  /** The number of statements that have changed the application's rows, whether or not they committed. */
+  get writes(): number {
+    return this.#writes
+  }
+
   /** Returns the last error that a process got from PostgreSQL, other than for an aborted transaction. */
   findLastFailure(client: Incarnation): FailedStatement | undefined {
     return this.#lastFailures.get(client)
@@ -466,7 +482,9 @@ export class DatabaseServer {
       maybePauseLeaderStatement(session.client, this.#faults, { statement, ordinal }) ||
       maybePauseSender(session.client, this.#faults, pause)
     const extraUs =
-      pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, { ordinal })
+      pausedUs +
+      (this.hooks?.delayUs(session, statement) ?? 0) +
+      chooseStatementDelayUs(this.#seed, this.#faults, this.name, { ordinal })
     const arrivesAtUs = session.nextArrivalUs(this.#scheduler.nowUs, oneWayUs('there') + extraUs)
     const responseUs = oneWayUs('back')
     session.enqueue(statement, arrivesAtUs + responseUs)
@@ -740,6 +758,10 @@ export class DatabaseServer {
     this.#note(session, statement, outcome, startedAtUs)
     this.#fencing?.onStatement(session, statement, 'result' in outcome ? outcome.result : undefined)
     this.observer?.onStatement(session, statement, 'result' in outcome)
+    const hasWritten =
+      Boolean(rowCount) && (classifyStatement(text).changesRows || this.#callsUserRoutine(text))
+    if (hasWritten) this.#writes += 1
+    this.hooks?.onStatement(session, statement, hasWritten)
     if (session.isUserManaged) {
       const result = 'result' in outcome ? toWireResult(outcome.result) : undefined
       this.#notifications.onStatement(session, statement, result)
@@ -758,6 +780,7 @@ export class DatabaseServer {
   ): void {
     if (invented !== undefined) return this.#reportInvented(session, query, invented)
     const code = String(Reflect.get(Object(error), 'code'))
+    this.hooks?.onError(code)
     const failure = {
       statement: quote(query.text),
       code,
@@ -768,6 +791,11 @@ export class DatabaseServer {
     if (session.isUserManaged && !isRaised(query) && isEarlyDeadlock(code, session.settings))
       this.#reportUnreliable(query, 'its timeout would have preceded the detection of its deadlock')
     if (code !== IN_FAILED_TRANSACTION) this.#lastFailures.set(session.client, failure)
+  }
+
+  #callsUserRoutine(text: string): boolean {
+    const { isUserStatement, callsFunction } = classifyStatement(text)
+    return isUserStatement && callsFunction && this.#engine.callsWritingRoutine(text)
   }
 
   /** Called when a statement leaves no transaction open on the backend. */

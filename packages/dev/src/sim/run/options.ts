@@ -20,6 +20,9 @@ import type { OpenPostgres } from '../database/postgres.ts'
 import type { ReplicaOptions } from '../database/replica.ts'
 import type { Instances } from '../cluster/instances.ts'
 import type { Cost } from '../kernel/cpu-model.ts'
+import type { Stage } from '../checks/violation.ts'
+import type { GenerateOptions } from '../requests/options.ts'
+import type { Driver } from './driver.ts'
 
 /** Describes what to simulate, with which seeds, and which invariants must hold. */
 export interface SimulateOptions {
@@ -46,7 +49,7 @@ export interface SimulateOptions {
   readonly onlyFaults?: readonly string[]
   /** Injects exactly the faults with these names, regardless of the seed. */
   readonly plan?: readonly string[]
-  /** Makes `concurrently` run only these client indices. Used for shrinking. */
+  /** Runs only these clients of `concurrently`, or these steps of a generated workload. Used for shrinking. */
   readonly onlyClients?: readonly number[]
   /** Stops the clients after this many operations in total. */
   readonly operationsMax?: number
@@ -191,8 +194,15 @@ export interface SimulateOptions {
    * @defaultValue 'enforce'
    */
   readonly access?: 'enforce' | 'audit'
-  /** Sends requests to the system. Fault injection starts when the workload does. */
-  readonly workload: (world: WorkloadContext) => Promise<unknown> | void
+  /**
+   * Sends requests to the system. Fault injection starts when the workload does.
+   *
+   * @defaultValue requests that are generated from the contracts, OpenAPI documents and recordings,
+   *   and checked for races, repeated or lost effects, incomplete compensations and unauthorized access
+   */
+  readonly workload?: ((world: WorkloadContext) => Promise<unknown> | void) | undefined
+  /** Adjusts the generated requests. If there is a `workload`, it applies only to `holdfast sim --generate`. @defaultValue none */
+  readonly generate?: GenerateOptions
   /** Invariants that must hold for committed data at all times after the workload starts. */
   readonly always?: Checks
   /**
@@ -243,6 +253,15 @@ export type Scenario = Omit<
 export interface RunOptions extends SimulateOptions {
   /** Makes `concurrently` run one client after another, to find out whether a failure is a race. */
   readonly isSerial?: boolean
+  /** Runs only this stage of a generated workload. */
+  readonly onlyStage?: Stage
+  /** The steps of a generated workload that get their simplest values. */
+  readonly simplifiedSteps?: readonly number[]
+  readonly driver?: Driver
+  /** The connection limit of every database. @defaultValue determined by the seed */
+  readonly connectionsMax?: number
+  /** @defaultValue true if the scenario has a workload and no fault was injected */
+  readonly rebuildsProjections?: boolean
 }
 
 /** Simulation options together with the database engine that runs the services' SQL. */

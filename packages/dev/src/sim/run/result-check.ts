@@ -32,6 +32,14 @@ export function withResultCheck(
   const violation = (check: string, detail: string): Violation => {
     return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
   }
+  if (result.exercised !== undefined) {
+    const detail =
+      'no generated request changed any data. Add `generate.setup`, `generate.fields` or a recording, or give each program its `openapi` document.'
+    const hasWritten = result.writes > 0 || allow.emptyWorkload === true
+    return hasWritten
+      ? result
+      : { ...result, violations: [violation('the workload writes data', detail)] }
+  }
   const operations = Object.entries(result.outcomes)
   if (operations.length === 0 && allow.emptyWorkload !== true) {
     const detail =

@@ -9,8 +9,38 @@ import type { SagaStepCoverage } from '../features/sagas/coverage.ts'
 import type { FaultTargets, FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { TraceStep } from '../kernel/trace.ts'
 
+/** What a generated workload has exercised, as counts by name. A count of 0 means that it was missed. */
+export interface Exercised {
+  /** The successes of each operation. */
+  readonly operations?: Readonly<Record<string, number>>
+  /** The first request of each operation that got a server error without faults or concurrency. */
+  readonly errors?: Readonly<Record<string, string>>
+  /** The application's SQL statements. */
+  readonly statements?: Readonly<Record<string, number>>
+  /** The requests that `races`, `effects`, `compensations` and `access` have examined. */
+  readonly checks?: Readonly<Record<string, number>>
+  /** The faults that can be directed at each call and commit. */
+  readonly faults?: Readonly<Record<string, number>>
+  /** The requests, overlaps and failed calls of a trace. */
+  readonly trace?: Readonly<Record<string, number>>
+  /** What the simulator could not do. */
+  readonly notes?: Readonly<Record<string, number>>
+}
+
+/** A step of a generated workload, for shrinking and reports. */
+export interface GeneratedRequest {
+  readonly id: number
+  readonly text: string
+  /** The steps whose values or credentials it uses. */
+  readonly needs: readonly number[]
+  readonly isSimplest: boolean
+}
+
 /** The result of one seed. */
-export interface SeedResult extends Pick<SimulationResult, 'unconfirmed' | 'engineLimits'> {
+export interface SeedResult extends Pick<
+  SimulationResult,
+  'unconfirmed' | 'engineLimits' | 'writes' | 'exercised'
+> {
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
   /**
@@ -41,6 +71,13 @@ export interface SeedResult extends Pick<SimulationResult, 'unconfirmed' | 'engi
   readonly outcomes: Outcomes
   /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
   readonly clients: number
+  /** The steps of a generated workload that has failed. */
+  readonly requests?: readonly GeneratedRequest[]
+  /** For a `comparison`, the steps that differed, and the trace of the run that they were compared with. */
+  readonly comparison?: {
+    readonly stepIds: readonly number[]
+    readonly expected: readonly TraceStep[] | undefined
+  }
   /** What happened at each commit of a job. */
   readonly jobs: readonly JobCommitCoverage[]
   /** What happened to each saga step. */
@@ -68,6 +105,10 @@ export interface SimulationResult {
   readonly faultsFired: Readonly<Record<string, number>>
   /** How the requests of the workload ended, by operation. */
   readonly outcomes: Outcomes
+  /** The statements that changed the application's rows, and the requests to stubs, once the workload had started. */
+  readonly writes: number
+  /** Present if the workload was generated. */
+  readonly exercised?: Exercised
   /** The number of faults of each kind injected into each target, including zeros. */
   readonly coverage: readonly FaultCoverage[]
   /** The cases that were observed at the commits of each declared job. */

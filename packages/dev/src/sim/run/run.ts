@@ -20,7 +20,7 @@ import {
   type Network,
 } from 'holdfast/internal'
 import { SimulatedBroker } from '../network/broker.ts'
-import type { CheckFailure } from '../checks/invariants/invariants.ts'
+import type { CheckedDatabase, CheckFailure } from '../checks/invariants/invariants.ts'
 import { collectFaultTargets } from './fault-targets.ts'
 import { EngineLimits } from '../database/engine-limit.ts'
 import type { DatabaseServer } from '../database/server.ts'
@@ -78,6 +78,8 @@ import { OperationLimiter } from '../cluster/operation-limiter.ts'
 import { HandlerFailures } from '../checks/verdict/handler-failures.ts'
 import { findStartupRace } from '../checks/verdict/startup-races.ts'
 import { WorkloadRecorder } from '../checks/verdict/workload-recorder.ts'
+import { RebuildCheck } from '../features/projections/rebuild-check.ts'
+import type { RunControls, RunObserver } from './driver.ts'
 
 /**
  * The minimum age of a stuck request, in milliseconds. A long poll can be in flight for 30 seconds.
@@ -92,6 +94,9 @@ const STARTS_MAX = 10
 
 /** Shorter than the delay after which a process that has exited is restarted, in ms. */
 const DISCONNECT_MS = 400
+
+/** The time that one rebuild of a projection may take, in ms. */
+const REBUILD_MS_MAX = 60_000
 
 /** The simulation of one seed. */
 export class Run {
@@ -118,7 +123,12 @@ export class Run {
   readonly #runningJobs: RunningJobs
   readonly #recorder: WorkloadRecorder
   readonly #pendingTasks = new PendingTasks()
-  readonly #endUs: number
+  readonly #rebuilds = new RebuildCheck()
+  readonly #timers: DurableTimers
+  #observer: RunObserver | undefined
+  #endUs: number
+  #writesAtStart = 0
+  #isRecovering = false
   readonly #recovery: Recovery
   readonly #removedSubscriptions: readonly EventRoute[]
   /** The start of the fault phase. */
@@ -156,11 +166,10 @@ export class Run {
       nowMs: () => scheduler.nowUs / 1_000,
       onViolation: (violation) => this.#reportMonitorViolation(violation),
     })
-    const network = this.#createNetwork(scheduler, faults)
+    this.#network = this.#createNetwork(scheduler, faults)
     this.#rollout = new RollingDeploy(seed, scheduler, previousVersion)
     this.#scheduler = scheduler
     this.#faults = faults
-    this.#network = network
     this.#broker =
       brokerMode &&
       new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
@@ -186,7 +195,7 @@ export class Run {
       broker: this.#broker,
       scheduler,
       faults,
-      network,
+      network: this.#network,
       onCommit: () => this.#invariants.markChanged(),
       engineLimits: this.#engineLimits,
       onFencingViolation: (violation) => this.#reportMonitorViolation(violation),
@@ -197,6 +206,7 @@ export class Run {
     const onPromote = (name: string): void => this.#onPromote(name)
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
     this.#removedSubscriptions = findRemovedSubscriptions(system, previousVersion)
+    this.#timers = new DurableTimers(servers, this.#removedSubscriptions, system, this.#runningJobs)
     this.#recovery = this.#createRecovery()
   }
 
@@ -210,10 +220,24 @@ export class Run {
     })
   }
 
+  /** The databases that checks can read. */
+  get #databases(): ReadonlyMap<string, CheckedDatabase> {
+    return new Map([
+      ...this.#cluster.servers,
+      ...this.#features.flatMap((each) => each.views ?? []),
+    ])
+  }
+
+  get #writes(): number {
+    return [...this.#cluster.servers.values()].reduce(
+      (sum, { writes }) => sum + writes,
+      this.#stubs.requests,
+    )
+  }
+
   #createInvariantScheduler(): InvariantScheduler {
-    const views = this.#features.flatMap((each) => each.views ?? [])
     return new InvariantScheduler(this.#options, {
-      servers: new Map([...this.#cluster.servers, ...views]),
+      servers: this.#databases,
       stubs: this.#stubs,
       observer: new DatabaseContext('observer', this.#seed, this.#scheduler),
       scheduler: this.#scheduler,
@@ -226,7 +250,10 @@ export class Run {
       scheduler,
       faults,
       monitor: this.#monitors,
-      intercept: (routed) => this.#sagas.intercept(routed),
+      intercept: (routed) => {
+        const ofSagas = this.#sagas.intercept(routed)
+        return this.#observer?.intercept(routed, ofSagas) ?? ofSagas
+      },
     })
   }
 
@@ -257,6 +284,7 @@ export class Run {
         },
       }),
       this.#jobs,
+      this.#rebuilds,
     ]
   }
 
@@ -296,12 +324,7 @@ export class Run {
       seed: this.#seed,
       scheduler: this.#scheduler,
       servers,
-      timers: new DurableTimers(
-        servers,
-        this.#removedSubscriptions,
-        this.#system,
-        this.#runningJobs,
-      ),
+      timers: this.#timers,
       options: this.#options,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
       workloadState: () => this.#workloadState,
@@ -336,6 +359,7 @@ export class Run {
     if (await this.#boot()) {
       await this.#runFaultPhase()
       if (!this.#isPastTimeLimit) await this.#runRecoveryPhase()
+      if (!this.#isOver) await this.#checkProjections()
       if (!this.#isPastTimeLimit) await this.#checkShutdown()
     }
     this.#tearDown()
@@ -361,6 +385,7 @@ export class Run {
       injectionPoints: this.#faults.injectionPoints,
       operations: this.#limiter.count,
       outcomes: this.#recorder.outcomes,
+      writes: this.#writes - this.#writesAtStart,
       clients: this.#clients,
       sagas: this.#sagas.coverage,
       jobs: this.#jobs.coverage,
@@ -382,8 +407,9 @@ export class Run {
 
   #connectNetwork(incarnation: Incarnation): Network {
     const network = this.#network.connect(incarnation)
-    const isWorkload = incarnation.process.name === CLIENT
-    return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
+    if (incarnation.process.name !== CLIENT) return this.#failures.watch(incarnation, network)
+    // A generated workload names and judges its responses itself.
+    return this.#options.driver === undefined ? this.#recorder.watch(network) : network
   }
 
   #checkExit(incarnation: Incarnation): void {
@@ -425,6 +451,7 @@ export class Run {
     this.#engineLimits.onTelemetry(event)
     this.#monitors.onTelemetry(event)
     this.#runningJobs.onTelemetry(event)
+    this.#observer?.onTelemetry(event)
     const detail = this.#options.previousVersion && describeContractMismatch(event)
     if (detail !== undefined) {
       this.#reportViolation('always', 'the two versions are compatible', detail)
@@ -444,7 +471,9 @@ export class Run {
     if (down.length > 0 && !this.#isOver) {
       this.#reportViolation(
         'start',
-        'every service starts when no faults are injected',
+        this.#failures.hasFaultFired
+          ? 'every service starts again after a crash in its first start'
+          : 'every service starts when no faults are injected',
         down.join('; '),
       )
     }
@@ -452,17 +481,21 @@ export class Run {
   }
 
   async #runFaultPhase(): Promise<void> {
-    const { services } = this.#cluster
+    const { driver } = this.#options
     this.#faultsStartedAtUs = this.#scheduler.nowUs
+    this.#writesAtStart = this.#writes
     if (!this.#isPastTimeLimit) for (const feature of this.#features) feature.begin?.()
     this.#faults.begin()
-    this.#rollout.begin(services)
+    // A generated workload starts the faults after its setup.
+    if (driver === undefined) this.#rollout.begin(this.#cluster.services)
+    else this.#faults.heal()
+    this.#observer = driver?.(this.#createControls())
     this.#cluster.startClient(async (incarnation) => {
       const { world } = incarnation
       const { resolve } = this.#cluster
       const onTelemetry = this.#cluster.createTelemetryListener('client')
       try {
-        const workloadDone = this.#options.workload(
+        const workloadDone = this.#options.workload?.(
           createWorkloadContext({
             system: this.#system,
             world,
@@ -496,11 +529,34 @@ export class Run {
       }
       this.#hasWorkloadReturned = true
     })
-    this.#startNemesis()
+    if (driver === undefined) this.#startNemesis()
     const isExplicit = this.#options.faultDuration !== undefined
     await this.#runWhileWorkloadIsActive(isExplicit ? Infinity : FAULTS_WHILE_ASLEEP_MS)
     const hasPlan = this.#options.plan !== undefined
     await this.#runUntil(chooseFaultExtensionMs(this.#seed, hasPlan), () => false)
+  }
+
+  #createControls(): RunControls {
+    return {
+      scheduler: this.#scheduler,
+      faults: this.#faults,
+      cluster: this.#cluster,
+      stubs: this.#stubs,
+      timers: this.#timers,
+      databases: this.#databases,
+      findUnfinishedWork: () => this.#findUnfinishedWork(),
+      record: (operation, outcome) => this.#recorder.record(operation, outcome),
+      startFaults: () => {
+        // The setup has outlasted `faultDuration`, so nothing would stop the faults.
+        if (this.#isRecovering) return
+        this.#faults.begin()
+        this.#rollout.begin(this.#cluster.services)
+        this.#startNemesis()
+      },
+      stop: () => {
+        this.#endUs = this.#scheduler.nowUs
+      },
+    }
   }
 
   #startNemesis(): void {
@@ -570,6 +626,7 @@ export class Run {
   }
 
   async #runRecoveryPhase(): Promise<void> {
+    this.#isRecovering = true
     this.#heal()
     for (let nth = 1; ; nth += 1) {
       await this.#recover()
@@ -589,6 +646,31 @@ export class Run {
     if (this.#violations.length > 0) return
     const failure = await this.#invariants.runFinal()
     if (failure !== undefined) this.#reportCheckFailure(failure.kind, failure)
+  }
+
+  async #checkProjections(): Promise<void> {
+    const {
+      allow,
+      driver,
+      rebuildsProjections = driver === undefined && this.#faults.fired.length === 0,
+    } = this.#options
+    if (!rebuildsProjections) return
+    const isCurrent = (): boolean =>
+      this.#findUnfinishedWork() !== undefined &&
+      !this.#timers.list().some(({ name }) => name.startsWith('projection '))
+    const catchUp = async (isDone: () => boolean): Promise<boolean> => {
+      await this.#runUntil(REBUILD_MS_MAX, () => isDone() && isCurrent())
+      return !this.#isOver && isDone() && isCurrent()
+    }
+    const found = await this.#rebuilds.check({
+      system: this.#system,
+      cluster: this.#cluster,
+      databases: this.#databases,
+      limits: this.#engineLimits,
+      allow,
+      catchUp,
+    })
+    if (found !== undefined) this.#reportViolation('comparison', found.check, found.detail, found)
   }
 
   /** Stops every service, as a deploy does, and checks for leaked resources. */
@@ -673,10 +755,15 @@ export class Run {
   }
 
   #reportMonitorViolation({ edge, check, detail }: MonitorViolation): void {
-    this.#reportViolation('builtin-invariant', check, detail, edge)
+    this.#reportViolation('builtin-invariant', check, detail, edge === undefined ? {} : { edge })
   }
 
-  #reportViolation(kind: ViolationKind, check: string, detail: string, edge?: string): void {
+  #reportViolation(
+    kind: ViolationKind,
+    check: string,
+    detail: string,
+    more: Pick<Violation, 'edge' | 'evidence'> = {},
+  ): void {
     if (this.#violations.length === 0) {
       for (const server of this.#cluster.servers.values()) server.checkStoredTimes()
       this.#isUnreliable = this.#engineLimits.isUnreliable
@@ -687,7 +774,7 @@ export class Run {
       kind,
       check,
       detail,
-      ...(edge === undefined ? {} : { edge }),
+      ...more,
       atMs: this.#scheduler.nowUs / 1_000,
       faults: [...this.#faults.fired],
       ...(this.#options.database === 'postgres' ? { database: 'postgres' } : {}),

@@ -11,7 +11,7 @@ import { installRealIoDetector } from '../node/patch/real-io-detector.ts'
 import { pgPoolPatches } from '../database/postgres-wire/pg-pool.ts'
 import { InstancePool } from '../database/instance-pool.ts'
 import { openPrivateServer } from '../database/lockstep/private-server.ts'
-import type { SimulateOptionsWithEngine } from './options.ts'
+import type { RunOptions, SimulateOptionsWithEngine } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
 import { saveTranspiled } from '../node/loader/transpile.ts'
 import { installModuleHooks } from '../node/patch/modules.ts'
@@ -31,6 +31,7 @@ import { hasReachedViolationLimit, summarize } from './summary.ts'
 import { validateAllow } from '../checks/verdict/allow.ts'
 import { withResultCheck } from './result-check.ts'
 import { validateScenario } from './validate-options.ts'
+import type { RunOnce } from './generated/experiment.ts'
 
 const SEEDS_DEFAULT = 100
 
@@ -131,7 +132,7 @@ async function runSeeds(
   const preparations = await withWatchdog('the migrations to be read', async () =>
     planDatabases(system, options),
   )
-  const sagaTests = await prepareSagaTests(system, options)
+  const runSeed = await prepareSeeds(system, options)
   const results: SeedResult[] = []
   const open = options.database === 'postgres' ? openPrivateServer : options.postgres
   const pool = takePool(open)
@@ -151,8 +152,11 @@ async function runSeeds(
       withWatchdog(DATABASE_STARTUP, async () => resetDatabases(pool, preparations))
     if (seeds.length === 0) await reset()
     for (const seed of seeds) {
-      const run = new Run(seed, system, await reset(), { ...options, stubs, sagaTests })
-      const result = await withWatchdog(`seed ${seed} to finish`, async () => run.finish())
+      const result = await runSeed(seed, async (own) => {
+        const sagaTests = await prepareSagaTests(system, own)
+        const run = new Run(seed, system, await reset(), { ...own, stubs, sagaTests })
+        return withWatchdog(`seed ${seed} to finish`, async () => run.finish())
+      })
       results.push(result)
       options.onRun?.()
       if (hasReachedViolationLimit(results)) break
@@ -170,6 +174,16 @@ async function runSeeds(
   }
   saveTranspiled()
   return results
+}
+
+/** Returns the function that runs a seed: once with the scenario's workload, or several times with a generated one. */
+async function prepareSeeds(
+  system: System,
+  options: RunOptions,
+): Promise<(seed: number, runOnce: RunOnce) => Promise<SeedResult>> {
+  if (options.workload !== undefined) return async (_, runOnce) => runOnce(options)
+  const { prepareGeneratedSeeds } = await import('./generated/generated-seed.ts')
+  return prepareGeneratedSeeds(system, options)
 }
 
 /** A sharded service needs an instance for each further shard, and one for their combined rows. */

@@ -9,6 +9,7 @@ function createResult(seed: number): SeedResult {
     violations: [],
     unconfirmed: [],
     engineLimits: [],
+    writes: 0,
     simulatedMs: 100 * seed,
     events: seed,
     hash: `h${seed}`,

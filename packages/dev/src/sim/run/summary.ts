@@ -64,6 +64,8 @@ export function summarize(
     traceHash: combineHashes(results.map((result) => result.hash)),
     faultsFired,
     outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
+    writes: sum((result) => result.writes),
+    ...sumExercised(results),
     coverage: computeCoverage({
       fired: results.flatMap((result) => result.faultsFired),
       edges: distinct((result) => result.faultTargets.edges),
@@ -112,12 +114,23 @@ export function mergeSummaries(
     traceHash: combineHashes([first.traceHash, second.traceHash]),
     faultsFired: sumCounts(first.faultsFired, second.faultsFired),
     outcomes: sumOutcomes([first.outcomes, second.outcomes]),
+    writes: first.writes + second.writes,
+    ...sumExercised([first, second]),
     coverage: sumCoverage([...first.coverage, ...second.coverage]),
     jobs: sumJobCoverage([...first.jobs, ...second.jobs]),
     sagas: sumSagaCoverage([...first.sagas, ...second.sagas]),
     unreached,
     unreachedReasons: findLatestReasons(unreached, first.unreachedReasons, second.unreachedReasons),
   }
+}
+
+function sumExercised(
+  results: readonly Pick<SeedResult, 'exercised'>[],
+): Pick<SeedResult, 'exercised'> {
+  const all = results.flatMap(({ exercised }) => exercised ?? [])
+  const errors = Object.assign({}, ...all.map((each) => each.errors).toReversed())
+  const counts = sumOutcomes(all.map(({ errors: _errors, ...each }) => each))
+  return all.length === 0 ? {} : { exercised: { ...counts, errors } }
 }
 
 /** Returns the most recent failure detail of each named check. */

@@ -11,9 +11,16 @@ import type { SimulateOptionsWithEngine } from './options.ts'
 
 /** All option names, with those of a scenario first. The type ensures that the list is complete. */
 const OPTIONS: Readonly<
-  Record<Exclude<keyof SimulateOptionsWithEngine, 'isSerial' | 'onRun'>, true>
+  Record<
+    Exclude<
+      keyof SimulateOptionsWithEngine,
+      'isSerial' | 'onRun' | 'driver' | 'connectionsMax' | 'rebuildsProjections'
+    >,
+    true
+  >
 > = {
   workload: true,
+  generate: true,
   always: true,
   finally: true,
   eventually: true,
@@ -44,6 +51,8 @@ const OPTIONS: Readonly<
   onlyFaults: true,
   plan: true,
   onlyClients: true,
+  onlyStage: true,
+  simplifiedSteps: true,
   operationsMax: true,
   untilMs: true,
   onTelemetry: true,
@@ -58,6 +67,7 @@ export function validateScenario(
   scenario: object & {
     readonly faults?: readonly string[]
     readonly database?: string
+    readonly generate?: object
     readonly skipIdleTime?: unknown
     readonly maxTimerWaits?: unknown
   },
@@ -65,6 +75,12 @@ export function validateScenario(
   assertKnown('simulation option', Object.keys(scenario), Object.keys(OPTIONS))
   assertKnown('database', [scenario.database ?? 'pglite'], ['pglite', 'postgres'])
   assertKnown('fault kind', scenario.faults ?? [], FAULT_KINDS)
+  assertKnown('option of generate', Object.keys(scenario.generate ?? {}), [
+    'setup',
+    'fields',
+    'recordings',
+    'trace',
+  ])
   const { skipIdleTime = true, maxTimerWaits = 0 } = scenario
   if (typeof skipIdleTime !== 'boolean') throw invalid('skipIdleTime', 'a boolean', skipIdleTime)
   if (!Number.isInteger(maxTimerWaits) || Number(maxTimerWaits) < 0)

@@ -50,18 +50,15 @@ for (const [name, [text, message, fix]] of Object.entries(invalidFiles)) {
   })
 }
 
-test('a system without a scenario gets a template that compiles', async () => {
+test('a system needs no scenario, and the templates of scenarios compile', async () => {
   const folder = createProject(
     'no-scenario',
     `${PREAMBLE}export const shop = system('shop', { services: [] })`,
   )
 
-  await assert.rejects(loadTarget(folder), {
-    message: /there is no shop\.sim\.ts/,
-    fix: /workload: \(w\)/,
-  })
+  assert.equal((await loadTarget(folder)).scenario.workload, undefined)
   const texts = {
-    'shop.sim.ts': await systemScenarioTemplate(system('shop', { services: [] }), 'shop.sim.ts'),
+    'shop.sim.ts': systemScenarioTemplate(system('shop', { services: [] }), 'shop.sim.ts'),
     'app.sim.ts': programScenarioTemplate('app.sim.ts', { name: 'app', entry: 'app.ts' }),
     'orders.sim.ts': programScenarioTemplate('orders.sim.ts', {
       name: 'orders',

@@ -1,5 +1,5 @@
 /**
- * The SQL with which the simulator waits for projections and followers.
+ * The SQL with which the simulator waits for projections and followers, and reads streams.
  */
 import type { DueWork } from '../../execution/background/index.ts'
 import { projectionLabel } from '../../model/index.ts'
@@ -32,3 +32,9 @@ export const FOLLOWER_DUE_WORK: DueWork = {
       claimed_until - interval '${CLAIM_MS} milliseconds' as due_at
     from hf.follower where completed_at is null`,
 }
+
+/** The events of all streams, without the columns that differ between two runs of the same requests. */
+export const STORED_EVENTS = {
+  table: 'hf.stream_event',
+  query: 'select stream, stream_id, type, payload from hf.stream_event',
+} as const

@@ -73,7 +73,7 @@ export async function init(path: string): Promise<void> {
   const target = relative('.', join(project.folder, draft.file))
   writeFileSync(target, `${draft.text}\n`, { flag: 'wx' })
   for (const line of draft.findings) print(line)
-  print(`\nWrote ${target}. Add your requests and invariants to it, and run:`)
+  print(`\nWrote ${target}. To look for bugs, run:`)
   print(`  npx --no-install holdfast sim ${target}`)
 }
 
@@ -83,7 +83,7 @@ async function draftForSystem({ folder }: ProjectFiles, systemFile: string): Pro
   const services = system.services.map(({ name }) => name).join(', ')
   return {
     file,
-    text: await systemScenarioTemplate(system, file),
+    text: systemScenarioTemplate(system, file),
     findings: [`services  ${services}`],
   }
 }
@@ -99,7 +99,11 @@ function draftForProgram(project: ProjectFiles, command: Command): Draft {
   const rebase = (arg: string): string =>
     command.cwd !== undefined && project.isFile(arg) ? relative(command.cwd, arg) : arg
   const scripts = setup.map(({ entry, args }) => ({ entry, args: args.map(rebase) }))
+  const openapi = project.paths.find((each) =>
+    /(?:openapi|swagger)[^/]*\.(?:json|ya?ml)$/i.test(each),
+  )
   const details = {
+    openapi,
     schema,
     setup: scripts,
     seeds: findSeeds(project),
@@ -114,6 +118,7 @@ function draftForProgram(project: ProjectFiles, command: Command): Draft {
     `entry     ${command.entry}`,
     `tables    ${summary}`,
     `env file  ${envFile ?? 'none'}`,
+    `requests  ${openapi ?? 'no OpenAPI document. Record some with `holdfast sim record NAME -- npm test`'}`,
     ...(unset.length === 0 ? [] : [`not set   ${unset.join(', ')}`]),
     ...listWarnings(project).map((each) => `warning   ${each}.`),
   ]

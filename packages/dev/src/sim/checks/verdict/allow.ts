@@ -48,6 +48,21 @@ export interface Allow {
    * @defaultValue none
    */
   readonly neverRefused?: readonly string[]
+  /** Operations whose concurrent requests need not match a serial order. @defaultValue none */
+  readonly races?: readonly string[]
+  /** Operations whose effects a fault may repeat or lose. @defaultValue none */
+  readonly effects?: readonly string[]
+  /** Operations that may leave something behind when they are compensated or refused. @defaultValue none */
+  readonly compensations?: readonly string[]
+  /** Operations through which users may read or change each other's data. @defaultValue none */
+  readonly shared?: readonly string[]
+  /**
+   * Tables and columns that no comparison looks at, as `database.table` or `database.table.column`.
+   * The commands that a provider has accepted are the table `provider.requests`.
+   *
+   * @defaultValue none
+   */
+  readonly data?: readonly string[]
 }
 
 /** The options of a simulation that say which handlers exist, and which of their failures are intended. */
@@ -61,6 +76,11 @@ const KEYS: readonly string[] = [
   'noResult',
   'emptyWorkload',
   'neverRefused',
+  'races',
+  'effects',
+  'compensations',
+  'shared',
+  'data',
 ] satisfies (keyof Allow)[]
 
 /** Returns true if the scenario allows this failure of this operation. */
@@ -69,6 +89,11 @@ export function isAllowed(allow: Allow | undefined, operation: string, detail: s
   return (allow?.errors ?? []).some(
     (each) => each.operation === operation && detail.search(each.error) >= 0,
   )
+}
+
+/** Returns the line that tells the user how to allow a finding. */
+export function formatAllowLine(option: keyof Allow, name: string): string {
+  return `If this is intended, add to the scenario: allow: { ${option}: ['${name}'] }`
 }
 
 /** Rejects an `allow` option that could never match. @throws HF_CONFIG_INVALID (effect none) */

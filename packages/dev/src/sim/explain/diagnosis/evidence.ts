@@ -73,7 +73,8 @@ export function collectEvidence(
     passing: other,
     without: passing?.without,
     faults: steps.filter((step) => step.kind === 'fault').map(({ detail }) => detail),
-    isComplete: kind === 'finally' || kind === 'eventually' || kind === 'liveness',
+    isComplete:
+      kind === 'finally' || kind === 'eventually' || kind === 'liveness' || kind === 'comparison',
     isCheckKnown,
     passedAtUs: kind === 'always' ? (passedAtUs ?? 0) : undefined,
     isChecked: (statement) => (isCheckKnown ? isRead(statement) : statement.writes.length > 0),

@@ -13,9 +13,11 @@ import { describeSagaFault } from '../../features/sagas/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
+import type { SeedResult } from '../../run/results.ts'
 
 /** The maximum number of faults that are described individually. The rest are only counted. */
 const DESCRIBED_FAULTS_MAX = 3
+const LISTED_REQUESTS_MAX = 10
 
 /** Returns the three lines of the failure summary. */
 export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string, string] {
@@ -23,14 +25,31 @@ export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string
   return [describeViolation(violation), describeReproduction(shrunk), diagnose(shrunk).text]
 }
 
+/** Returns the requests of a generated workload, and what a comparison has found. */
+export function listEvidence({
+  requests = [],
+  comparison,
+  violations,
+}: SeedResult): readonly string[] {
+  const earlier = requests.filter(({ id }) => id < Math.min(...(comparison?.stepIds ?? [])))
+  const heading = comparison === undefined ? 'Requests:' : 'After these requests:'
+  const omitted = earlier.length > LISTED_REQUESTS_MAX ? ['  …'] : []
+  return [
+    ...(earlier.length === 0 ? [] : [heading, ...omitted]),
+    ...earlier.slice(-LISTED_REQUESTS_MAX).map(({ id, text }) => `  ${id}. ${text}`),
+    ...(violations[0]?.evidence ?? []),
+  ]
+}
+
 /** Returns the steps to draw for the failing run and, if there is one, the closest passing run. */
 export function selectDiagramSteps(
   shrunk: ShrinkResult,
-): Pick<ReportInput, 'steps' | 'passing' | 'raceTimesUs'> {
+): Pick<ReportInput, 'steps' | 'passing' | 'raceTimesUs' | 'evidence'> {
   const { result, passing } = shrunk
   const { race } = diagnose(shrunk)
   return {
     steps: result.steps ?? [],
+    evidence: listEvidence(result),
     passing: passing && { steps: passing.result.steps ?? [], without: passing.without },
     raceTimesUs: race && [race.read, race.missed, race.write].map(({ atUs }) => atUs),
   }
@@ -49,7 +68,7 @@ function describeViolation(violation: Violation | undefined): string {
  */
 function isPlainError({ faults, result }: ShrinkResult): boolean {
   const [violation] = result.violations
-  const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant)$/.test(
+  const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant|comparison)$/.test(
     violation?.kind ?? '',
   )
   return faults.length === 0 && !isDataInvariant
@@ -57,7 +76,10 @@ function isPlainError({ faults, result }: ShrinkResult): boolean {
 
 function describeReproduction(shrunk: ShrinkResult): string {
   const { faults, faultsBefore, clients } = shrunk
-  const withClients = clients === undefined ? '' : ` and ${pluralize(clients.length, 'client')}`
+  const withClients =
+    clients === undefined
+      ? ''
+      : ` and ${pluralize(clients.length, shrunk.stage === undefined ? 'client' : 'request')}`
   if (isPlainError(shrunk)) return 'Reproduces with no injected faults.'
   if (faults.length === 0) {
     const isRace = shrunk.passing?.without === 'overlapping clients'

@@ -85,12 +85,15 @@ export function diagnose({
   if (violation === undefined) return { text: NO_CAUSE, places: [] }
   const stated = findStatedPlace(violation, steps)
   if (stated !== undefined) return stated
+  const [subject = ''] = violation.check.split(/ (?:keeps|leaves|gives) /, 1)
+  if (violation.kind === 'comparison' && passing === undefined)
+    return lookAt(`${subject}, and the rows below`, subject)
   const evidence = collectEvidence(
     violation,
     steps,
     passing && { steps: passing.result.steps ?? [], without: passing.without },
   )
-  const isAboutData = /^(?:always|finally|eventually|liveness)$/.test(violation.kind)
+  const isAboutData = /^(?:always|finally|eventually|liveness|comparison)$/.test(violation.kind)
   for (const rule of isAboutData ? RULES : [findFailedStatement]) {
     const finding = rule(evidence)
     if (finding !== undefined) return finding

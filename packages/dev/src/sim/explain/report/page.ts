@@ -18,6 +18,7 @@ export interface Figure {
 export interface Page {
   readonly title: string
   readonly summary: readonly string[]
+  readonly evidence: readonly string[]
   /** The command that replays the run. */
   readonly replayCommand: string
   /** The diagrams, with the failing run first. */
@@ -27,7 +28,14 @@ export interface Page {
 }
 
 /** Renders the page as a self-contained HTML document. */
-export function renderPage({ title, summary, replayCommand, figures, omittedCount }: Page): string {
+export function renderPage({
+  title,
+  summary,
+  evidence,
+  replayCommand,
+  figures,
+  omittedCount,
+}: Page): string {
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -36,7 +44,7 @@ export function renderPage({ title, summary, replayCommand, figures, omittedCoun
 <style>${STYLE}</style>
 <main>
 <h1>${escapeHtml(title)}</h1>
-<ol>${summary.map((line) => `<li>${escapeHtml(line).replaceAll(/`(.+?)`/g, '<code>$1</code>')}</li>`).join('')}</ol>
+<ol>${summary.map((line) => `<li>${escapeHtml(line).replaceAll(/`(.+?)`/g, '<code>$1</code>')}</li>`).join('')}</ol>${evidence.length === 0 ? '' : `<pre>${evidence.map(escapeHtml).join('\n')}</pre>`}
 <details><summary>How to read the diagram</summary>
 <p>${READING_GUIDE}</p>
 </details>

@@ -19,6 +19,8 @@ export interface ReportInput {
   readonly title: string
   readonly steps: readonly TraceStep[]
   readonly summary: readonly string[]
+  /** Lines that are shown as they are, below the summary. */
+  readonly evidence?: readonly string[]
   /** The command that replays the run. */
   readonly replayCommand: string
   /** The closest passing run, and a description of what was removed to make it pass. */
@@ -32,6 +34,7 @@ export function renderReport({
   title,
   steps,
   summary,
+  evidence = [],
   replayCommand,
   passing,
   raceTimesUs,
@@ -49,7 +52,14 @@ export function renderReport({
       ),
     )
   }
-  return renderPage({ title, summary, replayCommand, figures, omittedCount: failing.omittedCount })
+  return renderPage({
+    title,
+    summary,
+    evidence,
+    replayCommand,
+    figures,
+    omittedCount: failing.omittedCount,
+  })
 }
 
 function toFigure(

@@ -29,6 +29,7 @@ import type { Violation, ViolationKind } from '../../checks/violation.ts'
 import { type PassingRun, TrialRunner, isSameCheck, range } from './trial-runner.ts'
 import { findSingleClientFailure, type SingleClientResult, TriedPoints } from './single-client.ts'
 import { appendDatabase, CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
+import { shrinkGenerated } from './shrink-generated.ts'
 
 /** The budgets of the phases. The last one removes clients and operations, and shortens faults. */
 const BUDGETS = {
@@ -154,8 +155,36 @@ export async function shrink(
   options: SimulateOptionsWithEngine,
   violation: Violation,
 ): Promise<ShrinkResult | undefined> {
+  if (options.workload === undefined) return shrinkGeneratedSeed(system, options, violation)
   const search = new ShrinkSearch(system, options, violation)
   return (await search.shrinkToSingleFault()) ?? search.shrinkMultipleFaults()
+}
+
+async function shrinkGeneratedSeed(
+  system: System,
+  options: SimulateOptionsWithEngine,
+  violation: Violation,
+): Promise<ShrinkResult | undefined> {
+  const smallest = await shrinkGenerated(system, options, violation)
+  if (smallest === undefined) return undefined
+  const { subset, ...found } = smallest
+  const { seed } = violation
+  const steps = found.result.comparison?.expected
+  const without =
+    found.result.comparison?.stepIds.length === 1 ? 'the last fault' : 'overlapping clients'
+  return {
+    ...subset,
+    ...found,
+    seed,
+    violation,
+    token: appendDatabase(
+      formatReproToken(seed, subset, options.plan === undefined ? 'drawn' : 'planned'),
+      options.database,
+    ),
+    passing: steps && { result: { ...found.result, steps, violations: [] }, without },
+    otherViolation: undefined,
+    faultsBefore: violation.faults.length,
+  }
 }
 
 /** Returns the result for a violation that one planned fault reproduces. */

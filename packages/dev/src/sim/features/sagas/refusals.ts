@@ -42,9 +42,7 @@ export async function buildRefusals({
 }
 
 /** Generates a value that passes the schema, if it can. */
-export async function findValidData(
-  schema: Schema,
-): Promise<{ readonly data: unknown } | undefined> {
+async function findValidData(schema: Schema): Promise<{ readonly data: unknown } | undefined> {
   const candidates = [...(await generateSamples(schema)), {}, null, undefined]
   for (const data of candidates) {
     if ((await validate(schema, data)).issues === undefined) return { data }

@@ -10,7 +10,8 @@
  *       fault with `only` does not change any other.
  *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
  *       whole run. `resume` opens another window after skipped time. Faults that are directed at a
- *       saga's step or a job's commit are injected whenever it is reached.
+ *       saga's step or a job's commit are injected whenever it is reached, and so is a planned crash
+ *       during a first start.
  *   F3. The names of a window's faults do not depend on how much happened before it, so shrinking can
  *       remove earlier faults without moving later ones.
  *
@@ -142,6 +143,9 @@ const INJECTION_POINTS_MAX = 10_000
 /** The ordinals after the nth skip start at n times this. */
 const ORDINALS_PER_WINDOW = 1_000_000
 
+/** Follows the process in the name of a crash during its first start. */
+export const AT_FIRST_START = ' at commit of its first start'
+
 /** Decides which faults are injected in one run, and records them. */
 export class Faults {
   readonly #seed: number
@@ -154,6 +158,7 @@ export class Faults {
   readonly #suppressed = new Set<string>()
   readonly #onInject: (name: string) => void
   #isActive = false
+  #hasBegun = false
   #firstOrdinal = 0
 
   constructor(options: {
@@ -179,6 +184,7 @@ export class Faults {
 
   /** Starts the fault phase. */
   begin(): void {
+    this.#hasBegun = true
     this.#isActive = true
   }
 
@@ -251,6 +257,14 @@ export class Faults {
       (this.#plan?.has(name) === true || this.#plan?.has(shortHash(name)) === true) &&
       this.inject(name)
     )
+  }
+
+  /** Decides whether a process crashes at a commit before the fault phase. Only a plan can ask for that. */
+  injectAtFirstStart(process: string, ordinal: number): boolean {
+    if (this.#hasBegun || this.#plan === undefined) return false
+    const name = `crash:${process}${AT_FIRST_START}#${ordinal}`
+    this.#recordInjectionPoint('crash', name)
+    return this.injectDirected(name, false)
   }
 
   #recordInjectionPoint(kind: FaultKind, name: string): void {

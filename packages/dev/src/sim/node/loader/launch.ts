@@ -46,7 +46,18 @@ export interface LaunchOptions {
   readonly mocks?: Readonly<Record<string, URL>>
 }
 
-const OPTIONS = ['entry', 'args', 'cwd', 'env', 'envFile', 'mocks', 'schema', 'setup', 'database']
+const OPTIONS = [
+  'entry',
+  'args',
+  'cwd',
+  'env',
+  'envFile',
+  'mocks',
+  'schema',
+  'setup',
+  'database',
+  'openapi',
+]
 
 /** Rejects unknown options and missing files. @throws HF_CONFIG_INVALID (effect none) */
 export function validateLaunchOptions(

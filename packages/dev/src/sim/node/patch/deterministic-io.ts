@@ -24,6 +24,7 @@ import {
 import { Incarnation } from '../../kernel/process.ts'
 import { withWatchdog } from './watchdog.ts'
 import type { Patch } from './patch.ts'
+import { withKeyCache } from './key-cache.ts'
 
 /** The duration of every wrapped operation, in simulated ms. */
 export const IO_DURATION_MS = 1
@@ -86,7 +87,13 @@ async function awaitWithFixedDuration(
 
 /** Wraps a function whose last argument is a callback. */
 function patchCallbackFunction<T extends object>(target: T, key: keyof T & string): Patch {
-  return { target, key, value: wrapNativeFunction(key, target[key] as AnyFunction, target) }
+  const real = target[key] as AnyFunction
+  const isSlow = key === 'scrypt' || key === 'pbkdf2'
+  return {
+    target,
+    key,
+    value: wrapNativeFunction(key, isSlow ? withKeyCache(key, real) : real, target),
+  }
 }
 
 /**

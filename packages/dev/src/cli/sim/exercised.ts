@@ -1,0 +1,101 @@
+/**
+ * Says what a simulation has exercised and what it has missed, so that a pass can be judged.
+ */
+import { paint, print } from 'holdfast/internal'
+import type { SimulationResult } from '../../sim/index.ts'
+
+const LISTED_MAX = 8
+
+type Counts = Readonly<Record<string, number>>
+
+/** Returns the lines of the summary. With `coverage`, it also lists each directed fault that was not tried. */
+export function formatExercised(
+  result: SimulationResult,
+  { coverage }: { readonly coverage: boolean },
+): readonly string[] {
+  const { exercised = {}, outcomes, sagas, violations, writes } = result
+  const {
+    operations = countSuccesses(outcomes),
+    statements,
+    checks = {},
+    faults,
+    errors = {},
+    trace = {},
+    notes = {},
+  } = exercised
+  const warnings = [
+    ...formatList('note', Object.keys(notes)),
+    ...formatList(
+      'note',
+      listMissed(trace).map((part) => `not reproduced from the trace: ${part}`),
+    ),
+  ]
+  // A search that has stopped at a failure says little about what is reachable.
+  if (!coverage && violations.some(({ kind }) => kind !== 'no-result')) return warnings
+  const steps = Object.fromEntries(
+    sagas.map(({ saga, step, attempts }) => [`${saga}/${step}`, attempts]),
+  )
+  const parts = [
+    `${formatShare(operations)} operations succeeded`,
+    sagas.length > 0 && `${formatShare(steps)} saga steps reached`,
+    statements && `${Object.keys(statements).length} distinct statements`,
+    `${writes} writes`,
+    faults && `${formatShare(faults)} directed faults tried`,
+  ]
+  const summary = `${paint('dim', 'exercised')}  ${parts.filter(Boolean).join(', ')}`
+  if (result.exercised === undefined) return [summary]
+  const withStatuses = (name: string): string =>
+    `${name}  ${formatCounts(outcomes[name] ?? {}) || 'not reached'}`
+  return [
+    summary,
+    `${paint('dim', 'checked')}  ${formatCounts({ races: 0, effects: 0, compensations: 0, access: 0, ...checks })}`,
+    ...formatList('never succeeded', listMissed(operations).map(withStatuses)),
+    ...formatList('never reached', listMissed(steps)),
+    ...formatList('server error', Object.values(errors)),
+    ...formatList('not tried', coverage ? listMissed(faults ?? {}) : []),
+    ...warnings,
+  ]
+}
+
+function countSuccesses(outcomes: SimulationResult['outcomes']): Counts {
+  return Object.fromEntries(
+    Object.entries(outcomes).map(([name, counts]) => [
+      name,
+      Object.keys(counts).filter((each) => /^(?:ok|[23]\d\d)$/.test(each)).length,
+    ]),
+  )
+}
+
+function listMissed(counts: Counts): readonly string[] {
+  return Object.keys(counts).filter((name) => counts[name] === 0)
+}
+
+function formatShare(counts: Counts): string {
+  const all = Object.keys(counts).length
+  return `${all - listMissed(counts).length} of ${all}`
+}
+
+function formatCounts(counts: Counts): string {
+  return Object.entries(counts)
+    .map(([name, times]) => `${name} ${times}×`)
+    .join('  ')
+}
+
+function formatList(label: string, lines: readonly string[]): readonly string[] {
+  const more =
+    lines.length > LISTED_MAX
+      ? [`and ${lines.length - LISTED_MAX} more (use --json to list all)`]
+      : []
+  return [...lines.slice(0, LISTED_MAX), ...more].map(
+    (line) => `${paint('yellow', label)}  ${line}`,
+  )
+}
+
+/** Prints the result of a simulation in which no check failed. Checks of data prove nothing if there is none. */
+export function printPassed({ writes }: Pick<SimulationResult, 'writes'>): void {
+  print(
+    writes > 0
+      ? paint('green', 'no violation')
+      : paint('yellow', 'no check failed, but the workload wrote nothing'),
+  )
+}

@@ -1,0 +1,35 @@
+/**
+ * What the names of fields, columns and tables suggest about their values.
+ */
+
+/** Converts `orderId` and `Order-ID` to `order_id`. */
+export function toWords(name: string): string {
+  return name
+    .replaceAll(/([a-z\d])([A-Z])/g, '$1_$2')
+    .replaceAll(/[^A-Za-z\d]+/g, '_')
+    .toLowerCase()
+}
+
+/** Converts `orderIds` to `order_id`, and `categories` to `category`. */
+export function toSingular(name: string): string {
+  return toWords(name)
+    .replace(/ies$/, 'y')
+    .replace(/(?<=ss|x|[cs]h)es$|(?<!s)s$/, '')
+}
+
+/** True for names such as `id` and `orderId`. */
+export function namesId(name: string): boolean {
+  return /(?:^|_)(?:id|uuid|key|ref|reference)$/.test(toSingular(name))
+}
+
+/** True for a column that says how a row was processed, which a retry may rightly change. */
+export function namesBookkeeping(column: string): boolean {
+  return /(?:^|_)(?:attempts?|retry|retries|tries|error|locked_by|lease|worker|version|revision|etag)(?:_|$)/.test(
+    toWords(column),
+  )
+}
+
+/** True for a table that rightly gets a row for each attempt. */
+export function namesLog(table: string): boolean {
+  return /_(?:log|audit|attempt|history|outbox)$/.test(toSingular(table))
+}

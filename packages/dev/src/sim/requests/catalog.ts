@@ -1,0 +1,118 @@
+/**
+ * Loads everything that a workload can be generated from.
+ */
+import { fileURLToPath } from 'node:url'
+import { HoldfastError, type System } from 'holdfast/internal'
+import { readDocument, readText } from '../node/read-document.ts'
+import type { Allow } from '../checks/verdict/allow.ts'
+import type { Program } from '../cluster/program.ts'
+import { listContractEndpoints, listInternalOperations } from './contract-endpoints.ts'
+import { listOpenApiEndpoints } from './openapi-endpoints.ts'
+import type { GenerateOptions } from './options.ts'
+import { parseRecording, type RecordedStep } from './recording.ts'
+import type { Endpoint } from './step.ts'
+import { parseTraces, type TracedRequest } from './traces.ts'
+import { listFieldNames } from './users.ts'
+
+/** The sources of a generated workload. They are the same for all seeds. */
+export interface Catalog {
+  /** The operations for which requests are generated. */
+  readonly endpoints: readonly Endpoint[]
+  /** The names of all operations, including the internal and the recorded ones. */
+  readonly operations: readonly string[]
+  readonly recordings: readonly (readonly RecordedStep[])[]
+  readonly traced: readonly TracedRequest[]
+  /** What the sources contain but the simulator cannot use. */
+  readonly notes: readonly string[]
+}
+
+interface CatalogOptions {
+  readonly programs?: Readonly<Record<string, Program>>
+  readonly generate?: GenerateOptions
+  readonly allow?: Allow
+}
+
+/** Starts a note about a part of a trace. */
+export const NOT_REPRODUCED = 'not reproduced from the trace:'
+
+/** Reads and validates the sources. @throws HF_CONFIG_INVALID, HF_TRACES_INVALID, HF_USAGE (effect none) */
+export async function loadCatalog(system: System, options: CatalogOptions): Promise<Catalog> {
+  const { programs = {}, generate = {} } = options
+  const all = [...listContractEndpoints(system)]
+  const notes: string[] = []
+  for (const [name, { openapi }] of Object.entries(programs)) {
+    if (openapi === undefined) continue
+    const file = toFile(`programs.${name}.openapi`, openapi)
+    const found = listOpenApiEndpoints(name, await readDocument(file), file)
+    all.push(...found.endpoints)
+    notes.push(...found.notes)
+  }
+  const receivers = { system, programs: Object.keys(programs), endpoints: all }
+  const recordings = await Promise.all(
+    (generate.recordings ?? [])
+      .map((url) => toFile('each of generate.recordings', url))
+      .map(async (file) => parseRecording(await readDocument(file), file, receivers)),
+  )
+  const traceFile = generate.trace && toFile('generate.trace', generate.trace)
+  const trace =
+    traceFile === undefined ? undefined : parseTraces(await readText(traceFile), traceFile, all)
+  const internal = listInternalOperations(system)
+  const entries = all.filter(({ name }) => !internal.has(name))
+  const opaque = entries.filter(({ schema }) => Object.keys(schema).length === 0)
+  const catalog = {
+    endpoints: entries.filter((each) => !opaque.includes(each)),
+    operations: [...all, ...recordings.flat().map(({ endpoint }) => endpoint)].map(
+      ({ name }) => name,
+    ),
+    recordings,
+    traced: trace?.requests ?? [],
+    notes: [
+      ...notes,
+      ...opaque.map(
+        ({ name }) =>
+          `no input was generated for ${name}, which has no JSON Schema. Record a request`,
+      ),
+      ...(trace?.notes ?? []).map((each) => `${NOT_REPRODUCED} ${each}`),
+    ],
+  }
+  validate(catalog, options)
+  return catalog
+}
+
+function toFile(option: string, url: unknown): string {
+  if (url instanceof URL && url.protocol === 'file:') return fileURLToPath(url)
+  throw invalid(
+    `${option} must be the URL of a local file`,
+    "Use `new URL('./NAME', import.meta.url)`.",
+  )
+}
+
+function validate(
+  { endpoints, operations }: Catalog,
+  { generate = {}, allow = {} }: CatalogOptions,
+): void {
+  for (const [key, create] of Object.entries(generate.fields ?? {})) {
+    const isUsed = endpoints.some((endpoint) =>
+      [...listFieldNames(endpoint)].some(
+        (field) => key === field || key === `${endpoint.name}.${field}`,
+      ),
+    )
+    if (!isUsed || typeof create !== 'function')
+      throw invalid(
+        `generate.fields['${key}'] must be a function, and name a field of a generated request`,
+        "Use a key such as 'sku' or 'orders.place.sku'.",
+      )
+  }
+  for (const option of ['races', 'effects', 'compensations', 'shared'] as const) {
+    const unknown = allow[option]?.find((name) => !operations.includes(name))
+    if (unknown !== undefined)
+      throw invalid(
+        `allow.${option} names the unknown operation '${unknown}'`,
+        `Use one of: ${[...new Set(operations)].join(', ')}.`,
+      )
+  }
+}
+
+function invalid(detail: string, fix: string): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
+}

@@ -1,0 +1,41 @@
+/**
+ * The interface between a run and a generated workload, which sees and controls more than a scenario's.
+ */
+import type { TelemetryEvent } from 'holdfast/internal'
+import type { CheckedDatabase } from '../checks/invariants/invariants.ts'
+import type { UnfinishedWork } from '../checks/invariants/liveness.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { RunningStubs } from '../cluster/external-stub.ts'
+import type { Faults } from '../kernel/faults/fault.ts'
+import type { Scheduler } from '../kernel/scheduler.ts'
+import type { RoutedRequest } from '../network/exchange.ts'
+import type { Interception } from '../network/interception.ts'
+import type { DurableTimers } from './recovery/durable-timers.ts'
+
+/** The parts of a run that a generated workload uses. */
+export interface RunControls {
+  readonly scheduler: Scheduler
+  readonly faults: Faults
+  readonly cluster: Cluster
+  readonly stubs: RunningStubs
+  readonly timers: DurableTimers
+  readonly databases: ReadonlyMap<string, CheckedDatabase>
+  /** Returns `undefined` while a transaction is open. */
+  findUnfinishedWork(): UnfinishedWork | undefined
+  /** Counts the outcome of a request. */
+  record(operation: string, outcome: string): void
+  /** Starts the seed's random faults. */
+  startFaults(): void
+  /** Ends the run without its final checks. */
+  stop(): void
+}
+
+/** Follows and disturbs a run. */
+export interface RunObserver {
+  /** `inner` is what would otherwise happen to the request. */
+  intercept(routed: RoutedRequest, inner: Interception | undefined): Interception | undefined
+  onTelemetry(event: TelemetryEvent): void
+}
+
+/** Called just before the workload starts. */
+export type Driver = (run: RunControls) => RunObserver

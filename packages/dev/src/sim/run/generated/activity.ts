@@ -1,0 +1,224 @@
+/**
+ * Records what the system does in response to a request: its calls, writes and saga steps.
+ *
+ * A generated workload waits for the system after each request, so everything that happens in
+ * between belongs to that request, except for the work of schedules and leaders.
+ */
+import {
+  currentContext,
+  EVENTS_PATH,
+  header,
+  type System,
+  type TelemetryEvent,
+} from 'holdfast/internal'
+import { isObject, type JsonObject } from '../../../map/index.ts'
+import type { Table } from '../../checks/data/snapshot.ts'
+import { findOperationByRoute, findOperationName } from '../../checks/operations.ts'
+import { classifyStatement } from '../../database/classify-statement.ts'
+import type { StatementHooks } from '../../database/server.ts'
+import type { Session } from '../../database/session.ts'
+import { CLIENT } from '../../kernel/process.ts'
+import type { RoutedRequest } from '../../network/exchange.ts'
+import type { Interception } from '../../network/interception.ts'
+import { parseBody } from '../../requests/reply.ts'
+import type { RunControls, RunObserver } from '../driver.ts'
+import type { Call, Commit, Disturbance } from './disturbance.ts'
+
+const STUCK_REPORTS_MIN = 3
+
+/** What happened during one request, or one group of requests. */
+export class Activity {
+  readonly calls: Call[] = []
+  /** The calls that succeeded, each with the saga step that was running. */
+  readonly accepted: (Call & { readonly sagaStep: string | undefined })[] = []
+  readonly commits: Commit[] = []
+  /** The application's statements and the saga steps that ran. */
+  readonly reached: Set<string> = new Set()
+  /** The tables that saga steps wrote, as `database.table`. */
+  readonly sagaWrites: Set<string> = new Set()
+  readonly sagaEvents: Extract<TelemetryEvent, { readonly type: 'saga' }>[] = []
+  hasJobs = false
+  /** True if PostgreSQL asked the application to retry a transaction. */
+  hasSerializationFailure = false
+
+  /** The step that is running. There is none once the compensation has begun. */
+  get sagaStep(): string | undefined {
+    const last = this.sagaEvents.findLast(({ change }) =>
+      /^(?:step-started|compensating)$/.test(change),
+    )
+    return last?.change === 'step-started' ? last.step : undefined
+  }
+
+  /** The number of sagas that have begun to compensate. */
+  get compensations(): number {
+    const events = this.sagaEvents.filter(({ change }) => change.includes('compensat'))
+    return new Set(events.map(({ saga, id }) => `${saga} ${id}`)).size
+  }
+
+  /** Why a compensation keeps failing, if its saga has repeatedly reported itself as stuck. */
+  get stuckReason(): string | undefined {
+    const stuck = this.sagaEvents.filter(({ change }) => change === 'stuck')
+    const isStuck =
+      this.compensations > 0 &&
+      stuck.length >= STUCK_REPORTS_MIN &&
+      this.sagaEvents.at(-1) === stuck.at(-1)
+    return isStuck ? stuck.at(-1)?.detail : undefined
+  }
+
+  /** True if there were sagas, and each of them both started and was compensated. */
+  get isCompensated(): boolean {
+    const all = [...Map.groupBy(this.sagaEvents, ({ saga, id }) => `${saga} ${id}`).values()]
+    return (
+      all.length > 0 &&
+      all.every(
+        (own) =>
+          own.some(({ change }) => change === 'started') && own.at(-1)?.change === 'compensated',
+      )
+    )
+  }
+}
+
+const WRITTEN_TABLE = /\b(?:into|update|delete\s+from)\s+([\w."]+)/gi
+
+/** Observes one run. */
+export class ActivityObserver implements RunObserver {
+  activity: Activity = new Activity()
+  disturbance: Disturbance | undefined
+  /** The commands that each provider has accepted, as the table `provider.requests`. */
+  readonly providers: Map<string, Table> = new Map()
+  /** The tables that a schedule or a leader has written. Their rows depend on the time. */
+  readonly timed: Set<string> = new Set()
+  /** The operations of services that have succeeded. */
+  readonly succeeded: Set<string> = new Set()
+  readonly #system: System
+  readonly #run: RunControls
+  readonly #providerKeys = new Set<string>()
+  /** The last write of each open transaction. */
+  readonly #uncommitted = new WeakMap<Session, string>()
+
+  constructor(system: System, run: RunControls) {
+    this.#system = system
+    this.#run = run
+    for (const server of run.cluster.servers.values())
+      server.hooks = this.#createHooks(server.name.replace(/\/.*/, ''))
+  }
+
+  onTelemetry(event: TelemetryEvent): void {
+    if (event.type === 'job') this.activity.hasJobs = true
+    if (event.type !== 'saga') return
+    this.activity.sagaEvents.push(event)
+    this.activity.reached.add(`saga ${event.saga} ${event.step} ${event.change}`)
+  }
+
+  intercept(routed: RoutedRequest, inner: Interception | undefined): Interception {
+    const call = this.#describe(routed)
+    const isTimed = isRecurring(currentContext()?.operation)
+    const { activity } = this
+    if (!isTimed) activity.calls.push(call)
+    const outer = isTimed ? undefined : this.disturbance?.intercept(call, routed.from)
+    const isToProvider = call.isExternal && call.kind === 'command'
+    let stateHash: number | undefined
+    return {
+      onSend: (controls) => {
+        const send = (): void =>
+          outer?.onSend === undefined ? controls.send() : outer.onSend(controls)
+        return inner === undefined ? send() : inner.onSend({ ...controls, send })
+      },
+      onServe: () => {
+        if (isToProvider) stateHash = this.#run.stubs.hashState(call.callee)
+        inner?.onServe?.()
+      },
+      onResponse: (response) => {
+        if (response.status < 300) {
+          this.succeeded.add(call.operation)
+          const isNew = !isToProvider || this.#addProviderEffect(call, routed, stateHash)
+          if (isTimed && isToProvider) this.timed.add(`${call.callee}.requests`)
+          if (isNew && !isTimed) activity.accepted.push({ ...call, sagaStep: activity.sagaStep })
+        }
+        const verdicts = [inner?.onResponse?.(response), outer?.onResponse?.(response)]
+        return verdicts.includes('lose') ? 'lose' : 'deliver'
+      },
+      onReceive: (response) => inner?.onReceive?.(response),
+    }
+  }
+
+  #describe({ from, intended: { service: callee }, request }: RoutedRequest): Call {
+    const { method, path } = request
+    const kind = findOperationByRoute(this.#system, callee, request)?.kind
+    const route = path.replace(/\?.*/, '').replaceAll(/(?<=\/)(?!v\d\/)[^/\d]*\d[^/]*/g, ':id')
+    const caller = from.process.service
+    return {
+      caller,
+      callee,
+      operation:
+        findOperationName(this.#system, callee, request) ??
+        (caller === CLIENT ? callee : `${callee} ${method} ${route}`),
+      kind: path === EVENTS_PATH ? 'event' : (kind ?? (method === 'GET' ? 'query' : 'command')),
+      isExternal: this.#system.external.some(({ name }) => name === callee),
+    }
+  }
+
+  /** Adds a request to a provider's table, and returns true, unless the provider saw it as a repeat. */
+  #addProviderEffect(
+    { callee, operation }: Call,
+    { request }: RoutedRequest,
+    stateHash: number | undefined,
+  ): boolean {
+    const { method, path, headers, withheldHeaders } = request
+    const text = new TextDecoder().decode(request.body)
+    const content = `${method} ${path} ${text}`
+    const key = headers[header.key] ?? withheldHeaders?.[header.key]
+    const id = `${operation} ${key ?? content}`
+    const isUnchanged = stateHash !== undefined && stateHash === this.#run.stubs.hashState(callee)
+    const isIdempotent = key !== undefined || /^(?:PUT|DELETE)$/.test(method) || isUnchanged
+    if (isIdempotent && this.#providerKeys.has(id)) return false
+    this.#providerKeys.add(id)
+    const body = parseBody(text)
+    const row: JsonObject = { operation, ...(isObject(body) ? body : { body }) }
+    const rows = [...(this.providers.get(`${callee}.requests`)?.rows ?? []), row]
+    this.providers.set(`${callee}.requests`, { rows, key: [], serial: [] })
+    return true
+  }
+
+  #createHooks(database: string): StatementHooks {
+    return {
+      delayUs: (session, { text }) => {
+        const { changesRows, commits } = classifyStatement(text)
+        const isDelayed = changesRows || (commits && this.#uncommitted.has(session))
+        return isDelayed ? (this.disturbance?.chooseDelayUs() ?? 0) : 0
+      },
+      onError: (code) => {
+        if (code === '40001') this.activity.hasSerializationFailure = true
+      },
+      onStatement: (session, { text }, hasWritten) => {
+        const { activity } = this
+        const { summary, isUserStatement, isControl, rollsBack } = classifyStatement(text)
+        const tables = [...(hasWritten ? text.matchAll(WRITTEN_TABLE) : [])].map(
+          ([, name = '']) => `${database}.${name.replaceAll('"', '').replace(/^public\./, '')}`,
+        )
+        if (isRecurring(session.context?.operation)) {
+          for (const table of tables) this.timed.add(table)
+          return
+        }
+        // Some SQL clients write values into the text.
+        const statement = summary.replaceAll(/'[^']*'?|(?<![\w$])\d+/g, '?')
+        if (isUserStatement && !isControl) activity.reached.add(`sql ${database} ${statement}`)
+        if (activity.sagaStep !== undefined)
+          for (const table of tables) activity.sagaWrites.add(table)
+        if (hasWritten) this.#uncommitted.set(session, statement)
+        const write = this.#uncommitted.get(session)
+        if (write === undefined || session.status !== 'idle') return
+        this.#uncommitted.delete(session)
+        if (rollsBack) return
+        const commit = { service: session.client.process.service, write }
+        activity.commits.push(commit)
+        this.disturbance?.onCommit(commit, session.client)
+      },
+    }
+  }
+}
+
+/** True for the operation of a schedule or a leader. */
+function isRecurring(operation = ''): boolean {
+  return /^\w+(?:@|\.leader:)/.test(operation)
+}

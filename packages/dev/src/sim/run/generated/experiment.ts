@@ -1,0 +1,194 @@
+/**
+ * The runs of one seed with a generated workload, and what they have exercised and found.
+ */
+import type { System } from 'holdfast/internal'
+import { formatValue } from '../../checks/data/compare.ts'
+import { type Layouts, ROWS_MAX } from '../../checks/data/snapshot.ts'
+import { type Allow, formatAllowLine } from '../../checks/verdict/allow.ts'
+import { OutcomeCounter } from '../../checks/verdict/outcomes.ts'
+import type { Catalog } from '../../requests/catalog.ts'
+import type { Step } from '../../requests/step.ts'
+import type { RunControls } from '../driver.ts'
+import type { RunOptions } from '../options.ts'
+import type { Exercised, SeedResult } from '../results.ts'
+import { ActivityObserver } from './activity.ts'
+import { Player, type PlayerContext, type Sent, type Turn } from './player.ts'
+
+/** What a check has found. */
+export interface Finding {
+  readonly check: string
+  readonly detail: string
+  /** The requests of the two runs, and the rows that differ. */
+  readonly evidence: readonly string[]
+  readonly allow: readonly [option: keyof Allow, name: string]
+  /** The tables that differ, and the move in which they came to differ. */
+  readonly tables: readonly string[]
+  readonly turn: Turn
+}
+
+/** Runs the seed once, from freshly restored databases. */
+export type RunOnce = (options: RunOptions) => Promise<SeedResult>
+
+/**
+ * A generated request can name a row that does not exist. If its handler then throws on purpose or
+ * violates a constraint, the summary says so, but the search goes on.
+ */
+const REJECTED_INPUT = /\(2[23]\w{3}\)|^(?!(?:Type|Reference|Range|Syntax)Error|HF_)/
+
+/** Enough connections for concurrent transactions, which some seeds would otherwise not have. */
+const CONNECTIONS = 8
+
+/** One seed of a generated workload. */
+export class Experiment implements PlayerContext {
+  readonly seed: number
+  readonly system: System
+  readonly catalog: Catalog
+  readonly options: RunOptions
+  readonly layouts: Layouts = new Map()
+  readonly firstValues: Map<string, string | number> = new Map()
+  /** The tables and columns that are not compared. */
+  ignored: Set<string>
+  /** The steps of the baseline, including one that a violation has interrupted. */
+  steps: Step[] = []
+  readonly results: SeedResult[] = []
+  readonly errors: Record<string, string> = {}
+  /** The first run that had a violation. No further runs follow it. */
+  failure: SeedResult | undefined
+  readonly #runOnce: RunOnce
+  readonly #counter = new OutcomeCounter()
+
+  constructor(
+    given: Pick<Experiment, 'seed' | 'system' | 'catalog' | 'options'>,
+    runOnce: RunOnce,
+  ) {
+    this.seed = given.seed
+    this.system = given.system
+    this.catalog = given.catalog
+    this.options = given.options
+    this.#runOnce = runOnce
+    this.ignored = new Set(given.options.allow?.data)
+    for (const name of given.catalog.operations) this.count('operations', name, 0)
+    for (const note of given.catalog.notes) this.count('notes', note)
+  }
+
+  get exercised(): Exercised {
+    return { ...this.#counter.outcomes, errors: this.errors }
+  }
+
+  count(category: Exclude<keyof Exercised, 'errors'>, name: string, times = 1): void {
+    this.#counter.add(category, name, times)
+  }
+
+  /** True if the scenario allows what a check may find in an operation. */
+  allows(option: 'races' | 'effects' | 'compensations' | 'shared', operation: string): boolean {
+    return this.options.allow?.[option]?.includes(operation) === true
+  }
+
+  /**
+   * Runs a script as the workload, without random faults unless `overrides` has some. Returns
+   * `undefined` if this run or an earlier one had a violation.
+   */
+  async run<Value>(
+    script: (player: Player) => Promise<Value>,
+    overrides: Partial<RunOptions> = {},
+  ): Promise<{ readonly value: Value; readonly result: SeedResult } | undefined> {
+    if (this.failure !== undefined) return undefined
+    const {
+      plan: _plan,
+      onlyClients: _steps,
+      previousVersion: _previous,
+      allow,
+      ...options
+    } = this.options
+    const called = [
+      ...this.catalog.endpoints,
+      ...this.catalog.recordings.flat().map(({ endpoint }) => endpoint),
+    ]
+    const errors = called.map(({ name }) => ({ operation: name, error: REJECTED_INPUT }))
+    const state: {
+      run?: RunControls
+      observer?: ActivityObserver
+      player?: Player
+      ended?: { value: Value }
+    } = {}
+    const result = await this.#runOnce({
+      ...options,
+      faults: [],
+      faultDuration: '24h',
+      connectionsMax: CONNECTIONS,
+      allow: { ...allow, errors: [...(allow?.errors ?? []), ...errors] },
+      ...overrides,
+      driver: (run) => {
+        state.run = run
+        state.observer = new ActivityObserver(this.system, run)
+        return state.observer
+      },
+      workload: async (world) => {
+        if (state.run === undefined || state.observer === undefined) return
+        state.player = new Player(this, world, state.run, state.observer)
+        await state.player.start(options.generate?.setup)
+        state.ended = { value: await script(state.player) }
+      },
+    })
+    this.results.push(result)
+    for (const table of state.player?.oversized ?? [])
+      this.count('notes', `${table} was not compared, because it has more than ${ROWS_MAX} rows`)
+    for (const name of state.observer?.succeeded ?? [])
+      if (this.catalog.operations.includes(name)) this.count('operations', name)
+    if (result.violations.length + result.unconfirmed.length > 0) this.failure = result
+    return this.failure === undefined && state.ended !== undefined
+      ? { ...state.ended, result }
+      : undefined
+  }
+
+  /** Makes a finding the violation of a run. `expected` is the run that it was compared with. */
+  report(finding: Finding, result: SeedResult, expected?: SeedResult): void {
+    const { check, detail, tables, turn } = finding
+    const violation = {
+      seed: this.seed,
+      kind: 'comparison' as const,
+      check,
+      detail,
+      evidence: [...finding.evidence, formatAllowLine(...finding.allow)],
+      atMs: turn.endedAtUs / 1_000,
+      faults: result.faultsFired,
+      ...(this.options.database === 'postgres' && { database: this.options.database }),
+    }
+    const atUs = turn.endedAtUs
+    // The diagnosis looks for the writes to what a check has read.
+    const ending = [
+      ...tables.map((table) => ({
+        atUs,
+        source: `db:${table.replace(/\..*/, '')}`,
+        kind: 'read',
+        detail: table,
+      })),
+      {
+        atUs,
+        source: '*',
+        kind: 'check',
+        detail: check,
+        info: { readsStubs: tables.some((each) => each.endsWith('.requests')) },
+      },
+      { atUs, source: '*', kind: 'violation', detail: `comparison: ${check}: ${detail}` },
+    ]
+    const isReliable = !result.engineLimits.some(({ isUnreliable }) => isUnreliable)
+    this.failure ??= {
+      ...result,
+      [isReliable ? 'violations' : 'unconfirmed']: [violation],
+      steps: result.steps && [...result.steps.filter((step) => step.atUs < atUs), ...ending],
+      comparison: { stepIds: turn.sent.map(({ step }) => step.id), expected: expected?.steps },
+    }
+  }
+}
+
+/** Formats a request and its reply as an indented line. */
+export function formatSent({ step, input, reply, attempts }: Sent): string {
+  const user = step.user === undefined ? '' : ` as ${step.user}`
+  const repeats = attempts > 1 ? `, sent ${attempts} times` : ''
+  const response =
+    reply.status === 0
+      ? 'no response'
+      : `${reply.status} ${formatValue(reply.body ?? reply.location?.['error'])}`
+  return `  ${step.endpoint.name} ${formatValue(input)}${user}${repeats} → ${response}`.trimEnd()
+}

@@ -1,0 +1,312 @@
+/**
+ * Sends the steps of a generated workload in one run, and reads the data after each.
+ *
+ * Invariants:
+ *   P1. Two runs of a seed that make the same moves are identical up to the first move that differs.
+ *       So runs can start "from the same state", including the memory of every process.
+ *   P2. The latencies of a move do not depend on earlier moves, so shrinking can remove those.
+ *   P3. Requests are sent only on the simulated network.
+ */
+import { isHoldfastError, openDatabase, type System } from 'holdfast/internal'
+import {
+  type Layouts,
+  listChanges,
+  type RowChange,
+  type Snapshot,
+  SnapshotReader,
+} from '../../checks/data/snapshot.ts'
+import type { RawRequest, WorkloadContext } from '../../cluster/workload.ts'
+import { createConnectionPool } from '../../database/server.ts'
+import { CLIENT } from '../../kernel/process.ts'
+import { Choices } from '../../requests/choices.ts'
+import { KnownValues } from '../../requests/known-values.ts'
+import type { GenerateOptions } from '../../requests/options.ts'
+import { NO_REPLY, type Reply, toReply } from '../../requests/reply.ts'
+import { Session } from '../../requests/session.ts'
+import { listLeaves } from '../../requests/json-leaves.ts'
+import { formatReference, resolveReferences, type Step } from '../../requests/step.ts'
+import { createUsers } from '../../requests/users.ts'
+import type { RunControls } from '../driver.ts'
+import { Activity, type ActivityObserver } from './activity.ts'
+import { type DirectedFault, Disturbance } from './disturbance.ts'
+
+/** Steps that are sent together, after which the system gets time to finish its work. */
+export interface Move {
+  readonly steps: readonly Step[]
+  /** By default, the system also finishes its work between the steps. */
+  readonly pace?: 'concurrent' | 'back-to-back'
+  readonly faults?: readonly DirectedFault[]
+  /** True if the client sends a request again that a fault has made fail. */
+  readonly isRetried?: boolean
+}
+
+/** A step as it was sent. */
+export interface Sent {
+  readonly step: Step
+  readonly input: unknown
+  readonly reply: Reply
+  readonly attempts: number
+}
+
+/** The result of a move. */
+export interface Turn {
+  readonly sent: readonly Sent[]
+  readonly before: Snapshot
+  readonly after: Snapshot
+  readonly changes: readonly RowChange[]
+  readonly activity: Activity
+  readonly faults: readonly DirectedFault[]
+  /** The number of sagas, jobs and events that wait for a timer. Infinity if the system is still busy. */
+  readonly backlog: number
+  readonly endedAtUs: number
+}
+
+/** What the runs of one seed share. */
+export interface PlayerContext {
+  readonly seed: number
+  readonly system: System
+  readonly layouts: Layouts
+  /** Receives the tables that turn out to be incomparable. */
+  readonly ignored: Set<string>
+  /** The first value of each reference. It stands in when a step does not produce it again. */
+  readonly firstValues: Map<string, string | number>
+}
+
+/** Work that is due within `horizonMs` counts as part of the request. */
+const SETTLE = { pollMs: 40, horizonMs: 5_000, maxMs: 40_000 }
+/** The background work of a program is invisible, so its data must have been unchanged for this long. */
+const PROGRAM_QUIET_MS = 600
+const RETRY = { attemptsMax: 12, delayMs: 700 }
+
+const SKIP_SEQUENCES_SQL = `select nextval(oid) from pg_class
+  where relkind = 'S' and relnamespace::regnamespace::text !~ '^hf(_|$)'`
+
+/** Plays moves in one run. */
+export class Player {
+  readonly run: RunControls
+  readonly sessions: Map<string, Session> = new Map()
+  /** True if `generate.setup` has returned the users. */
+  hasGivenUsers = false
+  readonly #context: PlayerContext
+  readonly #world: WorkloadContext
+  readonly #observer: ActivityObserver
+  readonly #reader: SnapshotReader
+  readonly #values = new Map<string, string | number>()
+
+  constructor(
+    context: PlayerContext,
+    world: WorkloadContext,
+    run: RunControls,
+    observer: ActivityObserver,
+  ) {
+    this.run = run
+    this.#context = context
+    this.#world = world
+    this.#observer = observer
+    this.#reader = new SnapshotReader(run.databases, context.layouts)
+  }
+
+  /** The tables that are too large to compare. */
+  get oversized(): ReadonlySet<string> {
+    return this.#reader.oversized
+  }
+
+  /** The tables that cannot be compared with those of another run. */
+  get incomparable(): readonly string[] {
+    return [...this.#observer.timed, ...this.oversized]
+  }
+
+  /** Runs the user's setup, and creates the users. */
+  async start(setup: GenerateOptions['setup']): Promise<void> {
+    const given = await setup?.(this.#world)
+    if (Object.values(given ?? {}).some((user) => (user?.principal ?? user?.headers) === undefined))
+      throw new TypeError(
+        'generate.setup must return nothing, or users by name, each with `principal` or `headers`',
+      )
+    await this.#settle()
+    this.hasGivenUsers = given !== undefined
+    const users =
+      given ?? createUsers(this.#context.system, new KnownValues(this.read()), this.#context.seed)
+    for (const [name, user] of Object.entries(users)) this.sessions.set(name, new Session(user))
+  }
+
+  /** Returns the application's rows, and what its providers have accepted. */
+  read(): Snapshot {
+    return new Map([...this.#reader.read(), ...this.#observer.providers])
+  }
+
+  /** Plays a move. Programs get no further time once `isComplete` holds. */
+  async play(move: Move, isComplete?: () => boolean): Promise<Turn> {
+    const { steps, pace, faults = [] } = move
+    const id = Math.min(...steps.map((step) => step.id))
+    if (steps.length > 0) this.run.faults.resume(id)
+    for (const server of this.run.cluster.servers.values()) server.renumber()
+    const before = this.read()
+    const activity = new Activity()
+    const timing =
+      pace === 'concurrent' ? new Choices(this.#context.seed, `timing ${id}`) : undefined
+    const disturbance = new Disturbance(this.run, id, faults, timing)
+    if (disturbance.injected.length > 0) await this.#settle(0)
+    Object.assign(this.#observer, { activity, disturbance })
+    const sent = await this.#sendAll(
+      move,
+      () => move.isRetried === true && disturbance.injected.length > 0,
+    )
+    const isRead = steps.every(({ endpoint }) => endpoint.isQuery) && activity.commits.length === 0
+    const backlog = await this.#settle(isRead ? 0 : PROGRAM_QUIET_MS, isComplete)
+    // A saga reports its last change only when the response to the commit has arrived.
+    if (activity.sagaEvents.length > 0) await this.#sleep(SETTLE.pollMs)
+    disturbance.end()
+    this.#observer.disturbance = undefined
+    return this.#conclude({ sent, before, activity, faults: disturbance.injected, backlog })
+  }
+
+  /** Sends a move under random faults, without waiting for the work that it starts. */
+  async rush(move: Move): Promise<void> {
+    const before = this.read()
+    const sent = await this.#sendAll(move, ({ endpoint }) => endpoint.hasIdempotencyKey)
+    this.#conclude({
+      sent,
+      before,
+      activity: this.#observer.activity,
+      faults: [],
+      backlog: Infinity,
+    })
+  }
+
+  /** Lets more time pass, and returns the turn with the data at the end of that time. */
+  async extend(turn: Turn, ms: number): Promise<Turn> {
+    await this.#sleep(ms)
+    return this.#conclude({ ...turn, backlog: await this.#settle(0) })
+  }
+
+  /** Changes what no correct result depends on: the time, random numbers and sequences. */
+  async perturb(ms: number): Promise<void> {
+    const { processes, servers } = this.run.cluster
+    const client = processes.find(({ name }) => name === CLIENT)?.alive
+    for (const { alive } of processes) alive?.world.random.float()
+    for (const server of servers.values()) if (server.isIdle) server.peek(SKIP_SEQUENCES_SQL)
+    // Each statement of a session takes the next of its server's random streams.
+    for (const server of servers.values())
+      if (client !== undefined)
+        await openDatabase(createConnectionPool(server, client), client.world).query(
+          'select random()',
+        )
+    await this.#sleep(ms)
+  }
+
+  async #sendAll(
+    { steps, pace }: Move,
+    mayRetry: (step: Step) => boolean,
+  ): Promise<readonly Sent[]> {
+    // All requests are encoded first, so that they have the same cookies in every order.
+    const sends = steps.map((step) => this.#prepare(step, mayRetry))
+    if (pace === 'concurrent') return Promise.all(sends.map(async (send) => send()))
+    const sent: Sent[] = []
+    for (const send of sends) {
+      if (sent.length > 0 && pace === undefined) await this.#settle()
+      sent.push(await send())
+    }
+    return sent
+  }
+
+  #prepare(step: Step, mayRetry: (step: Step) => boolean): () => Promise<Sent> {
+    const { id, endpoint, user, signsIn = false } = step
+    if (user !== undefined && !this.sessions.has(user)) this.sessions.set(user, new Session())
+    const session = this.sessions.get(user ?? '')
+    const input = resolveReferences(
+      step.input,
+      (name) => this.#values.get(name) ?? this.#context.firstValues.get(name),
+    )
+    const request = endpoint.encode(input, {
+      session: signsIn && session?.hasCredentials !== true ? undefined : session,
+      idempotencyKey: `00000000-0000-4000-8000-${String(id).padStart(12, '0')}`,
+      token: (claims) => this.#world.token(claims),
+    })
+    return async () => {
+      for (let attempts = 1; ; attempts += 1) {
+        const reply = await this.#send(step, request)
+        if (reply.kind !== 'failed' || !mayRetry(step) || attempts === RETRY.attemptsMax) {
+          session?.receive(reply, { isSignIn: signsIn })
+          return { step, input, reply, attempts }
+        }
+        await this.#sleep(RETRY.delayMs)
+      }
+    }
+  }
+
+  async #send({ endpoint }: Step, request: RawRequest): Promise<Reply> {
+    const reply = await this.#world
+      .request(endpoint.service, request)
+      .then(toReply, (error: unknown) => {
+        if (isHoldfastError(error)) return NO_REPLY
+        throw error
+      })
+    this.run.record(endpoint.name, reply === NO_REPLY ? 'no response' : String(reply.status))
+    return reply
+  }
+
+  #conclude(partial: Omit<Turn, 'after' | 'changes' | 'endedAtUs'>): Turn {
+    const after = this.read()
+    const changes = listChanges(partial.before, after)
+    const { firstValues, ignored } = this.#context
+    for (const table of this.incomparable) ignored.add(table)
+    for (const { step, reply } of partial.sent) {
+      for (const [path, value] of listLeaves(toOutput(reply, changes))) {
+        const reference = formatReference(step.id, path)
+        this.#values.set(reference, value)
+        if (!firstValues.has(reference)) firstValues.set(reference, value)
+      }
+    }
+    return { ...partial, after, changes, endedAtUs: this.run.scheduler.nowUs }
+  }
+
+  /** Waits until the system has nothing to do soon, and returns its backlog. */
+  async #settle(programQuietMs = PROGRAM_QUIET_MS, isComplete?: () => boolean): Promise<number> {
+    const { scheduler, cluster, timers } = this.run
+    const quietMs = cluster.services.some(({ isProgram }) => isProgram) ? programQuietMs : 0
+    const countWrites = (): number =>
+      [...cluster.servers.values()].reduce((sum, { writes }) => sum + writes, 0)
+    let last = { writes: countWrites(), atMs: 0 }
+    for (let waitedMs = 0; waitedMs < SETTLE.maxMs;) {
+      // A program that writes all the time is not waited for beyond the horizon.
+      if (countWrites() !== last.writes && waitedMs < SETTLE.horizonMs)
+        last = { writes: countWrites(), atMs: waitedMs }
+      const isQuiet = waitedMs - last.atMs >= quietMs || isComplete?.() === true
+      if (isQuiet && this.run.findUnfinishedWork()?.pending.length === 0) {
+        const waiting = timers.list().filter(({ isRecurring }) => !isRecurring)
+        if (
+          waiting.every(
+            ({ atUs, isRunning }) =>
+              !isRunning && atUs > scheduler.nowUs + SETTLE.horizonMs * 1_000,
+          )
+        )
+          return waiting.reduce((sum, { count }) => sum + count, 0)
+      }
+      const pauseMs = SETTLE.pollMs + waitedMs / 4
+      await this.#sleep(pauseMs)
+      waitedMs += pauseMs
+    }
+    return Infinity
+  }
+
+  async #sleep(ms: number): Promise<void> {
+    await this.#world.sleep(`${Math.max(1, Math.ceil(ms))}ms`)
+  }
+}
+
+/** Returns what references to a step can name: parts of its reply, and the rows that it wrote. */
+export function toOutput(
+  { body, location, cookies }: Reply,
+  changes: readonly RowChange[],
+): unknown {
+  const byTable = [...Map.groupBy(changes, ({ table }) => table)]
+  const rows = Object.fromEntries(
+    byTable.map(([table, own]) => [table, own.map(({ after }) => after)]),
+  )
+  // A token in an email is usually part of a link.
+  const links = listLeaves(rows).flatMap(
+    ([, value]) => String(value).match(/https?:\/\/[^\s"'<>]+/g) ?? [],
+  )
+  return { body, location, cookies, links: links.map((link) => link.match(/[\w.~-]{16,}/g)), rows }
+}

@@ -1,0 +1,149 @@
+/**
+ * A theater with users, tenants, a saga and a payment provider, in which one bug can be turned on.
+ */
+import {
+  command,
+  contract,
+  edge,
+  external,
+  query,
+  requirePrincipal,
+  saga,
+  service,
+  sql,
+  system,
+  withPrepare,
+} from 'holdfast'
+import { jwt } from 'holdfast/jwt'
+import { stub } from 'holdfast-dev/testing'
+import { z } from 'zod'
+
+export type Bug =
+  | 'unlocked-seats'
+  | 'repeated-charge'
+  | 'kept-seats'
+  | 'read-by-colleague'
+  | 'canceled-by-other-tenant'
+
+const Charge = z.object({ cents: z.int() })
+const Seats = z.object({ show: z.string(), seats: z.int().min(1).max(4) })
+const ById = { input: z.object({ bookingId: z.int32() }), refuses: { notFound: z.object({}) } }
+
+const bank = contract('bank', {
+  charge: command({
+    input: Charge,
+    refuses: { declined: z.object({}) },
+    idempotencyKey: 'from-caller',
+    http: { route: 'POST /charges', errorStatus: { declined: 402 } },
+  }),
+})
+
+export const bankStub = stub(bank, { handlers: { charge: () => undefined } })
+
+const theater = contract(
+  'theater',
+  {
+    book: command({
+      input: Seats,
+      output: z.object({ bookingId: z.int() }),
+      refuses: { soldOut: z.object({}) },
+      idempotencyKey: 'from-caller',
+      http: { route: 'POST /bookings' },
+    }),
+    get: query({ ...ById, output: Seats, http: { route: 'GET /bookings/:bookingId' } }),
+    cancel: command({ ...ById, http: { route: 'DELETE /bookings/:bookingId' } }),
+    donate: command({
+      input: z.object({ donationId: z.string(), cents: z.int().positive() }),
+      idempotencyKey: ({ donationId }) => donationId,
+      http: { route: 'POST /donations' },
+    }),
+    sponsor: command({ input: Seats, idempotencyKey: 'from-caller' }),
+  },
+  { principal: z.object({ id: z.string(), tenant: z.string() }) },
+)
+
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+const toBank = edge(bank, { only: 'all', deadline: '2s' })
+const ADD_SEATS = 'update shows set seats = seats + $2 where name = $1'
+
+export function createTheater(bug?: Bug) {
+  const sponsoring = saga(theater, database, {
+    name: 'sponsoring',
+    state: Seats.extend({ id: z.string() }),
+    id: ({ id }) => id,
+    steps: (steps) =>
+      steps
+        .local(
+          'hold',
+          async ({ tx, state }) => void (await tx.query(ADD_SEATS, [state.show, -1])),
+          {
+            compensate: async ({ tx, state }) =>
+              void (await tx.query(ADD_SEATS, [state.show, bug === 'kept-seats' ? 0 : 1])),
+          },
+        )
+        .pivot('charge', toBank.charge, { input: ({ state }) => ({ cents: state.seats * 100 }) }),
+  })
+  const own = service(theater, database, {
+    uses: [toBank],
+    sagas: [sponsoring],
+    authenticate: jwt({ toPrincipal: (claims) => ({ id: claims.sub, tenant: claims['tenant'] }) }),
+    authorize: {
+      book: 'authenticated',
+      get: 'authenticated',
+      cancel: 'authenticated',
+      donate: 'anyone',
+    },
+    handlers: {
+      book: async ({ tx, input: { show, seats }, principal, refuse }) => {
+        const lock = bug === 'unlocked-seats' ? '' : 'for update'
+        const found = await tx.query<{ seats: number }>(
+          `select seats from shows where name = $1 ${lock}`,
+          [show],
+        )
+        const left = (found.rows[0]?.seats ?? 0) - seats
+        if (left < 0) return refuse.soldOut({})
+        await tx.query('update shows set seats = $2 where name = $1', [show, left])
+        const { id, tenant } = requirePrincipal(principal)
+        const { rows } = await tx.query<{ id: number }>(
+          'insert into bookings (tenant, user_id, show, seats) values ($1, $2, $3, $4) returning id',
+          [tenant, id, show, seats],
+        )
+        return { bookingId: rows[0]?.id ?? 0 }
+      },
+      get: async ({ tx, input, principal, refuse }) => {
+        const { rows } = await tx.query<z.infer<typeof Seats>>(
+          'select show, seats from bookings where id = $1 and tenant = $2 and (user_id = $3 or $4)',
+          [input.bookingId, principal?.tenant, principal?.id, bug === 'read-by-colleague'],
+        )
+        return rows[0] ?? refuse.notFound({})
+      },
+      cancel: async ({ tx, input, principal, refuse }) => {
+        const { rowCount } = await tx.query(
+          'delete from bookings where id = $1 and (user_id = $2 or $3)',
+          [input.bookingId, principal?.id, bug === 'canceled-by-other-tenant'],
+        )
+        return rowCount === 0 ? refuse.notFound({}) : undefined
+      },
+      donate: withPrepare(
+        async ({ input: { donationId, cents }, call }) => {
+          const charge = (attempt: number) =>
+            call(
+              toBank.charge,
+              { cents },
+              {
+                idempotencyKey: bug === 'repeated-charge' ? `${donationId}-${attempt}` : donationId,
+              },
+            )
+          await charge(1).catch(() => charge(2))
+        },
+        () => {},
+      ),
+      sponsor: async ({ input, sagas }) =>
+        void (await sagas.start(sponsoring, { ...input, id: crypto.randomUUID() })),
+    },
+  })
+  return system('theater', {
+    services: [own],
+    external: [external(bank, { stub: new URL(import.meta.url) })],
+  })
+}

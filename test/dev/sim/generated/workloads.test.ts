@@ -1,0 +1,95 @@
+/**
+ * Tests generated workloads as a whole: what they reach, how a user adjusts them, and their shrinking.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { parseReplayArgument } from '../../../../packages/dev/src/cli/sim/replay.ts'
+import { createTheater } from './theater.ts'
+
+test('a correct system passes every check, and each of its operations succeeds', async () => {
+  const { violations, exercised } = await simulate(createTheater(), { seeds: 4 })
+
+  assert.deepEqual(violations, [])
+  assert.deepEqual(Object.values(exercised?.operations ?? {}).map(Boolean), Array(5).fill(true))
+  assert.deepEqual(Object.keys(exercised?.checks ?? {}).toSorted(), [
+    'access',
+    'compensations',
+    'effects',
+    'races',
+  ])
+})
+
+test('a seed has the same runs each time', async () => {
+  const first = await simulate(createTheater(), { seeds: [3] })
+  const second = await simulate(createTheater(), { seeds: [3] })
+
+  assert.equal(first.traceHash, second.traceHash)
+})
+
+test('a race shrinks to two requests with the smallest values, and its token replays', async () => {
+  const system = createTheater('unlocked-seats')
+  const [violation] = (await simulate(system, { seeds: 3, faults: [] })).violations
+  assert.ok(violation)
+
+  const shrunk = await explain(system, { faults: [] }, violation)
+  const replayed = await simulate(system, {
+    faults: [],
+    ...parseReplayArgument(shrunk?.token ?? ''),
+  })
+
+  assert.equal(shrunk?.clients?.length, 2)
+  assert.equal(
+    replayed.violations[0]?.evidence?.filter((line) => /theater\.book .*"seats":1/.test(line))
+      .length,
+    4,
+  )
+})
+
+test('a setup, a field and an invariant can be added to the generated requests', async () => {
+  const { violations } = await simulate(createTheater(), {
+    seeds: 2,
+    faults: [],
+    generate: {
+      setup: async (w) => ({
+        ada: { headers: { authorization: `Bearer ${w.token({ sub: 'ada', tenant: 'acme' })}` } },
+      }),
+      fields: { show: () => 'faust', 'theater.book.seats': () => 3 },
+    },
+    always: {
+      'Ada has not booked': async ({ sql }) =>
+        (
+          await sql(
+            'theater',
+          )`select from bookings where (user_id, show, seats) = ('ada', 'faust', 3)`
+        ).length === 0,
+    },
+  })
+
+  assert.equal(violations[0]?.check, 'Ada has not booked')
+})
+
+test('a workload that writes nothing fails', async () => {
+  const fields = { seats: () => 'invalid', cents: () => 'invalid' }
+
+  const { violations } = await simulate(createTheater(), { seeds: 1, generate: { fields } })
+
+  assert.deepEqual(
+    violations.map(({ check }) => check),
+    ['the workload writes data'],
+  )
+})
+
+test('an option that names nothing is rejected', async () => {
+  const invalid: readonly SimulateOptions[] = [
+    { generate: { fields: { misspelled: () => 1 } } },
+    { allow: { races: ['theater.misspelled'] } },
+    { allow: { data: ['theater.misspelled'] } },
+  ]
+
+  for (const options of invalid)
+    await assert.rejects(simulate(createTheater(), { seeds: 1, ...options }), {
+      code: 'HF_CONFIG_INVALID',
+      message: /misspelled/,
+    })
+})
