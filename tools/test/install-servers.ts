@@ -1,7 +1,7 @@
 /** `npm run test:servers`: installs the servers that integration tests need and that are missing. */
 import { spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
 
@@ -12,11 +12,15 @@ const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set([
   'seaweedfs',
 ])
 
-/** Installs each missing server from Debian or conda-forge. Throws if neither can provide it. */
+/** Installs each missing server from Debian, conda-forge or Maven Central. Throws if that fails. */
 export function installServers(servers: readonly Server[]): void {
   for (const server of servers) {
     if (findServer(server) !== undefined) continue
     console.log(`Installing ${server}`)
+    if (server === 'kafka') {
+      installKafka()
+      continue
+    }
     // NATS is not on conda-forge, but its Debian package works without being installed.
     const isInCondaForge = !['nats-server', 'chromium', 'prometheus'].includes(server)
     const isInstalled =
@@ -78,6 +82,24 @@ export function installWithApt(name: string): boolean {
   )
 }
 
+function installKafka(): void {
+  const hasMaven = spawnSync('mvn', ['--version']).status === 0 || installWithApt('maven')
+  const install = (directory: string): boolean => {
+    const copy = (from: string, to: string): void =>
+      cpSync(join(import.meta.dirname, from), join(directory, to))
+    copy('kafka-pom.xml', 'pom.xml')
+    copy('kafka-run-class.sh', 'bin/holdfast-kafka-run-class')
+    return run(
+      ['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=libs'],
+      directory,
+    )
+  }
+  if (!hasMaven || !installInto('kafka', install))
+    throw new Error(
+      'Could not install Kafka. That takes Java 17 or later, Maven, and access to Maven Central.',
+    )
+}
+
 function installFromCondaForge(server: Server): boolean {
   const spec = server.replace('postgresql-', 'postgresql=').replace('etcd-server', 'etcd')
   const channel = ['--override-channels', '--channel', 'conda-forge']
@@ -120,6 +142,7 @@ if (import.meta.main) {
     ...postgresServers(),
     'nats-server',
     'redis-server',
+    'kafka',
     'pgbouncer',
     'etcd-server',
     'chromium',

@@ -15,6 +15,7 @@ export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
   | 'nats-server'
   | 'redis-server'
+  | 'kafka'
   | 'pgbouncer'
   | 'etcd-server'
   | 'chromium'
@@ -30,6 +31,7 @@ export type Server =
 const PROGRAMS: Partial<Record<Server, string>> = {
   'etcd-server': 'etcd',
   seaweedfs: 'weed',
+  kafka: 'holdfast-kafka-run-class',
   'kubernetes-server': 'kube-apiserver',
 }
 

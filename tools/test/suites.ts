@@ -45,6 +45,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['pgbouncer.ts', /./, 'pgbouncer'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
+  ['kafka-server.ts', /./, 'kafka'],
   ['etcd-server.ts', /./, 'etcd-server'],
   ['browser.ts', /./, 'chromium'],
   ['seaweedfs-server.ts', /./, 'seaweedfs'],
@@ -96,6 +97,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     [
       'nats-server',
       'redis-server',
+      'kafka',
       'etcd-server',
       'chromium',
       'pgbouncer',
