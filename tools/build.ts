@@ -13,7 +13,12 @@ import { buildConsole } from '../packages/console/build.ts'
 
 const RUNTIME = 'packages/holdfast'
 /** The runtime's modules that are loaded by their path, and are not in its `exports`. */
-const PRIVATE_ENTRY_POINTS = ['cli/main', 'adapters/nats/inspect', 'adapters/pglite/worker']
+const PRIVATE_ENTRY_POINTS = [
+  'cli/main',
+  'adapters/kafka/topic-admin',
+  'adapters/nats/inspect',
+  'adapters/pglite/worker',
+]
 
 // The runtime comes first, because the development tools compile against its declarations.
 for (const folder of [RUNTIME, 'packages/dev']) {

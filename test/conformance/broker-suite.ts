@@ -23,6 +23,8 @@ import {
 export interface BrokerUnderTest {
   readonly name: string
   readonly subscriptionOptions: SubscriptionOptions
+  /** False if only its retention limits what the broker stores. @defaultValue true */
+  readonly hasSizeLimit?: boolean
   /** Creates an empty broker between the two test services. */
   readonly createBroker: (rig: Rig) => TestBroker
 }
@@ -46,6 +48,7 @@ const WAITING_LOCKS_SQL = `select 1 from pg_locks join pg_database on pg_databas
 export function defineBrokerSuite({
   name,
   subscriptionOptions,
+  hasSizeLimit = true,
   createBroker,
 }: BrokerUnderTest): void {
   const withFixture = async (
@@ -228,10 +231,16 @@ export function defineBrokerSuite({
             'placed',
             KEYS.map((key) => ({ key, n: count })),
           )
-          return isRejected()
+          return hasSizeLimit ? isRejected() : count > STORED_MESSAGES_MAX
         })
-        assert.ok((await rig.testBroker.countStored()) <= STORED_MESSAGES_MAX)
-        assert.ok((await rig.outboxRows()).length > 0)
+        if (hasSizeLimit) {
+          assert.ok((await rig.testBroker.countStored()) <= STORED_MESSAGES_MAX)
+          assert.ok((await rig.outboxRows()).length > 0)
+        } else
+          await waitUntil(
+            'the broker stores events',
+            async () => (await rig.testBroker.countStored()) > 0,
+          )
 
         await rig.startConsumer()
 

@@ -17,7 +17,8 @@ import type { ServiceContext } from '../../packages/holdfast/src/execution/conte
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { type Database, migrate } from '../../packages/holdfast/src/db/index.ts'
+import { kafkaFeature } from '../../packages/holdfast/src/features/kafka/index.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -28,6 +29,7 @@ import { postgres } from './databases.ts'
 import {
   type Consume,
   emitSteps,
+  EVENT_MIGRATIONS,
   eventDatabase,
   eventSystem,
   createTestContext,
@@ -96,6 +98,10 @@ export class Rig {
       eventDatabase(await postgres.fresh()),
     ])
     const rig = new Rig({ emitter, consumer }, options, createTestBroker)
+    if (rig.testBroker.createBroker.isKafka === true) {
+      const features = [{ ...kafkaFeature, isUsed: true }]
+      for (const each of [emitter, consumer]) await migrate(each, EVENT_MIGRATIONS, { features })
+    }
     await rig.startConsumer()
     await rig.run(rig.orders)
     return rig

@@ -236,6 +236,11 @@ export function eventSystem(
   }
 }
 
+/** The migrations of both services. */
+export const EVENT_MIGRATIONS = [
+  { number: 1, name: 'seen', sql: 'create table seen (place serial, key text, n int)' },
+]
+
 /** Opens and migrates a database, including the `seen` table that the consumer writes. */
 export async function eventDatabase(connections: ConnectionPool): Promise<Database> {
   // The databases run in real time, so their timeouts do too.
@@ -244,9 +249,7 @@ export async function eventDatabase(connections: ConnectionPool): Promise<Databa
     timers: nodeTimers,
     random: nodeRandom,
   })
-  await migrate(database, [
-    { number: 1, name: 'seen', sql: 'create table seen (place serial, key text, n int)' },
-  ])
+  await migrate(database, EVENT_MIGRATIONS)
   return trackStatements(database)
 }
 

@@ -30,7 +30,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Deploy: inFolder(
     'operate',
-    'deploy containers kubernetes public-port mutual-tls postgres quorum nats redis doctor',
+    'deploy containers kubernetes public-port mutual-tls postgres quorum kafka nats redis doctor',
   ),
   Operate: inFolder(
     'operate',

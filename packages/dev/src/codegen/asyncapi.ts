@@ -4,7 +4,7 @@
  *
  * Each event is a channel with one send operation, and each subscription is a receive operation.
  * The payload is the CloudEvent as it is transmitted, with the event in `data`. External services
- * are not included.
+ * are not included, except for their Kafka topics.
  *
  * Schemas use JSON Schema draft 7, which is the default in AsyncAPI 3.
  *
@@ -20,6 +20,7 @@ import {
   EVENTS_PATH,
 } from 'holdfast/internal'
 import { toEmbeddedSchema, type JsonObject, keyName } from '../map/index.ts'
+import { describeTopics } from './asyncapi-topics.ts'
 
 type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 
@@ -29,26 +30,33 @@ export function generateAsyncApi(system: System): JsonObject {
     Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event'),
   )
   const receivers = system.services.flatMap(({ name, subscriptions }) =>
-    subscriptions.map(({ event }) => {
-      const edge = system.eventEdges.find(
-        ({ source, target }) => source === event.contract && target === name,
-      )
-      return [
-        `${name}.receives.${nameOf(event)}`,
-        buildReceiveOperation(event, edge?.contentMode),
-      ] as const
-    }),
+    subscriptions
+      .filter(({ event }) => event.topic === undefined)
+      .map(({ event }) => {
+        const edge = system.eventEdges.find(
+          ({ source, target }) => source === event.contract && target === name,
+        )
+        return [
+          `${name}.receives.${nameOf(event)}`,
+          buildReceiveOperation(event, edge?.contentMode),
+        ] as const
+      }),
   )
+  const topics = describeTopics(system)
   return {
     asyncapi: '3.0.0',
     info: { title: system.name, version: 'unversioned' },
     defaultContentType: CLOUD_EVENT,
-    channels: Object.fromEntries(events.map((each) => [nameOf(each), buildChannel(each)])),
+    channels: {
+      ...Object.fromEntries(events.map((each) => [nameOf(each), buildChannel(each)])),
+      ...topics.channels,
+    },
     operations: Object.fromEntries([
       ...events.map(
         (each) => [`${each.contract}.sends.${each.name}`, buildSendOperation(each)] as const,
       ),
       ...receivers,
+      ...Object.entries(topics.operations),
     ]),
     components: {
       messages: Object.fromEntries(events.map((each) => [nameOf(each), buildMessage(each)])),

@@ -381,7 +381,12 @@ export interface MapEdge {
   /** The worst state among the instances. */
   readonly breaker: 'closed' | 'half-open' | 'open' | null
   /** The undelivered events. `null` unless it is an event. */
-  readonly backlog: { readonly lagMs: number; readonly deadLetters: number } | null
+  readonly backlog: {
+    readonly lagMs: number
+    readonly deadLetters: number
+    /** The unconsumed offsets of all Kafka topics from the source to the target, and why one is stopped. */
+    readonly kafka?: { readonly lag: number; readonly problem: string | null }
+  } | null
   /** The most recent stored trace in the window in which the edge failed. */
   readonly failedTraceId: string | null
   readonly canInjectFault: boolean

@@ -154,14 +154,19 @@ function matchExternal(
   }
 }
 
-function eventTargets({ eventEdges }: System, { nats, redisUrl }: Config): [string, Target][] {
+function eventTargets(
+  { eventEdges }: System,
+  { kafka, nats, redisUrl }: Config,
+): [string, Target][] {
   // A broker's client has its own connections.
-  if (nats !== undefined || redisUrl !== undefined) return []
-  return eventEdges.map(({ name, source, target }) => [
-    name,
-    {
-      caller: source,
-      matches: (_origin, { callee, path }) => callee === target && path === EVENTS_PATH,
-    },
-  ])
+  if ((kafka ?? nats ?? redisUrl) !== undefined) return []
+  return eventEdges
+    .filter(({ topic }) => topic === undefined)
+    .map(({ name, source, target }) => [
+      name,
+      {
+        caller: source,
+        matches: (_origin, { callee, path }) => callee === target && path === EVENTS_PATH,
+      },
+    ])
 }

@@ -156,6 +156,7 @@ function judge(
   const dead = plural(deadLetters, 'dead letter')
   if (errorRatio >= FAILING_ERROR_RATIO) return ['failing', ...failed]
   if (breaker === 'open') return ['failing', 'The circuit breaker is open', 'breaker open']
+  if (backlog?.kafka?.problem) return ['failing', backlog.kafka.problem, 'topic stopped']
   if (deadLetters > 0) return ['failing', dead, dead]
   if (lagMs >= FAILING_LAG_MS) return ['failing', ...lag]
   if (errorRatio >= DEGRADED_ERROR_RATIO) return ['degraded', ...failed]
@@ -199,7 +200,16 @@ function backlogOf(
     .flatMap(({ outbox }) => outbox)
     .filter(({ edge, event }) => eventSeries(edge, event) === id)
   if (rows.length === 0) return null
+  const topics = databasesOf(snapshots)
+    .flatMap((each) => each.topics ?? [])
+    .filter(({ edge }) => edge === rows[0]?.edge)
+  const stopped = topics.find(({ problem }) => problem !== null)
+  const kafka = {
+    lag: topics.reduce((sum, { lag }) => sum + lag, 0),
+    problem: stopped === undefined ? null : `In ${stopped.topic}, ${stopped.problem}`,
+  }
   return {
+    ...(topics.length === 0 ? {} : { kafka }),
     lagMs: Math.max(...rows.map(({ lagMs }) => lagMs)),
     deadLetters: rows.reduce((sum, { deadLetters }) => sum + deadLetters, 0),
   }

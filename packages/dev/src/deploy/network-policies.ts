@@ -26,7 +26,14 @@ const UNKNOWN_URL = 'https://unknown'
 
 const CLUSTER_DNS: Peer = { namespace: 'kube-system', podLabels: { 'k8s-app': 'kube-dns' } }
 const DNS_PORTS = ['UDP', 'TCP'].map((protocol) => ({ protocol, port: 53 }))
-const DEFAULT_PORTS = { postgres: 5_432, nats: 4_222, redis: 6_379, https: 443, http: 80 } as const
+const DEFAULT_PORTS = {
+  postgres: 5_432,
+  kafka: 9_092,
+  nats: 4_222,
+  redis: 6_379,
+  https: 443,
+  http: 80,
+} as const
 
 /** Returns the labels that select the pods of a service, of its workers or of its migration. */
 export function selectorOf(system: System, name: string, component: Component): Labels {

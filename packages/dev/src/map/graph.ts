@@ -24,6 +24,7 @@ import {
   type EdgeOperation,
   edgeOperations,
   listPermissions,
+  listPublications,
   type Permission,
   type ResolvedPolicy,
   type Service,
@@ -77,6 +78,8 @@ export interface EventEdge {
   readonly ack: Acknowledgement
   /** The names of the target's sagas that wait for the event. */
   readonly awaitedBy: readonly string[]
+  /** Present if the event is read from, or published on, a topic that other programs use. */
+  readonly topic?: { readonly name: string; readonly isPublished: boolean }
 }
 
 /** A call that a handler may make, and how many times per execution. */
@@ -165,7 +168,10 @@ export type Causes = Readonly<Record<string, Cause>>
 export function buildGraph(system: System, causes: Causes = {}): Graph {
   const contracts = contractsOf(system)
   const calls = system.services.flatMap((each) => buildCallEdges(each, contracts, system))
-  const events = system.services.flatMap((each) => buildEventEdges(each, contracts))
+  const events = system.services.flatMap((each) => [
+    ...buildEventEdges(each, contracts),
+    ...buildPublishedEdges(each),
+  ])
   const outgoing = Map.groupBy(calls, ({ source }) => source)
   const handlers = [
     ...system.services.flatMap((each) => buildHandlers(each, outgoing.get(each.name) ?? [])),
@@ -281,8 +287,27 @@ function buildEventEdges(service: Service, contracts: ReadonlyMap<string, Contra
       orderedBy: event.orderingKey === undefined ? undefined : keyName(event.orderingKey),
       ack: isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
       awaitedBy: findWaitingSagas(service, `${event.contract}.${event.name}`),
+      ...(event.topic && {
+        orderedBy: 'key',
+        topic: { name: event.topic.name, isPublished: false },
+      }),
     }
   })
+}
+
+function buildPublishedEdges({ name: source, contract }: Service): EventEdge[] {
+  return listPublications(contract).flatMap(({ topic, target, events }) =>
+    events.map(({ name, orderingKey }) => ({
+      name: `${source}>${target}.${name}`,
+      source,
+      target,
+      event: name,
+      orderedBy: orderingKey && keyName(orderingKey),
+      ack: 'broker',
+      awaitedBy: [],
+      topic: { name: topic, isPublished: true },
+    })),
+  )
 }
 
 /**
@@ -392,6 +417,9 @@ function buildStores({ services }: System): Store[] {
 }
 
 function buildServices({ services, external }: System, stores: readonly Store[]): ServiceNode[] {
+  const topics = services
+    .flatMap(({ contract }) => listPublications(contract))
+    .map(({ target }) => target)
   const storeOf = new Map(stores.flatMap(({ name, owners }) => owners.map((each) => [each, name])))
   return [
     ...services.map(({ name, team, db: { sharding } }) => {
@@ -403,7 +431,12 @@ function buildServices({ services, external }: System, stores: readonly Store[])
         ...(sharding && { sharding }),
       }
     }),
-    ...external.map(({ name }) => ({ name, isExternal: true, team: undefined, store: undefined })),
+    ...[...external.map(({ name }) => name), ...new Set(topics)].map((name) => ({
+      name,
+      isExternal: true,
+      team: undefined,
+      store: undefined,
+    })),
   ]
 }
 

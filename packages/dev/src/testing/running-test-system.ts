@@ -21,6 +21,7 @@ import {
   createSqlFunction,
   type InteractiveRun,
   InteractiveSystem,
+  publishMessage,
 } from '../sim/index.ts'
 import { createTestIssuer } from '../tokens/index.ts'
 import { deliverEvent, toIncomingRequest } from './requests.ts'
@@ -61,6 +62,13 @@ export async function openTestSystem(
     token: (claims) => issuer.token(claims),
     sql: createSqlFunction(async (name, text, params) => runs.current.query(name, text, params)),
     events: (event) => listEvents(runs.current, event),
+    publish: async (topic, message) => {
+      const services = system.services.filter(({ name }) => runs.services.includes(name))
+      const delivery = { services, atMs: runs.current.wallMs, attemptsMax: 1 }
+      await runs.current.runAsClient(async (context) =>
+        publishMessage(context, topic, message, delivery),
+      )
+    },
     deliver: async (event, payload, deliverOptions = {}) => {
       const running = system.services.filter(({ name }) => runs.services.includes(name))
       await runs.current.runAsClient(async (context) =>

@@ -16,7 +16,7 @@ import type {
   Schema,
   TelemetryListener,
 } from 'holdfast/internal'
-import type { Allow, Client, ReadSql } from '../sim/index.ts'
+import type { Allow, Client, PublishedMessage, ReadSql } from '../sim/index.ts'
 import type { ReadState, Stub } from '../stubs/index.ts'
 import type { TokenClaims } from '../tokens/index.ts'
 
@@ -114,6 +114,12 @@ export interface TestSystem extends AsyncDisposable {
     payload: InputOf<P>,
     options?: DeliverOptions,
   ): Promise<void>
+  /**
+   * Writes a message to a `topic`, and waits until the subscribers have decoded and handled it.
+   *
+   * @throws if no running service subscribes, or a subscriber rejects it.
+   */
+  publish(topic: NamedOperation<Event>, message: PublishedMessage): Promise<void>
   /** Returns the state of a stub, which the test may change. Each reset creates a new one. */
   readonly state: ReadState
   /**

@@ -10,7 +10,9 @@ export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin } from './http/origin.ts'
 export { withHeaders } from './http/with-headers.ts'
-export { inspectCertificate, inspectNats } from './inspect.ts'
+export { inspectCertificate, inspectKafka, inspectNats } from './inspect.ts'
+export { kafkaGuarantees } from './kafka/guarantees.ts'
+export { findRisks, findUnsafeSettings, listTopics } from './kafka/topics.ts'
 export { natsGuarantees } from './nats/guarantees.ts'
 export {
   connectService,

@@ -1,10 +1,11 @@
 /**
- * Read-only inspections of NATS and of certificate files, for `holdfast doctor`.
+ * Read-only inspections of NATS, Kafka and of certificate files, for `holdfast doctor`.
  */
 import { HoldfastError } from '../base/errors/index.ts'
-import type { Config } from '../host/index.ts'
+import type { Config, KafkaAddress } from '../host/index.ts'
 import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
 import { adapterUrl, importOptional } from './optional-module.ts'
+import type { Topic, TopicState } from './kafka/topics.ts'
 import type { NatsInspection, NatsState } from './nats/inspect.ts'
 import { CertificateFiles } from './tls/certificate-files.ts'
 
@@ -21,6 +22,24 @@ export async function inspectNats(options: NatsInspection): Promise<NatsState> {
     },
   )
   return inspect(options)
+}
+
+/** Loads the optional Kafka client and describes a topic. @throws HF_BROKER_*, HF_CONFIG_INVALID */
+export async function inspectKafka(
+  address: KafkaAddress,
+  topic: Topic,
+): Promise<TopicState | undefined> {
+  const { href } = adapterUrl('kafka/topic-admin')
+  const { inspect } = await importOptional<typeof import('./kafka/topic-admin.ts')>(href).catch(
+    (cause: unknown) => {
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail: 'Kafka is configured, but its client is not installed',
+        fix: 'npm install @platformatic/kafka',
+        cause,
+      })
+    },
+  )
+  return inspect(address, topic)
 }
 
 /**

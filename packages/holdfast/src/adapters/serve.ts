@@ -3,7 +3,7 @@
  * environment specifies.
  */
 import type { AccessMode } from '../execution/context/index.ts'
-import type { BrokerFactory } from '../events/index.ts'
+import { assertTopicsHaveKafka, type BrokerFactory } from '../events/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import {
   assertPortsAreProtected,
@@ -60,7 +60,7 @@ export interface ServeOptions extends InstrumentListeners {
   /**
    * The broker that carries events, such as `nats(…)` from `holdfast/nats`.
    *
-   * @defaultValue NATS if `HOLDFAST_NATS_URL` is set, Redis if `HOLDFAST_REDIS_URL` is set, and
+   * @defaultValue the one whose `HOLDFAST_KAFKA_URL`, `HOLDFAST_NATS_URL` or `HOLDFAST_REDIS_URL` is set, and
    *   otherwise HTTP without a broker
    */
   readonly broker?: BrokerFactory
@@ -194,7 +194,7 @@ async function start(
       onHostStarted: admin?.addHost,
       onUnknownRoute: options.onUnknownRoute,
       listenPublic,
-      broker: options.broker ?? (await loadBroker(config)),
+      broker: await selectBroker(system, config, options, nodeEnv),
       ...resolvers,
     })
     metrics.observe(async () => running.inspect())
@@ -239,16 +239,39 @@ function createConnectors(
   }
 }
 
+async function selectBroker(
+  system: System,
+  config: Config,
+  options: ServeOptions,
+  nodeEnv: string | undefined,
+): Promise<BrokerFactory | undefined> {
+  const broker = options.broker ?? (await loadBroker(config))
+  for (const service of system.services.filter(({ name }) => config.services.includes(name)))
+    assertTopicsHaveKafka(service, broker, nodeEnv)
+  return broker
+}
+
 /**
  * Loads the configured broker. Its client is imported on demand, because it is an optional
  * dependency.
  */
 async function loadBroker({
+  kafka: kafkaConfig,
   nats: natsConfig,
   redisUrl,
   natsServersByService,
   redisUrlsByService,
 }: Config): Promise<BrokerFactory | undefined> {
+  if (kafkaConfig !== undefined) {
+    const { url, urlsByService, replicas } = kafkaConfig
+    const { kafka } = await importBroker<typeof import('./kafka/kafka.ts')>(
+      'kafka',
+      '@platformatic/kafka',
+    )
+    const create: BrokerFactory = (context) =>
+      kafka({ url: urlsByService.get(context.service.name) ?? url, replicas })(context)
+    return Object.assign(create, { isKafka: true })
+  }
   if (redisUrl !== undefined) {
     const { redis } = await importBroker<typeof import('./redis/redis.ts')>(
       'redis',

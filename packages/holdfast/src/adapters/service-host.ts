@@ -4,6 +4,7 @@
  * `serve` checks at startup that its internal ports are protected. A host cannot see where it is
  * mounted, so it applies the same rule to each request whose caller the transport has not verified.
  */
+import { assertTopicsHaveKafka } from '../events/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import { allowsPlaintext, type HostOptions, type ServiceHost } from '../host/index.ts'
 import { problemReply } from '../rpc/index.ts'
@@ -46,6 +47,7 @@ export function createServiceHost(
   const tracer = instruments.tracerFor(service.name)
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   const nodeEnv = read('NODE_ENV')
+  assertTopicsHaveKafka(service, options.broker, nodeEnv)
   const inner = assembleHost({ nodeEnv, ...options, onTelemetry, logs, tracer })
   const host: ServiceHost = {
     ...inner,

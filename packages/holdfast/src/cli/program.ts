@@ -12,6 +12,7 @@ import { addProjectionCommands } from './projections/projection-commands.ts'
 import { addReconcileCommands } from './reconcile/reconcile-commands.ts'
 import { addJobCommands } from './jobs/job-commands.ts'
 import { addSagaCommands } from './sagas/saga-commands.ts'
+import { addKafkaCommands } from './kafka/kafka-commands.ts'
 import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
 
@@ -88,6 +89,7 @@ function addOperationalCommands(cli: Command): void {
     cli.command('projections').description('inspect, retry and rebuild projections'),
   )
   addReconcileCommands(cli.command('reconcile').description('inspect drift and run comparisons'))
+  addKafkaCommands(cli.command('kafka').description('inspect and resume Kafka topics'))
   addDeadLetterCommands(
     cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
   )

@@ -32,10 +32,13 @@ export {
   type OrphanedEvents,
   findOrphanedEvents,
 } from './dead-letters/orphaned.ts'
-export type { RelayHealth } from './relay/health.ts'
+export { FailureStreaks, type RelayHealth, type RelayProblem } from './relay/health.ts'
 export { createRelay } from './relay/relay.ts'
 export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
 export { withSendSpans } from './broker/traced-broker.ts'
 export type { Relay } from './relay/relay.ts'
 export { EVENT_MEDIA_TYPE, writeEnvelope } from './envelope/envelope.ts'
 export { type InboxUsage, measureInbox } from './envelope/retention.ts'
+export { assertTopicsHaveKafka, createBroker, withPublishing } from './broker/publishing.ts'
+export type { Message } from './envelope/message.ts'
+export { writeTopicEnvelope } from './envelope/topic-envelope.ts'

@@ -11,6 +11,7 @@ import {
   streamsFeature,
 } from './event-sourcing/index.ts'
 import { type JobResults, type JobScheduleResults, jobsFeature } from './jobs/index.ts'
+import { kafkaFeature, type KafkaResults } from './kafka/index.ts'
 import { type LeaderResults, leadersFeature } from './leaders/index.ts'
 import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
 import { replicasFeature } from './replicas/index.ts'
@@ -31,6 +32,7 @@ export const FEATURES: readonly Feature[] = [
   followersFeature,
   serverSentEventsFeature,
   replicasFeature,
+  kafkaFeature,
   shardingFeature,
 ]
 
@@ -43,6 +45,7 @@ export type OperationResults = CoreResults &
   ScheduleResults &
   JobScheduleResults &
   LeaderResults &
+  KafkaResults &
   ReconciliationResults &
   ShardResults
 

@@ -103,7 +103,11 @@ export class RunningDatabase implements DatabaseHost {
       wake: (edges) => this.#relay?.wake(edges),
     }
     if (database.isServer === true) this.#restoreCheck = new RestoreCheck(this.context)
-    this.#tables = featureTablesFor(features, { service, hasReplicas: replicas !== undefined })
+    this.#tables = featureTablesFor(features, {
+      service,
+      hasReplicas: replicas !== undefined,
+      usesKafka: options.broker?.isKafka === true,
+    })
     this.#instances = new Map(
       features.map((each) => [each.name, each.attach?.(this.context) ?? {}]),
     )

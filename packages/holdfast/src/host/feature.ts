@@ -57,6 +57,8 @@ export interface FeatureUsage {
   readonly service: Service
   /** True if read replicas are configured. */
   readonly hasReplicas: boolean
+  /** True if the broker is Kafka. @defaultValue false */
+  readonly usesKafka?: boolean
 }
 
 /**

@@ -12,7 +12,7 @@
  *       response to an accepted request is never cut off.
  */
 import { assert } from '../base/errors/index.ts'
-import { httpPush, withSendSpans } from '../events/index.ts'
+import { createBroker, httpPush, withSendSpans } from '../events/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
@@ -120,7 +120,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
     serviceContext.onTelemetry({ type: 'lifecycle', service: service.name, phase, detail })
   }
   const rpcServer = createServiceServer(serviceContext)
-  const broker = (options.broker ?? httpPush)(serviceContext)
+  const broker = createBroker(serviceContext, options.broker ?? httpPush)
   for (const each of databases.all)
     each.attach(rpcServer.calls, withSendSpans(broker, options.tracer))
   const serviceHealth = databases.createHealth(() => phase)

@@ -50,3 +50,9 @@ export {
   withoutKey,
 } from './operation.ts'
 export { Parameters } from './parameters.ts'
+export {
+  KAFKA_REPLICAS,
+  type KafkaAddress,
+  type KafkaConfig,
+  parseKafkaUrl,
+} from './config/kafka-config.ts'

@@ -9,6 +9,7 @@ import type { ShardKey } from './sharding/sharding-options.ts'
 import {
   type ReceivedEvent,
   resolveDelivery,
+  resolveTopicOptions,
   type Subscription,
   type SubscriptionOptions,
   type SubscriptionShardKey,
@@ -78,6 +79,7 @@ export function subscribeBatch(
     'ack',
     'objectives',
     'shardBy',
+    'startFrom',
   ])
   const { maxSize = BATCH_SIZE_MAX } = options
   assertCount(where, 'maxSize', maxSize, BATCH_SIZE_MAX)
@@ -90,6 +92,7 @@ export function subscribeBatch(
     event,
     handler: { prepare: undefined, run: handler },
     ...resolveDelivery(where, options),
+    ...resolveTopicOptions(where, event, options),
     maxBatchSize: maxSize,
     ...(options.shardBy === undefined ? {} : { shardBy: options.shardBy }),
   }

@@ -7,7 +7,7 @@
  *
  * Invariants:
  *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`,
- *       `upcast` and a webhook's verifier, which are pure.
+ *       `upcast` and a webhook's verifier, which are pure, and those of a `topic`.
  *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear in
  *       URLs, table rows and metrics.
  */
@@ -30,6 +30,7 @@ import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './
 import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 import { type Streaming, unwrapOutput } from './streaming/streamed-output.ts'
+import { assertTopicName, type TopicSource } from './topic-message.ts'
 
 /**
  * The business errors that an operation declares: the schema of each error's data, by error code.
@@ -131,6 +132,10 @@ export interface Event<P extends Schema = Schema> {
   readonly version: number
   readonly upcast: Upcasters
   readonly backlog: ResolvedBacklog
+  /** The Kafka topic on which the event is published for other programs. */
+  readonly publishTo?: string
+  /** Present if the event was declared with `topic`. */
+  readonly topic?: TopicSource
 }
 
 /**
@@ -423,12 +428,35 @@ export function event<P extends Schema>(options: {
    * @defaultValue 1,000,000 events, after which emitting fails
    */
   readonly backlog?: BacklogOptions
+  /**
+   * The name of a Kafka topic on which the event is also published for other programs, at least once,
+   * as a CloudEvent with the ordering key as its key (`docs/operate/kafka.md`).
+   *
+   * @defaultValue none
+   */
+  readonly publishTo?: string
 }): Event<P> {
-  assertKnownOptions('event', options, ['payload', 'orderingKey', 'version', 'upcast', 'backlog'])
-  const { payload, orderingKey, version = 1, upcast = {}, backlog = {} } = options
+  assertKnownOptions('event', options, [
+    'payload',
+    'orderingKey',
+    'version',
+    'upcast',
+    'backlog',
+    'publishTo',
+  ])
+  const { payload, orderingKey, version = 1, upcast = {}, backlog = {}, publishTo } = options
+  if (publishTo !== undefined) assertTopicName('event: publishTo', publishTo)
   const problem = checkVersions(version, upcast, 'an event')
   if (problem !== undefined) throw new HoldfastError('HF_DECLARATION_INVALID', { detail: problem })
-  return { kind: 'event', payload, orderingKey, version, upcast, backlog: resolveBacklog(backlog) }
+  return {
+    kind: 'event',
+    payload,
+    orderingKey,
+    version,
+    upcast,
+    backlog: resolveBacklog(backlog),
+    ...(publishTo === undefined ? {} : { publishTo }),
+  }
 }
 
 /** The default backlog limit. It fits on a small disk and covers an outage of several hours. */

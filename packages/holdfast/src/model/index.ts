@@ -137,6 +137,7 @@ export {
   REQUESTS_IN_FLIGHT_MAX,
 } from './limits.ts'
 export {
+  assertCount,
   assertKnownOptions,
   assertOneOf,
   describeUnknownOption,
@@ -415,3 +416,5 @@ export {
   uploadTimeoutMs,
 } from './streaming/upload.ts'
 export { awaitsEvents, findEventDependents } from './read-models.ts'
+export { hasOnlyTopics, listPublications, listSharedTopics, topic } from './topic.ts'
+export { assertTopicName, type TopicMessage } from './topic-message.ts'

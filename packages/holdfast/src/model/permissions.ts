@@ -29,9 +29,11 @@ export function listPermissions(system: System): readonly Permission[] {
         return { kind: 'call', caller, service, operation: operation.name }
       }),
   )
-  const events = eventEdges.flatMap(({ source: caller, target: service, events: names }) =>
-    names.map((operation): Permission => ({ kind: 'event', caller, service, operation })),
-  )
+  const events = eventEdges
+    .filter(({ target }) => internal.has(target))
+    .flatMap(({ source: caller, target: service, events: names }) =>
+      names.map((operation): Permission => ({ kind: 'event', caller, service, operation })),
+    )
   const byName = new Map(
     [...calls, ...events].map((each) => [Object.values(each).join(' '), each] as const),
   )

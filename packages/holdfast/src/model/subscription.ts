@@ -52,6 +52,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly maxBatchSize?: number
   /** The most handlers that one instance runs at once. Present only if it is declared. */
   readonly concurrency?: number
+  /** Present only if it is declared. */
+  readonly startFrom?: 'earliest' | 'latest'
   /** Present if the subscription declares a lag objective. */
   readonly lag?: LagTarget
   /** The name of the follower that handles the event instead of `handler`. */
@@ -114,6 +116,13 @@ export interface SubscriptionOptions {
    * subscribe(orders.paid, book, { objectives: { lag: { within: '30s', target: 0.999 } } })
    */
   readonly objectives?: SubscriptionObjectives
+  /**
+   * Where a new subscription to a `topic` starts: at the oldest message that Kafka retains, or after
+   * the messages that exist when the service first reaches the topic. It has no effect after that.
+   *
+   * @defaultValue 'earliest'
+   */
+  readonly startFrom?: 'earliest' | 'latest'
 }
 
 /** The option that a subscription of a sharded service needs. */
@@ -157,14 +166,34 @@ export function subscribe(
     'contentMode',
     'objectives',
     'shardBy',
+    'startFrom',
   ])
   // The payload is validated against this event's schema before the handler sees it.
   return {
     event,
     handler: toHandler(definition),
     ...resolveDelivery(where, options),
+    ...resolveTopicOptions(where, event, options),
     ...(options.shardBy === undefined ? {} : { shardBy: options.shardBy }),
   }
+}
+
+/** @throws HF_DECLARATION_INVALID if an option does not apply to this kind of event. */
+export function resolveTopicOptions(
+  where: string,
+  { topic }: Event,
+  { startFrom, ack, contentMode }: SubscriptionOptions,
+): Pick<Subscription, 'startFrom'> {
+  if (topic !== undefined && (ack ?? contentMode) !== undefined)
+    throw invalidDeclaration(
+      where,
+      'another program writes this topic. Remove `ack` and `contentMode`',
+    )
+  if (startFrom === undefined) return {}
+  if (topic === undefined)
+    throw invalidDeclaration(where, '`startFrom` applies only to a topic(). Remove it')
+  assertOneOf(where, 'startFrom', startFrom, ['earliest', 'latest'])
+  return { startFrom }
 }
 
 const CONCURRENCY_MAX = 1_000

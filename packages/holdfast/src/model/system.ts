@@ -18,6 +18,7 @@ import { DEADLINE_MS_MAX } from './limits.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import { findCachedReadModels } from './read-models.ts'
 import type { Service } from './service.ts'
+import { findTopicProblems, listPublications } from './topic.ts'
 
 /** A service outside the system. In production, `HOLDFAST_URL_<NAME>` gives its address. */
 export interface ExternalService {
@@ -68,6 +69,8 @@ export interface EventEdge {
   readonly ack: Acknowledgement
   /** `'binary'` if any subscription requests it. */
   readonly contentMode: ContentMode
+  /** Present if the target is not a service, but this Kafka topic. */
+  readonly topic?: string
 }
 
 /** A declared system. */
@@ -114,6 +117,7 @@ export function system(
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
     ...services.flatMap((each) => findProblems(each, reachable)),
+    ...services.flatMap(findTopicProblems),
     ...findClientProblems(clients, reachable),
     ...[...services, ...clients].flatMap((each) => findLongDeadlines(each, services)),
     ...findCachedReadModels(services, clients),
@@ -129,7 +133,7 @@ export function system(
     services,
     external: externalServices,
     clients,
-    eventEdges: services.flatMap(buildEventEdges),
+    eventEdges: [...services.flatMap(buildEventEdges), ...services.flatMap(buildTopicEdges)],
     http: resolveHttpApi(`system '${name}'`, options.http),
   })
 }
@@ -225,4 +229,17 @@ function buildEventEdges(target: Service): EventEdge[] {
         : 'structured',
     }
   })
+}
+
+function buildTopicEdges({ name: source, contract }: Service): EventEdge[] {
+  return listPublications(contract).map(({ topic, target, events }) => ({
+    name: `${source}>${target}`,
+    source,
+    target,
+    topic,
+    events: events.map(({ name }) => name),
+    nonBlockingEvents: [],
+    ack: 'broker',
+    contentMode: 'structured',
+  }))
 }

@@ -76,6 +76,7 @@ function ObservedColumn({ edge, windowMs }: { edge: MapEdge; windowMs: number })
     ...(backlog === null
       ? { Unknown: formatCount(observed?.unknown ?? 0) }
       : { 'Outbox lag': formatDuration(backlog.lagMs) }),
+    ...(backlog?.kafka && { 'Kafka lag': formatCount(backlog.kafka.lag) }),
   }
   return (
     <div class="edge-observed">

@@ -7,6 +7,7 @@
  */
 import { dirname } from 'node:path'
 import {
+  kafkaGuarantees,
   natsGuarantees,
   REDIS_STREAMS,
   readConfig,
@@ -75,7 +76,8 @@ export async function map(path: string, options: MapCommandOptions): Promise<voi
 
 /** Returns the guarantees of the broker that the current environment configures. */
 function configuredBroker(system: System): Pick<MapOptions, 'broker'> {
-  const { nats, redisUrl } = readConfig(process.env, system)
+  const { kafka, nats, redisUrl } = readConfig(process.env, system)
+  if (kafka !== undefined) return { broker: kafkaGuarantees(kafka.replicas) }
   if (redisUrl !== undefined) return { broker: REDIS_STREAMS }
   return nats === undefined ? {} : { broker: natsGuarantees(nats.replicas) }
 }

@@ -97,9 +97,11 @@ function describeRetrySafety(kind: 'command' | 'query', key: string | undefined)
 
 /** Describes what a subscriber can rely on. */
 export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): string {
-  const { orderedBy } = arrow
+  const { orderedBy, topic } = arrow
   const order = orderedBy === undefined ? 'unordered' : `ordered by ${orderedBy}`
-  const brokerText = describeBroker(arrow, broker)
+  if (topic?.isPublished === true)
+    return `at least once, ${order}; published on the Kafka topic ${topic.name}`
+  const brokerText = topic ? `from the Kafka topic ${topic.name}` : describeBroker(arrow, broker)
   const suffix = brokerText === undefined ? '' : `, ${brokerText}`
   const awaited = arrow.awaitedBy.map((name) => `; awaited by saga ${name}`).join('')
   return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}${awaited}`
@@ -123,9 +125,10 @@ function describeBroker(
  * ack`.
  */
 export function formatBrokerLabel(
-  { ack }: Pick<EventEdge, 'ack'>,
+  { ack, topic }: Pick<EventEdge, 'ack' | 'topic'>,
   { name, ack: brokerAck }: BrokerGuarantees,
 ): string | undefined {
+  if (topic !== undefined) return 'Kafka topic'
   if (brokerAck === 'end-to-end') return undefined
   return ack === 'end-to-end' ? `${name} · end-to-end ack` : `${name} · broker ack`
 }

@@ -11,6 +11,7 @@ import {
   type TelemetryListener,
   type Migration,
   type ServiceHost,
+  hasOnlyTopics,
 } from 'holdfast/internal'
 import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { withWholeResponses } from './streamed-responses.ts'
@@ -178,8 +179,9 @@ export function buildCluster(options: ClusterOptions): Cluster {
     return users.flat()
   })
   replicas.push(...createReplicas(options.replicas ?? {}, { seed, scheduler, primaries }))
-  const stubs = [...system.external.map(({ name }) => name), ...(options.replaced ?? [])].map(
-    (name) => addProcess(name, options.runningStubs.createMain(name, ready)),
+  const called = system.external.filter(({ contract }) => !hasOnlyTopics(contract))
+  const stubs = [...called.map(({ name }) => name), ...(options.replaced ?? [])].map((name) =>
+    addProcess(name, options.runningStubs.createMain(name, ready)),
   )
   network.hosts.add(options.hosts ?? {})
   return {

@@ -4,7 +4,9 @@
  * The workload runs in its own process, `client`, and uses the same faulty network as the services.
  * That process never crashes, so it can remember which requests were acknowledged.
  */
+import type { NamedOperation } from 'holdfast'
 import {
+  type Event,
   type AnyPrincipal,
   type PrincipalOf,
   type System,
@@ -38,6 +40,7 @@ import { ACT_AS_HEADER } from '../network/identity.ts'
 import { lowercaseHeaders } from '../network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from '../kernel/process.ts'
 import type { OperationLimiter } from './operation-limiter.ts'
+import { type PublishedMessage, publishMessage } from './publish.ts'
 
 /** Calls one operation from the workload. */
 export interface Caller<Op> {
@@ -115,6 +118,13 @@ export interface WorkloadContext {
   token(claims: TokenClaims): string
   /** Sends one raw HTTP request to a service. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   request(service: string | { readonly name: string }, request: RawRequest): Promise<RawResponse>
+  /**
+   * Writes a message to a `topic`, and redelivers it until every subscriber has committed it. Await
+   * one message of a key before you publish the next.
+   *
+   * @throws if the message is invalid, or a subscriber still fails after 500 attempts
+   */
+  publish(topic: NamedOperation<Event>, message: PublishedMessage): Promise<void>
   /**
    * Runs `work` `count` times, starting each task at a random time within `count` × 20 ms.
    * `Refused` and `HoldfastError` are counted, and any other error is rethrown. The workload is not
@@ -231,7 +241,7 @@ export function createWorkloadContext(options: {
     return call
   }
   const getOperations = createOperationCache()
-  return {
+  const context: WorkloadContext = {
     client: (contract, { deadline = DEADLINE_DEFAULT, principal, session } = {}) =>
       createTypedClient(getCall(principal, session), getOperations(contract, deadline)),
     state: options.state,
@@ -241,6 +251,14 @@ export function createWorkloadContext(options: {
       // request.
       const origin = `http://${typeof service === 'string' ? service : service.name}`
       return limiter.run(() => sendRawRequest(world, origin, request))
+    },
+    publish: async (topic, message) => {
+      const delivery = {
+        services: options.system.services,
+        atMs: world.clock.wallMs(),
+        attemptsMax: ATTEMPTS_MAX,
+      }
+      return pendingTasks.track(() => publishMessage(context, topic, message, delivery))
     },
     concurrently: async (count, work) => {
       onClientCount(count)
@@ -255,6 +273,7 @@ export function createWorkloadContext(options: {
       pick: (from) => from[randomInteger(world.random, from.length)] ?? from[0],
     },
   }
+  return context
 }
 
 /** Signing is synchronous, but Node.js reports it as I/O, so it runs outside the simulation. */

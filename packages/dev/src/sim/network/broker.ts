@@ -12,6 +12,8 @@
  *   B3. Each loss, duplicate or reordering is a fault. It is named after its edge, is determined by
  *       the seed, and never fires in the recovery phase.
  *   B4. Monitors observe deliveries from the broker just as they observe network requests.
+ *   B5. A rebalance is also a fault. It takes a queue from a consumer that is handling a message, and
+ *       ignores its acknowledgment. The next consumer starts a few messages earlier, in order.
  *
  * Processes reach the broker over a separate network, which adds latency but never loses messages.
  */
@@ -33,7 +35,7 @@ import type { Monitor } from '../kernel/monitor.ts'
 import type { Incarnation } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 
-/** Whether the broker is reliable, or may lose, duplicate and reorder messages. */
+/** Whether the broker is reliable, or may lose, duplicate and reorder messages, and rebalance. */
 export type BrokerMode = 'reliable' | 'faulty'
 
 const GUARANTEES: BrokerGuarantees = {
@@ -48,6 +50,9 @@ const GUARANTEES: BrokerGuarantees = {
 
 /** The one-way latency to the broker, in microseconds. */
 const LATENCY_US = { min: 200, max: 3_000 }
+
+/** The number of acknowledged messages that a rebalance delivers again. */
+const UNCOMMITTED_MAX = 2
 
 interface StoredMessage extends BrokerMessage {
   redeliveries: number
@@ -64,7 +69,10 @@ interface Waiter {
 
 interface PartitionQueue {
   readonly name: string
+  readonly edge: string
   readonly messages: StoredMessage[]
+  /** The last acknowledged messages, whose offsets a consumer may not have committed yet. */
+  uncommitted: readonly StoredMessage[]
   readonly waiters: Set<Waiter>
 }
 
@@ -238,8 +246,21 @@ export class SimulatedBroker {
     first.heldBy = waiter.incarnation
     const arrive = (): void => {
       if (!waiter.take(this.#createDelivery(store, first))) this.#release(store, first)
+      else this.#maybeRebalance(store, first)
     }
     this.#afterLatency(`take ${store.name}`, arrive, waiter.incarnation)
+  }
+
+  /** Replaces the held message with a copy, which its previous holder cannot acknowledge (B5). */
+  #maybeRebalance(store: PartitionQueue, held: StoredMessage): void {
+    const { edge, messages } = store
+    if (this.#mode !== 'faulty') return
+    if (!this.#faults.maybeInject('broker-rebalance', edge, this.#nextOrdinal(`rebalance ${edge}`)))
+      return
+    const copy = (each: StoredMessage): StoredMessage => ({ ...each, heldBy: undefined })
+    messages.splice(messages.indexOf(held), 1, ...[...store.uncommitted, held].map(copy))
+    store.uncommitted = []
+    this.#deliverNext(store)
   }
 
   /** Releases a message so that it is redelivered. */
@@ -255,7 +276,10 @@ export class SimulatedBroker {
       keepAlive: () => {},
       ack: async () => {
         const at = store.messages.indexOf(message)
-        if (at >= 0) store.messages.splice(at, 1)
+        if (at >= 0)
+          store.uncommitted = [...store.uncommitted, ...store.messages.splice(at, 1)].slice(
+            -UNCOMMITTED_MAX,
+          )
         this.#deliverNext(store)
       },
       nack: (delayMs) => {
@@ -272,7 +296,13 @@ export class SimulatedBroker {
 
   #getStore(edge: string, part: number): PartitionQueue {
     const name = `${edge}:${part}`
-    const store = this.#stores.get(name) ?? { name, messages: [], waiters: new Set() }
+    const store = this.#stores.get(name) ?? {
+      name,
+      edge,
+      uncommitted: [],
+      messages: [],
+      waiters: new Set(),
+    }
     this.#stores.set(name, store)
     return store
   }

@@ -434,6 +434,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the broker is misconfigured',
     fix: 'Correct the broker setting that the message names, or use a different broker.',
   },
+  HF_BROKER_DATA_LOST: {
+    effect: 'none',
+    status: 500,
+    title: 'messages are missing from a Kafka topic',
+    fix: 'Run `holdfast kafka status` to see which. To continue without them, run `holdfast kafka resume`.',
+  },
+  HF_TOPIC_REPARTITIONED: {
+    effect: 'none',
+    status: 500,
+    title: 'the number of partitions of a Kafka topic has changed',
+    fix: 'To accept that messages with the same key may be reordered once, run `holdfast kafka resume`.',
+  },
+  HF_MESSAGE_INVALID: {
+    effect: 'none',
+    status: 400,
+    title: "a message does not match its topic's declaration",
+    fix: "Correct the topic's `payload` or `decode` and redrive the dead letter, or skip it.",
+  },
   HF_OUTBOX_FULL: {
     effect: 'none',
     status: 503,

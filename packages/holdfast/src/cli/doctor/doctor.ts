@@ -21,6 +21,7 @@ import {
 } from './check.ts'
 import { checkDatabases, type Deployment } from './databases.ts'
 import { checkEtcd } from './etcd.ts'
+import { checkKafka } from './kafka.ts'
 import { checkNats } from './nats.ts'
 import { checkSharding } from './shards.ts'
 
@@ -90,7 +91,7 @@ export async function diagnose(
     transactionAgeMsMax: TRANSACTION_AGE_MS_MAX,
     ...overrides,
   }
-  const { services: names, etcd, nats } = config
+  const { services: names, etcd, nats, kafka } = config
   const services = system.services.filter(({ name }) => names.includes(name))
   const databases = checkDatabases(services, deployment)
   const others = [
@@ -108,6 +109,8 @@ export async function diagnose(
       )
     }
   }
+  if (kafka !== undefined)
+    others.push(...services.flatMap((each) => checkKafka(system, each, kafka)))
   const sharding = await Promise.all(services.map((service) => checkSharding(service, config)))
   const results = [...(await databases), ...sharding.flat(), ...(await Promise.all(others))]
   const positionOf = ({ subject }: CheckResult): number =>

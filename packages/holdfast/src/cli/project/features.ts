@@ -9,5 +9,5 @@ import type { Service } from '../../model/index.ts'
 /** Returns the value of the option `features` of `migrate`. */
 export function featureTablesOf(service: Service, config: Config): readonly FeatureTables[] {
   const hasReplicas = (config.replicaUrls.get(service.name)?.length ?? 0) > 0
-  return featureTablesFor(FEATURES, { service, hasReplicas })
+  return featureTablesFor(FEATURES, { service, hasReplicas, usesKafka: config.kafka !== undefined })
 }

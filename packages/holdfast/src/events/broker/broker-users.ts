@@ -13,7 +13,9 @@ export interface BrokerUser {
 /** Lists every service, and every external service that produces events. */
 export function listBrokerUsers({ services, eventEdges }: System): readonly BrokerUser[] {
   // A service's events to itself do not pass through the broker.
-  const edges = eventEdges.filter(({ source, target }) => source !== target)
+  const edges = eventEdges.filter(
+    ({ source, target, topic }) => source !== target && topic === undefined,
+  )
   const names = new Set([...services.map(({ name }) => name), ...edges.map(({ source }) => source)])
   return [...names].map((name) => ({
     name,

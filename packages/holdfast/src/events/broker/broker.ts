@@ -16,6 +16,7 @@ import type { BrokerGuarantees } from '../../model/index.ts'
 import type { WireHandler } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Message } from '../envelope/message.ts'
+import type { RelayProblem } from '../relay/health.ts'
 
 /** Delivers messages to the service named `target`. */
 export interface Broker {
@@ -52,9 +53,15 @@ export interface BrokerReceiver {
    * Stops receiving, and resolves when the messages in progress have finished. Sending still works.
    */
   stop(): Promise<void>
+  /** Lists what keeps the service from receiving, for its health endpoint. */
+  problems?(): readonly RelayProblem[]
   /** Disconnects from the broker. */
   close(): Promise<void>
 }
 
 /** Creates the broker for one service. */
-export type BrokerFactory = (serviceContext: ServiceContext) => Broker
+export interface BrokerFactory {
+  (serviceContext: ServiceContext): Broker
+  /** True for Kafka, which needs tables in the service's database, and supports named topics. */
+  readonly isKafka?: boolean
+}

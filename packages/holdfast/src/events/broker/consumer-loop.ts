@@ -163,7 +163,9 @@ export class ConsumerLoop {
   ): Promise<HoldfastError | undefined> {
     const shouldRequeue = (failure: HoldfastError): boolean =>
       received.redeliveries < REDELIVERIES_MAX && isUnrelatedToMessage(failure)
-    const envelopes = this.#decode(queue, received)
+    const envelopes = [received, ...(received.following ?? [])].flatMap((each) =>
+      this.#decode(queue, each),
+    )
     const blocked = new Set(await parking.findBlockedKeys(envelopes.map(({ key }) => key)))
     const unblocked = envelopes.filter(({ key }) => !blocked.has(key))
     let remaining = envelopes
@@ -209,7 +211,10 @@ export class ConsumerLoop {
   }
 
   /** Decodes the events in a message. An invalid message is reported and treated as empty. */
-  #decode({ edge }: Partition, { type, body }: ReceivedMessage): readonly Envelope[] {
+  #decode(
+    { edge }: Partition,
+    { type, body }: Pick<ReceivedMessage, 'type' | 'body'>,
+  ): readonly Envelope[] {
     try {
       const envelopes = type === BATCH_MEDIA_TYPE ? readEnvelopes(body) : [readEnvelope(body)]
       assertBelongTo(edge, envelopes)

@@ -64,6 +64,7 @@ class QueuedBroker implements Broker {
     this.receiver = {
       start: async (inbox) => this.#start(inbox, consumerLoop),
       stop: async () => consumerLoop.stop(),
+      problems: () => queues.problems?.() ?? [],
       close: async () => queues.close(),
     }
   }
@@ -81,8 +82,10 @@ class QueuedBroker implements Broker {
     this.#inbox.open(inbox)
     await this.#queues.open(
       system.eventEdges.filter(
-        ({ source, target }) =>
-          source !== target && (source === service.name || target === service.name),
+        ({ source, target, topic }) =>
+          topic === undefined &&
+          source !== target &&
+          (source === service.name || target === service.name),
       ),
     )
     this.#address = this.#queues.listen((correlationId, body) => {

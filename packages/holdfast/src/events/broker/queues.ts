@@ -13,6 +13,7 @@
  */
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import type { Partition } from '../../execution/outbox/index.ts'
+import type { RelayProblem } from '../relay/health.ts'
 
 /** One entry in a queue, containing a single event or a batch of events. */
 export interface BrokerMessage {
@@ -30,6 +31,8 @@ export interface BrokerMessage {
 
 /** A broker message that a consumer has taken from its queue. */
 export interface ReceivedMessage extends Omit<BrokerMessage, 'id'> {
+  /** The next messages of the queue, which are handled and acknowledged with this one. Not allowed with `replyTo`. */
+  readonly following?: readonly Pick<BrokerMessage, 'type' | 'body'>[]
   /** The number of times that the message was taken before. */
   readonly redeliveries: number
   /**
@@ -75,5 +78,7 @@ export interface Queues {
   listen(onReply: (correlationId: string, body: Uint8Array) => void): string
   /** Sends a reply to `<address>.<correlationId>`. The reply may be lost. */
   reply(replyTo: string, body: Uint8Array): void
+  /** Lists what keeps the service from receiving, for its health endpoint. */
+  problems?(): readonly RelayProblem[]
   close(): Promise<void>
 }

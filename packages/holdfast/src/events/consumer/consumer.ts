@@ -73,6 +73,7 @@ import { HandlerSlots } from './handler-slots.ts'
 import { runInKeyOrder } from './key-order.ts'
 import { startProcessSpans, type TracedEvent } from './process-span.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
+import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
@@ -118,11 +119,11 @@ export async function receive(
     accepted = delivery
     const sent = await readRequest(delivery, request)
     accessControl.assertMayDeliver(request, sent)
-    const envelopes = deduplicate(sent)
+    const envelopes = deduplicate(sent, ({ id }) => id)
     if (envelopes[0] !== undefined) operation = operationNameOf(serviceContext, envelopes[0])
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
-    const receivedEvents = await Promise.all(
+    const parsed = await Promise.all(
       envelopes.map((each) =>
         parseReceivedEvent(
           delivery,
@@ -132,6 +133,8 @@ export async function receive(
         ),
       ),
     )
+    // The ID of a topic's message can depend on its payload.
+    const receivedEvents = deduplicate(parsed, ({ envelope }) => envelope.id)
     let duplicates = 0
     await runInKeyOrder(receivedEvents, concurrencyOf(delivery, receivedEvents), async (group) => {
       const count = await consumeAndReport(delivery, group)
@@ -145,14 +148,21 @@ export async function receive(
 }
 
 async function parseReceivedEvent(
-  { serviceContext, deadline }: DeliveryContext,
-  envelope: Envelope,
+  delivery: DeliveryContext,
+  sent: Envelope,
   trace: Trace,
   parent: Trace | undefined,
 ): Promise<ReceivedEvent> {
-  const subscription = findSubscription(serviceContext, envelope)
-  checkEventAge(serviceContext, envelope)
-  const event = await validatePayload(envelope, subscription)
+  const { serviceContext, deadline } = delivery
+  const subscription = findSubscription(serviceContext, sent)
+  checkEventAge(serviceContext, sent)
+  const { envelope, event } = isTopicEnvelope(sent, subscription.event)
+    ? await awaitUntilDeadline(
+        delivery,
+        decodeTopicEnvelope(sent, subscription.event),
+        'the message was decoded',
+      )
+    : { envelope: sent, event: await validatePayload(sent, subscription) }
   const operation = operationNameOf(serviceContext, envelope)
   // A payload can contain bad input from a public client, which must not open a circuit breaker for
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
@@ -322,9 +332,9 @@ async function readRequest(
 }
 
 /** Keeps the first event with each ID, so that a batch handler never sees an event twice. */
-function deduplicate(envelopes: readonly Envelope[]): readonly Envelope[] {
+function deduplicate<T>(events: readonly T[], idOf: (event: T) => string): readonly T[] {
   const ids = new Set<string>()
-  return envelopes.filter(({ id }) => !ids.has(id) && ids.add(id))
+  return events.filter((each) => !ids.has(idOf(each)) && ids.add(idOf(each)))
 }
 
 /**

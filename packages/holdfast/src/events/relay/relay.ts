@@ -175,6 +175,7 @@ class EventRelay implements Relay {
       ...own,
       ...[...this.#dispatchers.values()].flatMap((each) => each.sender.problems()),
       ...this.#subscriptions.problems(),
+      ...(this.#broker.receiver?.problems?.() ?? []),
     ]
     if (problems.length === 0) return undefined
     return { status: own.length > 0 ? 'stalled' : 'degraded', problems }

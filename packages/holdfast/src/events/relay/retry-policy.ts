@@ -19,7 +19,8 @@
  *
  * Invariants:
  *   J1. A message is dead-lettered when its counted failures reach `DELIVERIES_MAX`. It is
- *       dead-lettered earlier only if it has expired, or if its subscription is abandoned and the
+ *       dead-lettered earlier only if it has expired, if it is an invalid message of another
+ *       program's topic, or if its subscription is abandoned and the
  *       consumer has no handler for it. A missing handler alone never dead-letters a message,
  *       because the consumer may be older than the producer during a deploy.
  *   J2. The delay is random between 0 and a bound that doubles up to DELAY_MS_MAX (full jitter). It
@@ -71,7 +72,11 @@ export function decideRetry(
   const error = formatFailure(failure)
   if (isUnreachable(failure)) return { kind: 'unreachable', error }
   // A retry would be rejected for the same reason.
-  if (isHoldfastError(failure, 'HF_EVENT_EXPIRED') || source === 'subscription')
+  if (
+    isHoldfastError(failure, 'HF_EVENT_EXPIRED') ||
+    isHoldfastError(failure, 'HF_MESSAGE_INVALID') ||
+    source === 'subscription'
+  )
     return { kind: 'dead', error, attempts: attempts + 1 }
   const counted =
     isUnavailable(failure) || isContention(failure) || isUnhandled(failure) || source === 'consumer'

@@ -17,6 +17,7 @@ import { readCredentials } from './credentials-config.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
 import { readReplicaConfig, type ReplicaConfig } from './replica-config.ts'
 import { readRole } from './role-config.ts'
+import { KAFKA_REPLICAS, type KafkaConfig, readKafkaUrls } from './kafka-config.ts'
 import { readShardConfig, type ShardConfig } from './shard-config.ts'
 import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 
@@ -61,6 +62,8 @@ export interface Config extends ReplicaConfig {
   readonly advertise: string
   /** The NATS servers and the number of replicas of each event, if NATS is the broker. */
   readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
+  /** Present if Kafka is the broker. */
+  readonly kafka: KafkaConfig | undefined
   /** The Redis URL, if Redis is the broker. */
   readonly redisUrl: string | undefined
   /** The NATS servers of individual services, with their credentials, by service name. */
@@ -128,6 +131,7 @@ export function readConfig(environment: Environment, system: System): Config {
     registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
     advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),
+    kafka: readKafka(environment, system, problems),
     redisUrl: readRedisUrl(environment, problems),
     ...readServiceBrokerUrls(environment, system, problems),
     access: readAccessMode(environment, problems),
@@ -314,6 +318,20 @@ function readNats(environment: Environment, problems: string[]): Config['nats'] 
     )
   }
   return { servers, replicas }
+}
+
+function readKafka(
+  environment: Environment,
+  { services }: System,
+  problems: string[],
+): Config['kafka'] {
+  const envNames = new Map(services.map(({ name }) => [name, toEnvName(name)]))
+  const urls = readKafkaUrls(environment, envNames, problems)
+  if (urls === undefined) return undefined
+  return {
+    ...urls,
+    replicas: readInteger(environment, 'HOLDFAST_KAFKA_REPLICAS', KAFKA_REPLICAS, problems),
+  }
 }
 
 function readRedisUrl(environment: Environment, problems: string[]): string | undefined {

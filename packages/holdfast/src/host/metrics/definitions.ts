@@ -30,6 +30,7 @@ export const LABELS = {
   job: 'holdfast.job',
   saga: 'holdfast.saga',
   stream: 'holdfast.stream',
+  topic: 'holdfast.topic',
   follower: 'holdfast.follower',
   schedule: 'holdfast.schedule',
   lease: 'holdfast.lease',
@@ -101,6 +102,8 @@ const GAUGES = {
   pending: ['holdfast.outbox.pending', '{event}', 'Events that are due and undelivered'],
   outboxLag: ['holdfast.outbox.lag', 's', 'How long the oldest pending event has been due'],
   deadLetters: ['holdfast.dead_letters', '{event}', 'Dead letters that await a decision'],
+  kafkaLag: ['holdfast.kafka.lag', '{message}', 'Offsets of a topic that are not consumed'],
+  kafkaStopped: ['holdfast.kafka.stopped', '{partition}', 'Partitions that await a decision'],
   projectionLag: ['holdfast.projection.lag', 's', 'Age of the oldest event that is not applied'],
   projectionProgress: [
     'holdfast.projection.progress',

@@ -40,6 +40,10 @@ export function readGauges(
       report('streamLength', longest, { stream })
     for (const { follower, isComplete } of snapshot.database?.followers ?? [])
       report('backfilled', Number(isComplete), { follower })
+    for (const { edge, topic, lag, stoppedPartitions } of snapshot.database?.topics ?? []) {
+      report('kafkaLag', lag, { edge, topic })
+      report('kafkaStopped', stoppedPartitions, { edge, topic })
+    }
     reportShards(snapshot, report)
   }
   return values

@@ -10,6 +10,7 @@ export type {
   DatabaseSnapshot,
   DirectorySnapshot,
   FollowerSnapshot,
+  TopicSnapshot,
   JobCounts,
   ServiceSnapshot,
   ShardSnapshot,

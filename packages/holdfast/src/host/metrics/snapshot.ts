@@ -87,6 +87,22 @@ export interface DatabaseSnapshot {
   readonly streams?: readonly StreamCounts[]
   /** One entry for each declared follower. Unset if there is none. */
   readonly followers?: readonly FollowerSnapshot[]
+  /** One entry for each Kafka topic that is consumed, or published for other programs. Unset without Kafka. */
+  readonly topics?: readonly TopicSnapshot[]
+}
+
+/** A service's progress in a Kafka topic. */
+export interface TopicSnapshot {
+  readonly edge: string
+  readonly topic: string
+  readonly partitions: number
+  /** The number of partitions at the first use of the topic, or when an operator last resumed it. */
+  readonly acceptedPartitions: number
+  /** The offsets that were not consumed a few seconds ago. It is 0 for a published topic. */
+  readonly lag: number
+  readonly stoppedPartitions: number
+  /** Why one of the partitions is stopped. */
+  readonly problem: string | null
 }
 
 /** The streams of one kind. If there are 10,000 or more, these are lower bounds. */

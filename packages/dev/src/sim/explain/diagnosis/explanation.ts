@@ -156,6 +156,7 @@ const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> =
   'broker-loss': (target) => `the broker lost an acknowledged event on ${target}`,
   'broker-duplicate': (target) => `the broker duplicated an event on ${target}`,
   'broker-reorder': (target) => `the broker reordered two events on ${target}`,
+  'broker-rebalance': (target) => `a rebalance delivered events on ${target} again`,
   'replica-lag': (target) => `the replica ${target} lagged`,
   'replica-pause': (target) => `the replica ${target} paused its replay`,
   'replica-disconnect': (target) => `the replica ${target} lost its connection to the primary`,

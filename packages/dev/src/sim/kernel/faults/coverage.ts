@@ -72,7 +72,12 @@ const DATABASE_FAULTS: ReadonlySet<string> = new Set([
   'shard-revert',
 ])
 
-const BROKER_FAULTS = ['broker-loss', 'broker-duplicate', 'broker-reorder'] as const
+const BROKER_FAULTS = [
+  'broker-loss',
+  'broker-duplicate',
+  'broker-reorder',
+  'broker-rebalance',
+] as const
 
 /**
  * The kinds of fault that apply to every target of a type. `client-disconnect` and `failover` apply

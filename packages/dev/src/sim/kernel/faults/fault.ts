@@ -52,6 +52,7 @@ export const FAULT_KINDS = [
   'broker-loss',
   'broker-duplicate',
   'broker-reorder',
+  'broker-rebalance',
   'saga-refusal',
   'saga-response-loss',
   'saga-crash',
@@ -76,7 +77,7 @@ export const FAULT_KINDS = [
  * - Databases: `db-connection-lost`, `sql-error`, `slow-statement`, `failover` (requires
  *   `standby` or quorum durability).
  * - Read replicas: `replica-lag`, `replica-pause`, `replica-disconnect`, `replica-crash`.
- * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`.
+ * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`, `broker-rebalance`.
  * - Saga steps: `saga-refusal`, `saga-response-loss`, `saga-crash`, `saga-cancel`, `saga-late-call`.
  * - Jobs: `job-crash`, `job-pause`, `job-cancel`.
  * - Sharded services: `shard-move`, `shard-revert`.
@@ -117,6 +118,7 @@ const PROBABILITY_MAX: Readonly<Record<FaultKind, number>> = {
   'broker-loss': 0.1,
   'broker-duplicate': 0.1,
   'broker-reorder': 0.1,
+  'broker-rebalance': 0.2,
   'shard-move': 0.15,
   'shard-revert': 0.15,
   // These are not drawn at random. They take turns (`features/sagas/cases.ts`).

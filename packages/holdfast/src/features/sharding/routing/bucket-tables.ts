@@ -71,6 +71,8 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'token_epoch',
   // These describe the whole service.
   'difference',
+  'kafka_position',
+  'kafka_topic',
   'leader',
   'move',
   'quota',

@@ -1,0 +1,51 @@
+/**
+ * Checks the replication, elections and retention of a service's Kafka topics.
+ */
+import { findRisks, findUnsafeSettings, inspectKafka, listTopics } from '../../adapters/index.ts'
+import { assert } from '../../base/errors/index.ts'
+import { defaultBrokerPrefix } from '../../events/index.ts'
+import { type KafkaConfig, parseKafkaUrl } from '../../host/index.ts'
+import type { Service, System } from '../../model/index.ts'
+import {
+  type CheckResult,
+  fail,
+  fromError,
+  pass,
+  runCheck,
+  unknown,
+  type Verdict,
+} from './check.ts'
+
+/** Starts one check per topic, with the service's own credentials. */
+export function checkKafka(
+  system: System,
+  service: Service,
+  { url, urlsByService, replicas }: KafkaConfig,
+): Promise<CheckResult>[] {
+  const address = parseKafkaUrl(urlsByService.get(service.name) ?? url)
+  assert(typeof address !== 'string', 'the configuration has been validated')
+  return listTopics(system, service, defaultBrokerPrefix(system)).map(async (topic) => {
+    const check = async (): Promise<Verdict> => {
+      const state = await inspectKafka(address, topic)
+      if (state === undefined) {
+        const detail = `${topic.name} does not exist`
+        return topic.kind === 'external'
+          ? fail(detail, 'Correct its name, or ask its owner to create it.')
+          : unknown(
+              detail,
+              'Create it, or start the service. Topics with a custom prefix are not checked.',
+            )
+      }
+      const problems = [...findUnsafeSettings(topic, state, replicas), ...findRisks(topic, state)]
+      return problems.length === 0
+        ? pass(`${topic.name} has safe settings, and all replicas are in sync`)
+        : fail(
+            `${topic.name}: ${problems.join('; ')}`,
+            'Change these settings of the topic, and start any broker that is down.',
+          )
+    }
+    return runCheck('kafka-topic', service.name, async () =>
+      check().catch((error: unknown) => fromError(error, 'fail')),
+    )
+  })
+}

@@ -1,0 +1,29 @@
+/**
+ * Declares the `holdfast kafka` commands. `kafka.ts` implements them and is loaded on demand.
+ */
+import type { Command } from 'commander'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
+
+const kafka = () => import('./kafka.ts')
+
+/** Adds the subcommands of `holdfast kafka`. */
+export function addKafkaCommands(parent: Command): void {
+  parent
+    .command('status')
+    .description('list topics and their lag; exit with 1 if a partition is stopped')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await kafka()).runStatus(folder, options))
+  parent
+    .command('resume')
+    .description("accept a topic's lost messages and added partitions, and continue")
+    .argument('<service>', 'the service that uses the topic')
+    .argument('<topic>', "the topic's name in Kafka")
+    .argument(...FOLDER_ARGUMENT)
+    .option(...REASON_OPTION)
+    .option(...BY_OPTION)
+    .option(...JSON_OPTION)
+    .action(async (service, topic, folder, options) =>
+      (await kafka()).runResume(service, topic, folder, options),
+    )
+}

@@ -1,0 +1,72 @@
+/**
+ * Attaches the Kafka tables to the core, with their measurement and their operator actions.
+ */
+import { auditStatement } from '../../db/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { type AdminOperations, change, type Feature, list } from '../../host/index.ts'
+import type { TopicSnapshot } from '../../host/metrics/index.ts'
+import { listSharedTopics } from '../../model/index.ts'
+import { KAFKA_MIGRATIONS } from './tables.ts'
+
+/** The result of each operation. */
+export interface KafkaResults {
+  'kafka.status': readonly TopicSnapshot[]
+  'kafka.resume': { readonly isChanged: boolean }
+}
+
+const TIMEOUT_MS = 10_000
+
+const OPERATIONS: AdminOperations<KafkaResults> = {
+  'kafka.status': list([], async (target) => measureTopics(target, TIMEOUT_MS)),
+  'kafka.resume': change(['topic'], async ({ database, parameters, operator }) => {
+    const name = parameters.text('topic')
+    return database.transaction({ timeoutMs: TIMEOUT_MS }, async (tx) => {
+      const isChanged = (await tx.query(RESUME, [name])).rows.length > 0
+      const audit = auditStatement(operator, { kind: 'topic', name, action: 'resumed' })
+      if (isChanged) await tx.query(audit.text, audit.params)
+      return { isChanged }
+    })
+  }),
+}
+
+/** The positions of a service in its Kafka topics. */
+export const kafkaFeature: Feature = {
+  name: 'kafka',
+  isUsedBy: ({ usesKafka }) => usesKafka === true,
+  migrations: KAFKA_MIGRATIONS,
+  operations: OPERATIONS,
+  attach: (context) => ({
+    measure: async (timeoutMs) => ({ topics: await measureTopics(context, timeoutMs) }),
+  }),
+}
+
+/** Omits the topics of removed subscriptions, whose rows remain in case of a rollback. */
+async function measureTopics(
+  { database, service }: Pick<ServiceContext, 'database' | 'service'>,
+  timeoutMs: number,
+): Promise<readonly TopicSnapshot[]> {
+  const edges = service.subscriptions
+    .filter(({ event }) => event.topic === undefined)
+    .map(({ event }) => `${event.contract}>${service.name}`)
+  return (
+    await database.query<TopicSnapshot>(MEASURE, [edges, listSharedTopics(service)], { timeoutMs })
+  ).rows
+}
+
+const MEASURE = `
+  select edge, topic, partitions, accepted_partitions as "acceptedPartitions",
+    sum(greatest(end_offset - next_offset, 0))::float8 as lag,
+    count(problem)::int as "stoppedPartitions", min(problem) as problem
+  from hf.kafka_topic as known left join lateral (
+    select end_offset, next_offset, problem from hf.kafka_position
+    where edge = known.edge and topic = known.topic and partition < known.partitions) as positions on true
+  where edge = any($1::text[]) or topic = any($2::text[])
+  group by edge, topic order by edge, topic`
+
+const RESUME = `
+  with resized as (
+    update hf.kafka_topic set accepted_partitions = partitions
+    where topic = $1 and accepted_partitions <> partitions returning 1),
+  stopped as (
+    update hf.kafka_position set is_loss_accepted = true where topic = $1 and problem is not null returning 1)
+  select * from resized union select * from stopped`

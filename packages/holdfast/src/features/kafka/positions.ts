@@ -1,0 +1,127 @@
+/**
+ * Stores a service's positions in one topic, in its own database (ADR 0095).
+ *
+ * Kafka deletes the offsets of a group that has been inactive for a week, and does not rewind them
+ * when the consumer's database is restored. Either would skip or repeat messages silently.
+ *
+ * Invariants:
+ *   O1. A position changes only from the value that the caller has read. A consumer that has lost its
+ *       partition, or whose database has lost commits, therefore has to read it again.
+ *   O2. The first positions of a topic are stored together. A partition that is added later starts at 0.
+ */
+import { assert } from '../../base/errors/index.ts'
+import type { Database } from '../../db/index.ts'
+
+/** A place in a partition. */
+export interface Position {
+  readonly partition: number
+  readonly topicId: string
+  /** The offset of the next message. */
+  readonly offset: bigint
+  /** The leader epoch of the message before it, or -1 if that is unknown. */
+  readonly epoch: number
+}
+
+/** A position, and what an operator has decided about it. */
+export interface StoredPosition extends Position {
+  readonly isStopped: boolean
+  readonly isLossAccepted: boolean
+  readonly acceptedPartitions: number
+}
+
+const OF_TOPIC = 'edge = $1 and topic = $2'
+
+/** The rows of one topic. Every method throws HF_DB_*. */
+export class TopicPositions {
+  readonly #database: Database
+  readonly #key: readonly string[]
+
+  constructor(
+    database: Database,
+    { edge, name }: { readonly edge: string; readonly name: string },
+  ) {
+    this.#database = database
+    this.#key = [edge, name]
+  }
+
+  /** Records the current number of partitions, and returns the accepted number. */
+  async recordPartitionCount(count: number): Promise<number> {
+    const [row] = await this.#query<{ accepted: number }>(
+      `insert into hf.kafka_topic (edge, topic, partitions, accepted_partitions) values ($1, $2, $3, $3)
+       on conflict (edge, topic) do update set partitions = $3 returning accepted_partitions as accepted`,
+      [count],
+    )
+    assert(row !== undefined, 'an upsert returns its row')
+    return row.accepted
+  }
+
+  /** Adds the missing positions. `offsets` has the start of each partition for a new subscription (O2). */
+  async initialize(topicId: string, offsets: readonly bigint[]): Promise<void> {
+    await this.recordPartitionCount(offsets.length)
+    await this.#query(
+      `insert into hf.kafka_position (edge, topic, partition, topic_id, next_offset)
+       select $1, $2, ordinal - 1, $3,
+         case when exists (select from hf.kafka_position where ${OF_TOPIC}) then 0 else start end
+       from unnest($4::bigint[]) with ordinality as given(start, ordinal) on conflict do nothing`,
+      [topicId, offsets.map(String)],
+    )
+  }
+
+  /** Returns `undefined` if the database has been restored to a time before `initialize`. */
+  async read(partition: number): Promise<StoredPosition | undefined> {
+    const [row] = await this.#query<Omit<StoredPosition, 'offset'> & { offset: string }>(
+      `select partition, topic_id as "topicId", next_offset::text as offset, leader_epoch as epoch,
+         problem is not null as "isStopped", is_loss_accepted as "isLossAccepted",
+         accepted_partitions as "acceptedPartitions"
+       from hf.kafka_position join hf.kafka_topic using (edge, topic) where ${OF_TOPIC} and partition = $3`,
+      [partition],
+    )
+    return row && { ...row, offset: BigInt(row.offset) }
+  }
+
+  /** Records an attempt. Returns the number of earlier ones, or `undefined` if the position has changed. */
+  async startAttempt(at: Position): Promise<number | undefined> {
+    const attempts = await this.#update(at, 'attempts = attempts + 1', [])
+    return attempts === undefined ? undefined : attempts - 1
+  }
+
+  /** Moves a position and clears its problem. Returns false if it was not at `from`. */
+  async move(from: Position, { topicId, offset, epoch }: Position): Promise<boolean> {
+    const changes =
+      'topic_id = $6, next_offset = $7, leader_epoch = $8, attempts = 0, problem = null, is_loss_accepted = false'
+    return (await this.#update(from, changes, [topicId, String(offset), epoch])) !== undefined
+  }
+
+  /** Records why a partition cannot continue. */
+  async recordProblem(at: Position, problem: string): Promise<void> {
+    await this.#update(at, 'problem = $6', [problem])
+  }
+
+  /** Records the end of a partition, from which its lag is computed. */
+  async recordEnd(partition: number, offset: bigint): Promise<void> {
+    await this.#query(
+      `update hf.kafka_position set end_offset = $4 where ${OF_TOPIC} and partition = $3`,
+      [partition, String(offset)],
+    )
+  }
+
+  async #update(
+    at: Position,
+    changes: string,
+    params: readonly unknown[],
+  ): Promise<number | undefined> {
+    const [row] = await this.#query<{ attempts: number }>(
+      `update hf.kafka_position set ${changes}
+       where ${OF_TOPIC} and partition = $3 and topic_id = $4 and next_offset = $5 returning attempts`,
+      [at.partition, at.topicId, String(at.offset), ...params],
+    )
+    return row?.attempts
+  }
+
+  async #query<Row extends object>(
+    text: string,
+    params: readonly unknown[],
+  ): Promise<readonly Row[]> {
+    return (await this.#database.query<Row>(text, [...this.#key, ...params])).rows
+  }
+}
