@@ -3,6 +3,7 @@ import { call } from './call/bench.ts'
 import { events } from './events/bench.ts'
 import { growth } from './growth/bench.ts'
 import { jobs } from './jobs/bench.ts'
+import { kafka } from './kafka/bench.ts'
 import type { Benchmark } from './method/benchmark.ts'
 import { neighbor } from './neighbor/bench.ts'
 import { oldSnapshot } from './old-snapshot/bench.ts'
@@ -29,6 +30,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     call,
     transfer,
     events,
+    kafka,
     sagas,
     jobs,
     'old-snapshot': oldSnapshot,

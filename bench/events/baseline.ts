@@ -6,7 +6,7 @@
  */
 import { Pool } from 'pg'
 import { inTransaction } from '../method/transaction.ts'
-import { PRODUCERS, type StartPipeline } from './pipeline.ts'
+import { type Databases, type Pipeline, PRODUCERS } from './pipeline.ts'
 
 const BATCH_MAX = 500
 
@@ -22,8 +22,19 @@ const TAKE = {
 const CLAIM = { name: 'claim', text: 'insert into inbox values ($1) on conflict do nothing' }
 const SHIP = { name: 'ship', text: 'insert into shipments values ($1)' }
 
+/** Starts to pass order IDs to `consume`, and returns the function with which the relay sends them. */
+export type Transport = (
+  consume: (orderId: string) => Promise<void>,
+) => Promise<(orderIds: readonly string[]) => Promise<unknown>>
+
+const direct: Transport = async (consume) => (orderIds) => Promise.all(orderIds.map(consume))
+
 /** Starts the hand-written pipeline. Its relay runs until the process exits. */
-export const startBaseline: StartPipeline = async ({ source, target }, onConsumed) => {
+export async function startBaseline(
+  { source, target }: Databases,
+  onConsumed: (orderId: string) => void,
+  transport: Transport = direct,
+): Promise<Pipeline> {
   const producers = new Pool({ connectionString: source, max: PRODUCERS })
   const reader = new Pool({ connectionString: source, max: 1 })
   const consumers = new Pool({ connectionString: target, max: PRODUCERS })
@@ -31,6 +42,7 @@ export const startBaseline: StartPipeline = async ({ source, target }, onConsume
   const consume = async (orderId: string): Promise<void> => {
     if (await shipOnce(consumers, orderId)) onConsumed(orderId)
   }
+  const deliver = await transport(consume)
   let wakeup = Promise.withResolvers<void>()
   const relay = async (): Promise<never> => {
     for (;;) {
@@ -38,7 +50,7 @@ export const startBaseline: StartPipeline = async ({ source, target }, onConsume
       // The shipments are committed before the deletion of the outbox rows, so delivery is at least once.
       const delivered = await inTransaction(reader, async (client) => {
         const { rows } = await client.query<{ payload: string }>(TAKE)
-        await Promise.all(rows.map(({ payload }) => consume(payload)))
+        if (rows.length > 0) await deliver(rows.map(({ payload }) => payload))
         return rows.length
       })
       if (delivered === 0) await wakeup.promise

@@ -4,6 +4,7 @@
  * Events travel over the network, as in production. Commands do not, because the peers' producers have no network
  * hop either.
  */
+import type { BrokerFactory } from 'holdfast/node'
 import { z } from 'zod'
 import {
   command,
@@ -80,7 +81,7 @@ function createConsumer({ subscription, writes }: Variant): Service {
 }
 
 /** Returns the pipeline of one variant. */
-export function holdfastPipeline(variant: Variant): StartPipeline {
+export function holdfastPipeline(variant: Variant, broker?: BrokerFactory): StartPipeline {
   return async ({ source, target }, onConsumed) => {
     const [ordersService, consumer] = [createProducer(variant), createConsumer(variant)]
     const start = createServiceStarter({
@@ -89,6 +90,7 @@ export function holdfastPipeline(variant: Variant): StartPipeline {
         clients: [benchClient(orders)],
       }),
       poolSize: PRODUCERS,
+      broker,
       onConsumed(eventId) {
         onConsumed(orderIdByEventId.get(eventId) ?? '')
         orderIdByEventId.delete(eventId)

@@ -1,4 +1,4 @@
-/** Runs the producer and consumer of one `events` subject. Arguments: its name and the source and target URLs. */
+/** Runs the producer and consumer of one subject. Arguments: its name, and the URLs of the source, the target and optionally Kafka. */
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve } from '../method/child.ts'
@@ -9,7 +9,7 @@ import { sendBurst } from './burst.ts'
 import { EventCounter } from './counter.ts'
 import { INBOX_TABLE, ORDERS_TABLE, SHIPMENTS_TABLE, type StartPipeline } from './pipeline.ts'
 
-const [, , name = '', source = '', target = ''] = process.argv
+const [, , name = '', source = '', target = '', kafkaUrl] = process.argv
 
 const consumed = new EventCounter()
 /** The scheduled time of each order that is in flight during a steady load. */
@@ -49,14 +49,25 @@ serve({
 async function loadSubject(): Promise<StartPipeline> {
   if (name.startsWith('holdfast')) {
     const { holdfastPipeline } = await import('./holdfast.ts')
-    return holdfastPipeline({
-      operation: name.includes('idempotency key') ? 'placeOnce' : 'place',
-      subscription: name.includes('batch subscription') ? 'batch' : 'single',
-      writes: name.includes('defer') ? 'defer' : 'query',
-    })
+    const prefix = name.replaceAll(/\W/g, '')
+    const broker =
+      kafkaUrl === undefined
+        ? undefined
+        : (await import('holdfast/kafka')).kafka({ url: kafkaUrl, replicas: 1, prefix })
+    return holdfastPipeline(
+      {
+        operation: name.includes('idempotency key') ? 'placeOnce' : 'place',
+        subscription: name.includes('batch subscription') ? 'batch' : 'single',
+        writes: name.includes('defer') ? 'defer' : 'query',
+      },
+      broker,
+    )
   }
   await execute(source, ORDERS_TABLE)
   await execute(target, SHIPMENTS_TABLE + INBOX_TABLE)
-  if (name === 'hand-written outbox') return (await import('./baseline.ts')).startBaseline
-  return loadPeer('events.js', 'pipelines', name)
+  if (name !== 'hand-written outbox') return loadPeer('events.js', 'pipelines', name)
+  const { startBaseline } = await import('./baseline.ts')
+  if (kafkaUrl === undefined) return startBaseline
+  const { kafkaTransport } = await import('../kafka/baseline.ts')
+  return (...args) => startBaseline(...args, kafkaTransport(kafkaUrl))
 }

@@ -1,4 +1,5 @@
 /** Helpers for running Holdfast services inside a benchmark process. */
+import type { BrokerFactory } from 'holdfast/node'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   assembleHost,
@@ -55,6 +56,7 @@ export const noopDatabase: Database = {
 interface ServiceStarterOptions {
   readonly system: System
   readonly poolSize: number
+  readonly broker?: BrokerFactory | undefined
   /** Called once for each event, after its handler has committed. */
   readonly onConsumed: (eventId: string) => void
   readonly onSagaCompleted?: () => void
@@ -65,6 +67,7 @@ interface ServiceStarterOptions {
 export function createServiceStarter({
   system,
   poolSize,
+  broker,
   onConsumed,
   onSagaCompleted,
   onJobCompleted,
@@ -87,6 +90,7 @@ export function createServiceStarter({
       migrations: [{ number: 1, name: 'tables', sql: schema }],
       resolve: (name) => origins.get(name) ?? '',
       onTelemetry,
+      broker,
     })
     await host.start()
     if (service.subscriptions.length > 0) {

@@ -1,0 +1,94 @@
+/**
+ * `kafka`: the workload of `events` through one Kafka broker, and the memory of a consumer that is far behind.
+ */
+import { Admin } from '@platformatic/kafka'
+import { KafkaCluster, runKafkaClass } from '../../test/support/kafka-server.ts'
+import { PRODUCERS } from '../events/pipeline.ts'
+import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
+import { startChild } from '../method/child.ts'
+import { type PostgresServer, startPostgres } from '../method/postgres.ts'
+import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
+
+const WORKER = new URL('../events/worker.ts', import.meta.url)
+const LAG_WORKER = new URL('./lag.ts', import.meta.url)
+
+const WARM_UP_BURSTS = 8
+const BURST_MS = 2_000
+const MEASURED_MESSAGES = 20_000
+
+/** The benchmark of Kafka. */
+export const kafka: Benchmark = {
+  description: `${PRODUCERS} producers commit orders with events, until a consumer has committed every event from Kafka`,
+  metrics: [
+    { name: 'rate', unit: 'events/s, end to end', better: 'higher' },
+    ...cpuMetrics('event'),
+    { name: 'memoryMb', unit: 'MB of live heap and buffers', better: 'lower' },
+  ],
+  samplesPerRound: 1,
+  usesPeers: false,
+  subjects: [
+    pipeline('holdfast', 'other'),
+    pipeline('holdfast, batch subscription', 'other'),
+    pipeline('hand-written outbox', 'baseline'),
+    lagging(40_000),
+    lagging(1_000_000),
+  ],
+}
+
+let servers: { readonly cluster: KafkaCluster; readonly postgres: PostgresServer } | undefined
+
+/** The subjects share the servers, so that the JVM is equally warm for each. */
+async function getServers(resources: AsyncDisposableStack): Promise<NonNullable<typeof servers>> {
+  resources.defer(() => (servers = undefined))
+  return (servers ??= {
+    cluster: resources.adopt(await KafkaCluster.start(), (each) => each.stop()),
+    postgres: resources.adopt(await startPostgres(), (each) => each.stop()),
+  })
+}
+
+function pipeline(name: string, role: Role): Subject {
+  return {
+    name,
+    role,
+    async start(resources) {
+      const { cluster, postgres } = await getServers(resources)
+      const id = name.replaceAll(/\W/g, '')
+      const urls = [await postgres.fresh(`${id}_source`), await postgres.fresh(`${id}_target`)]
+      const child = await startChild(resources, WORKER, [name, ...urls, cluster.url])
+      for (let burst = 0; burst < WARM_UP_BURSTS; burst += 1) await child.run('burst', BURST_MS)
+      return async () => {
+        // One unmeasured order per producer reopens idle connections.
+        await child.run('burst', 0)
+        return measureCpu([postgres], () => child.run('burst', BURST_MS))
+      }
+    },
+  }
+}
+
+function lagging(messages: number): Subject {
+  return {
+    name: `lag of ${messages.toLocaleString('en-US')}`,
+    role: 'other',
+    async start(resources) {
+      const { cluster, postgres } = await getServers(resources)
+      const topic = `lag${messages}`
+      const admin = new Admin({ clientId: topic, bootstrapBrokers: cluster.brokers })
+      await admin.createTopics({ topics: [topic], partitions: 4, replicas: 1 })
+      await admin.close()
+      await runKafkaClass(
+        [
+          'org.apache.kafka.tools.ConsoleProducer',
+          `--bootstrap-server=${cluster.brokers.join()}`,
+          `--topic=${topic}`,
+        ],
+        `"${'x'.repeat(100)}"\n`.repeat(messages),
+      )
+      return async () => {
+        await using own = new AsyncDisposableStack()
+        const args = [cluster.url, await postgres.fresh(topic), topic]
+        const child = await startChild(own, LAG_WORKER, args, ['--expose-gc'])
+        return await child.run('consume', MEASURED_MESSAGES)
+      }
+    },
+  }
+}
