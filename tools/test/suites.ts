@@ -170,6 +170,8 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/dev-application.test.ts',
   'test/chaos/dev-reload.test.ts',
   'test/chaos/disk-full.test.ts',
+  'test/chaos/kafka-topics.test.ts',
+  'test/chaos/kafka.test.ts',
   'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
   'test/chaos/leader-etcd.test.ts',

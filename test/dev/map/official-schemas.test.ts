@@ -10,6 +10,7 @@ import asyncApiSpecs from '@asyncapi/specs'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { z } from 'zod'
 import { generateAsyncApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
+import { shop as kafkaShop } from '../../support/kafka-shop/system.ts'
 import type { Json } from '../../../packages/dev/src/map/render/json.ts'
 import {
   type JsonObject,
@@ -67,7 +68,7 @@ test('the OpenAPI validator rejects an operation with no responses and a paramet
 test('the export is valid AsyncAPI 3', () => {
   const isValid = compileAsyncApiValidator()
 
-  for (const each of systems)
+  for (const each of [...systems, kafkaShop])
     assert.ok(
       isValid(roundTrip(generateAsyncApi(each))),
       `${each.name}: ${JSON.stringify(isValid.errors)}`,
@@ -78,6 +79,18 @@ test('the export is valid AsyncAPI 3', () => {
     'an invalid document is rejected',
   )
   assert.equal(isValid({ ...roundTrip(generateAsyncApi(market)), asyncapi: '2.0.0' }), false)
+})
+
+test('the AsyncAPI export describes the topics that are published and consumed', () => {
+  const { channels, operations } = Object(roundTrip(generateAsyncApi(kafkaShop)))
+  const { address, messages } = channels['topic_shop.out']
+
+  assert.equal(address, 'shop.out')
+  assert.equal(messages['orders.shipped'].headers.properties.ce_type.const, 'orders.shipped')
+  assert.equal(
+    operations['ledger.receives.billing.invoiced'].channel.$ref,
+    '#/channels/topic_shop.in',
+  )
 })
 
 test('an emitted event matches its AsyncAPI schema, even if fields with defaults are omitted', () => {

@@ -1,0 +1,481 @@
+/**
+ * Tests shared topics, security and operations on one real Kafka broker. A reference such as
+ * `kafkajs#562` names a bug report of a Node.js client (ADR 0095).
+ */
+import assert from 'node:assert/strict'
+import { readdir, truncate } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import {
+  AclOperations,
+  AclPermissionTypes,
+  Admin,
+  Consumer,
+  Producer,
+  ResourcePatternTypes,
+  ResourceTypes,
+  stringSerializers,
+} from '@platformatic/kafka'
+import { kafka } from 'holdfast/kafka'
+import type { BrokerFactory, RunningSystem } from 'holdfast/node'
+import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
+import { waitUntil } from '../support/broker-rig.ts'
+import { cert } from '../support/certificate.ts'
+import { KafkaCluster, runKafkaClass } from '../support/kafka-server.ts'
+import { Deployment } from '../support/kafka-shop/deployment.ts'
+import { declareShop, type Step } from '../support/kafka-shop/system.ts'
+
+let cluster: KafkaCluster
+let admin: Admin
+let producer: Producer<string, string, string, string>
+
+const client = () => ({
+  clientId: 'test',
+  bootstrapBrokers: cluster.brokers,
+  retries: 100,
+  retryDelay: 100,
+  metadataMaxAge: 0,
+})
+
+before(async () => {
+  cluster = await KafkaCluster.start(1, ['orders', 'ledger'])
+  admin = new Admin(client())
+  producer = new Producer({ ...client(), serializers: stringSerializers })
+})
+
+after(async () => {
+  await Promise.all([admin.close(), producer.close()])
+  await cluster.stop()
+})
+
+async function createTopic(
+  name: string,
+  partitions = 1,
+  settings: Record<string, string> = {},
+): Promise<void> {
+  const configs = Object.entries(settings).map(([key, value]) => ({ name: key, value }))
+  await admin.createTopics({ topics: [name], partitions, replicas: 1, configs })
+}
+
+async function addPartitions(name: string, count: number): Promise<void> {
+  await admin.createPartitions({ topics: [{ name, count, assignments: null }] })
+  await waitUntil(
+    'the partitions exist',
+    async () =>
+      (await producer.metadata({ topics: [name], forceUpdate: true })).topics.get(name)
+        ?.partitionsCount === count,
+  )
+}
+
+async function deploy(name: string, partitions = 1, settings = {}): Promise<Deployment> {
+  await createTopic(`${name}.in`, partitions, settings)
+  return Deployment.create(name, cluster.url)
+}
+
+function toMessages({ name }: Deployment, key: string, numbers: readonly number[], partition = 0) {
+  return numbers.map((n) => ({
+    topic: `${name}.in`,
+    partition,
+    key,
+    value: JSON.stringify({ key, n }),
+  }))
+}
+
+async function write(...args: Parameters<typeof toMessages>): Promise<void> {
+  await producer.send({ messages: toMessages(...args) })
+}
+
+async function resume(shop: Deployment): Promise<void> {
+  const { code, errors } = await shop.cli('kafka', 'resume', 'ledger', `${shop.name}.in`)
+  assert.equal(code, 0, errors)
+}
+
+async function waitForHealth({ services }: RunningSystem, code: string): Promise<void> {
+  await waitUntil(`health names ${code}`, async () => {
+    await pause(200)
+    const response = await fetch(`${services[0]?.origin}/readyz`)
+    return (await response.text()).includes(code) && response.ok
+  })
+}
+
+async function writeWithJava(topic: string, steps: readonly Step[], codec = 'none'): Promise<void> {
+  await runKafkaClass(
+    [
+      'org.apache.kafka.tools.ConsoleProducer',
+      `--bootstrap-server=${cluster.brokers.join()}`,
+      `--topic=${topic}`,
+      '--property=parse.key=true',
+      `--compression-codec=${codec}`,
+    ],
+    steps.map((each) => `${each.key}\t${JSON.stringify(each)}\n`).join(''),
+  )
+}
+
+/** Returns the partition, headers, key and value of each message. */
+async function readWithJava(topic: string, count: number): Promise<string[][]> {
+  const output = await runKafkaClass([
+    'org.apache.kafka.tools.consumer.ConsoleConsumer',
+    `--bootstrap-server=${cluster.brokers.join()}`,
+    `--topic=${topic}`,
+    '--from-beginning',
+    `--max-messages=${count}`,
+    ...['partition', 'headers', 'key'].map((each) => `--property=print.${each}=true`),
+  ])
+  return output
+    .trim()
+    .split('\n')
+    .map((line) => line.split('\t'))
+}
+
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
+
+test("Java's console producer writes messages that are consumed, with every codec (platformatic#282)", async () => {
+  await using shop = await deploy('codecs', 2)
+  const codecs = ['gzip', 'snappy', 'lz4', 'zstd']
+  for (const key of codecs)
+    await writeWithJava(
+      'codecs.in',
+      upTo(20).map((n) => ({ key, n })),
+      key,
+    )
+  await shop.start('ledger')
+
+  assert.deepEqual(await shop.seen(80), Object.fromEntries(codecs.map((key) => [key, upTo(20)])))
+})
+
+test("Java's console consumer reads CloudEvents, and keys stay on Java's partitions (kafkajs#1339)", async () => {
+  await using shop = await deploy('java')
+  await createTopic('java.out', 3)
+  const steps = upTo(12).map((n) => ({ key: `clé-${'x'.repeat(n)}`, n }))
+  await writeWithJava('java.out', steps)
+  await shop.start('orders')
+  await shop.stop()
+  await addPartitions('java.out', 5)
+  await shop.start('orders')
+  await shop.send('shipped', steps)
+  await shop.send('placed', [{ key: 'a', n: 1 }])
+
+  const read = await readWithJava('java.out', 24)
+  for (const step of steps) {
+    const [theirs = [], ours = []] = read.filter((each) => each[2] === step.key)
+    assert.equal(ours[0], theirs[0])
+    assert.match(
+      ours[1] ?? '',
+      /^content-type:application\/json,ce_specversion:1.0,ce_id:[\w-]+,ce_source:\/orders,ce_type:orders.shipped,.*,traceparent:00-/,
+    )
+    assert.deepEqual(JSON.parse(ours[3] ?? ''), step)
+  }
+  const [edge] = await readWithJava('holdfast-java.orders.ledger', 1)
+  assert.equal(JSON.parse(edge?.[3] ?? '').type, 'orders.placed')
+})
+
+test('invalid messages and tombstones block only their keys, and a new decoder redrives them', async () => {
+  await using shop = await deploy('invalid')
+  await producer.send({
+    messages: [
+      { topic: 'invalid.in', key: 'a', value: '\0\u0001' },
+      { topic: 'invalid.in', key: 'b' },
+    ],
+  })
+  for (const key of ['a', 'b', 'c']) await write(shop, key, [2])
+  await shop.start('ledger')
+  assert.deepEqual(await shop.seen(1), { c: [2] })
+  assert.equal(await shop.count("hf.outbox where due_at = 'infinity'"), 2)
+  await shop.stop()
+
+  await shop.start('ledger', {
+    topic: {
+      decode: async ({ key, value }) =>
+        value === null || value[0] === 0
+          ? { key: String(key), n: value?.[1] ?? 0 }
+          : JSON.parse(String(value)),
+    },
+  })
+  await shop.cli('dead-letters', 'redrive', '--code', 'HF_MESSAGE_INVALID', '--yes')
+
+  assert.deepEqual(await shop.seen(5), { a: [1, 2], b: [0, 2], c: [2] })
+})
+
+test("'latest' is fixed once for all partitions, even if the group loses its offsets (kafkajs#186, platformatic#267)", async () => {
+  await using shop = await deploy('latest', 2)
+  const options = { subscription: { startFrom: 'latest' } } as const
+  const groupId = 'holdfast-latest.ledger.latest.in'
+  await write(shop, 'a', [1])
+  await shop.start('ledger', options)
+  await write(shop, 'a', [2])
+  const tool = new Consumer({ ...client(), groupId })
+  await waitUntil("Kafka's tools see the offset", async () => {
+    const offsets = await tool.listCommittedOffsets({
+      topics: [{ topic: 'latest.in', partitions: [0] }],
+    })
+    return offsets.get('latest.in')?.[0] === 2n
+  }).finally(async () => tool.close())
+  await shop.stop()
+  await waitUntil('the group is deleted', async () =>
+    admin.deleteGroups({ groups: [groupId] }).then(
+      () => true,
+      () => false,
+    ),
+  )
+  await write(shop, 'a', [3])
+  await write(shop, 'b', [1], 1)
+  await shop.start('ledger', options)
+
+  assert.deepEqual(await shop.seen(3), { a: [2, 3], b: [1] })
+})
+
+test('deleted offsets stop their partition until an operator resumes it (kafka-node#345)', async () => {
+  await using shop = await deploy('retention', 2)
+  await shop.start('ledger')
+  await shop.stop()
+  await write(shop, 'a', [1, 2, 3])
+  await write(shop, 'b', [1], 1)
+  await admin.deleteRecords({
+    topics: [{ name: 'retention.in', partitions: [{ partition: 0, offset: 2n }] }],
+  })
+  const running = await shop.start('ledger')
+
+  await waitForHealth(running, 'HF_BROKER_DATA_LOST')
+  assert.deepEqual(await shop.seen(1), { b: [1] })
+  await waitUntil('the lag is measured', async () => {
+    const [topic] = (await running.inspect())[0]?.database?.topics ?? []
+    return topic?.lag === 3 && topic.stoppedPartitions === 1
+  })
+  const status = await shop.cli('kafka', 'status')
+  assert.equal(status.code, 1)
+  assert.match(status.out, /offsets 0 to 1 were deleted/)
+  await resume(shop)
+  assert.deepEqual(await shop.seen(2), { a: [3], b: [1] })
+  assert.equal(await shop.count("hf.audit where kind = 'topic'"), 1)
+})
+
+test('a topic that is created again is detected, and its offsets are not mistaken for duplicates', async () => {
+  await using shop = await deploy('recreated')
+  await write(shop, 'a', [1])
+  await shop.start('ledger')
+  await waitUntil(
+    'the position has moved',
+    async () => (await shop.count('hf.kafka_position where next_offset = 1')) === 1,
+  )
+  await admin.deleteTopics({ topics: ['recreated.in'] })
+  await createTopic('recreated.in')
+  await write(shop, 'a', [2, 3])
+
+  await shop.waitForError(/HF_BROKER_DATA_LOST.*created again/)
+  await resume(shop)
+  assert.deepEqual(await shop.seen(3), { a: [1, 2, 3] })
+})
+
+test("added partitions do not affect an edge, and stop another program's topic until it is resumed", async () => {
+  await using shop = await deploy('added')
+  await shop.start('orders,ledger', { subscription: { startFrom: 'latest' } })
+  await addPartitions('holdfast-added.orders.ledger', 7)
+  await addPartitions('added.in', 2)
+  await write(shop, 'moved', [1], 1)
+  await shop.send(
+    'placed',
+    upTo(20).map((n) => ({ key: `k${n}`, n })),
+  )
+
+  await shop.waitForError(/HF_TOPIC_REPARTITIONED.*2 partitions instead of 1/)
+  assert.equal((await shop.seen(20))['moved'], undefined)
+  await resume(shop)
+  assert.deepEqual((await shop.seen(21))['moved'], [1])
+})
+
+test('the consumer passes aborted transactions, markers and compacted offsets (kafkajs#562)', async () => {
+  await using shop = await deploy('gaps', 1, {
+    'cleanup.policy': 'compact',
+    'segment.ms': '1',
+    'min.cleanable.dirty.ratio': '0',
+  })
+  // Compaction removes the end of this batch.
+  await producer.send({
+    messages: [...toMessages(shop, 'a', [1]), ...toMessages(shop, 'b', [1, 2])],
+  })
+  await write(shop, 'b', [3])
+  const transactional = new Producer({
+    ...client(),
+    serializers: stringSerializers,
+    idempotent: true,
+    transactionalId: 'gaps',
+  })
+  const transact = async (end: 'abort' | 'commit'): Promise<void> => {
+    const transaction = await transactional.beginTransaction()
+    await transaction.send({ messages: toMessages(shop, end, [1]) })
+    await transaction[end]()
+  }
+  await transact('commit')
+  await waitUntil(
+    'the topic is compacted',
+    async () => (await readWithJava('gaps.in', 2))[1]?.[3]?.includes('"n":3') === true,
+  )
+  await shop.start('ledger')
+  await shop.seen(3)
+  await transact('abort').finally(async () => transactional.close())
+
+  await waitUntil(
+    'the last marker is passed',
+    async () => (await shop.count('hf.kafka_position where next_offset = 8')) === 1,
+  )
+  assert.deepEqual(await shop.seen(3), { a: [1], b: [3], commit: [1] })
+})
+
+test('a backlog continues after a slow handler and a rebalance (platformatic#228, kafkajs#1053)', async () => {
+  await using shop = await deploy('backlog', 2)
+  await write(shop, 'a', upTo(500))
+  await write(shop, 'b', upTo(500), 1)
+  const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const consume = async ({ n }: Step): Promise<void> => {
+    if (n !== 100) return
+    entered.resolve()
+    await released.promise
+  }
+  await shop.start('ledger', { consume })
+  await entered.promise
+  await shop.start('ledger')
+  await waitUntil(
+    'both instances have started the same messages',
+    async () =>
+      (await shop.count('hf.kafka_position where attempts > 1')) > 0 || (await shop.count()) > 500,
+  )
+  released.resolve()
+
+  assert.deepEqual(await shop.seen(1_000), { a: upTo(500), b: upTo(500) })
+})
+
+test('idle partitions do not delay a busy one (kafkajs#806)', async () => {
+  await using shop = await deploy('idle', 6)
+  await shop.start('ledger')
+  const latenciesMs = []
+  for (const n of upTo(10)) {
+    const startedMs = performance.now()
+    await write(shop, 'a', [n])
+    await shop.seen(n)
+    latenciesMs.push(performance.now() - startedMs)
+  }
+
+  // An idle fetch waits for 2 seconds, so every message after the first would take that long.
+  assert.ok(Math.min(...latenciesMs.slice(1)) < 1_500)
+})
+
+test('a database that loses its last commits consumes those messages again, in order', async () => {
+  await using shop = await deploy('restored')
+  await write(shop, 'a', [1, 2])
+  await shop.start('ledger')
+  await waitUntil(
+    'the position has moved',
+    async () => (await shop.count('hf.kafka_position where next_offset = 2')) === 1,
+  )
+  await shop.ledger.query(
+    'delete from seen; delete from hf.inbox; update hf.kafka_position set next_offset = 0, leader_epoch = -1',
+  )
+  await write(shop, 'a', [3])
+
+  assert.deepEqual(await shop.seen(3), { a: [1, 2, 3] })
+})
+
+test('unsafe settings prevent the start, and doctor names them', async () => {
+  await using shop = await deploy('unsafe', 1, {
+    'retention.ms': '60000',
+    'retention.bytes': '1000',
+  })
+  await createTopic('unsafe.out', 1, { 'unclean.leader.election.enable': 'true' })
+  await assert.rejects(shop.start('orders'), /misconfigured.*unclean.leader.election.enable/)
+  const check = async (replicas: string): Promise<string> => {
+    const results = await diagnose(declareShop('unsafe').shop, {
+      ...shop.environment,
+      HOLDFAST_KAFKA_REPLICAS: replicas,
+    })
+    return results.map(({ status, detail }) => `${status} ${detail}`).join('\n')
+  }
+
+  const report = await check('1')
+  assert.match(report, /pass holdfast-unsafe.orders.ledger/)
+  assert.match(report, /fail unsafe.out: unclean/)
+  assert.match(report, /fail unsafe.in: retention.ms is 60000.*retention.bytes is 1000/)
+  assert.match(
+    await check('3'),
+    /replication factor is 1 instead of 3; min.insync.replicas is 1 instead of 2/,
+  )
+})
+
+test('TLS and SCRAM work with the documented ACLs, on topics that were created in advance', async () => {
+  await using shop = await deploy('secure')
+  const edge = 'holdfast-secure.orders.ledger'
+  for (const name of [edge, 'secure.out']) await createTopic(name, 4)
+  const connect = (
+    user: string,
+    password = `${user}-password`,
+    tls: { ca?: string } = { ca: cert },
+  ): { broker: BrokerFactory } => ({
+    broker: kafka({
+      url: `kafkas://${user}:${password}@127.0.0.1:${cluster.servers[0]?.securePort}`,
+      replicas: 1,
+      connection: { tls },
+    }),
+  })
+  await assert.rejects(
+    shop.start('orders', connect('orders')),
+    /misconfigured.*authorization failed/,
+  )
+  const grants = [
+    ['orders', 'WRITE', 'TOPIC', edge],
+    ['orders', 'DESCRIBE_CONFIGS', 'TOPIC', edge],
+    ['orders', 'WRITE', 'TOPIC', 'secure.out'],
+    ['orders', 'DESCRIBE_CONFIGS', 'TOPIC', 'secure.out'],
+    ['ledger', 'READ', 'TOPIC', edge],
+    ['ledger', 'READ', 'TOPIC', 'secure.in'],
+    ['ledger', 'READ', 'GROUP', 'holdfast-secure.ledger.'],
+  ] as const
+  await admin.createAcls({
+    creations: grants.map(([user, operation, type, resourceName]) => ({
+      principal: `User:${user}`,
+      host: '*',
+      operation: AclOperations[operation],
+      permissionType: AclPermissionTypes.ALLOW,
+      resourceType: ResourceTypes[type],
+      resourceName,
+      resourcePatternType: ResourcePatternTypes[type === 'GROUP' ? 'PREFIXED' : 'LITERAL'],
+    })),
+  })
+  await assert.rejects(shop.start('orders', connect('orders', 'wrong')), /misconfigured.*SASL/)
+  await shop.start('orders', connect('orders', undefined, {}))
+  await shop.waitForError(/self-signed certificate/)
+  await shop.stop()
+
+  await shop.start('orders', connect('orders'))
+  await shop.start('ledger', connect('ledger'))
+  await shop.send('placed', [{ key: 'a', n: 1 }])
+  await write(shop, 'b', [1])
+  assert.deepEqual(await shop.seen(2), { a: [1], b: [1] })
+})
+
+test('without Kafka, a service starts and commits, health says why, and it recovers (platformatic#206)', async () => {
+  await using shop = await deploy('outage')
+  const [server] = cluster.servers
+  assert.ok(server)
+  await write(shop, 'lost', [1, 2])
+  await shop.start('ledger')
+  await shop.seen(2)
+  await shop.stop()
+  await server.kill()
+  // A power failure loses what the broker had not written to disk.
+  const folder = join(server.dataDirectory, 'outage.in-0')
+  for (const file of await readdir(folder))
+    if (file.endsWith('.log')) await truncate(join(folder, file))
+
+  const orders = await shop.start('orders')
+  await shop.send('placed', [{ key: 'a', n: 1 }])
+  await waitForHealth(orders, 'HF_BROKER_UNAVAILABLE')
+  server.start()
+  await server.ready()
+  // The log grows past the consumer's position, so only the leader epoch reveals the truncation.
+  await write(shop, 'b', [1, 2, 3])
+  await shop.start('ledger')
+  await shop.waitForError(/HF_BROKER_DATA_LOST.*from offset 0 on/)
+  await resume(shop)
+
+  assert.deepEqual(await shop.seen(6), { lost: [1, 2], a: [1], b: [1, 2, 3] })
+})

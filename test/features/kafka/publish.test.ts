@@ -1,0 +1,53 @@
+/**
+ * Tests shared topics in the test kit and the simulator, which have no Kafka.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { simulate } from 'holdfast-dev/sim'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { declareShop } from '../../support/kafka-shop/system.ts'
+
+test('a test publishes to a topic, and its message ID drops a second copy', async (context) => {
+  const { shop, billing } = declareShop('shop', { topic: { messageId: ({ key }) => key } })
+  const running = await startTestSystem(shop)
+  context.after(async () => running.stop())
+  const publish = async (value: unknown): Promise<void> =>
+    running.publish(billing.invoiced, { value })
+
+  for (const key of ['a', 'a', 'b']) await publish({ key, n: 1 })
+  await assert.rejects(publish({ key: '', n: 1 }), /HF_MESSAGE_INVALID.*messageId/)
+  await assert.rejects(publish('{'), /HF_MESSAGE_INVALID.*not JSON/)
+  await assert.rejects(publish(null), /HF_MESSAGE_INVALID.*tombstone/)
+
+  assert.deepEqual(await running.sql('ledger')`select key from seen order by place`, [
+    { key: 'a' },
+    { key: 'b' },
+  ])
+})
+
+test("a scenario's messages take effect once under faults, and published events leave the outbox", async () => {
+  const { shop, billing, orders } = declareShop('shop')
+  const { violations } = await simulate(shop, {
+    seeds: 4,
+    workload: async (world) => {
+      await world.client(orders).send.outcome({ event: 'shipped', steps: [{ key: 'a', n: 1 }] })
+      for (const n of [1, 2, 2, 3])
+        await world.publish(billing.invoiced, {
+          key: 'a',
+          value: { key: 'a', n },
+          headers: { ce_id: `e${n}` },
+        })
+    },
+    finally: {
+      'each message is booked once': async ({ sql }) => {
+        assert.deepEqual(await sql('ledger')`select n from seen order by place`, [
+          { n: 1 },
+          { n: 2 },
+          { n: 3 },
+        ])
+      },
+    },
+  })
+
+  assert.deepEqual(violations, [])
+})

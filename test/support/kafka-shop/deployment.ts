@@ -1,0 +1,96 @@
+/**
+ * Runs the shop on real PostgreSQL and Kafka, configured through the environment.
+ */
+import assert from 'node:assert/strict'
+import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
+import { Pool } from 'pg'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
+import { byKey, waitUntil } from '../broker-rig.ts'
+import { type CliResult, runCli } from '../command-line.ts'
+import { freshPostgresUrl } from '../databases.ts'
+import { declareShop, type ShopOptions, type Step } from './system.ts'
+
+/** The databases and the instances of one shop. */
+export class Deployment {
+  readonly name: string
+  readonly environment: Record<string, string>
+  readonly ledger: Pool
+  readonly telemetry: TelemetryEvent[] = []
+  readonly #instances: RunningSystem[] = []
+
+  private constructor(name: string, environment: Record<string, string>) {
+    this.name = name
+    this.environment = environment
+    this.ledger = new Pool({ connectionString: environment['DATABASE_URL_LEDGER'], max: 1 })
+  }
+
+  static async create(name: string, url: string, replicas = 1): Promise<Deployment> {
+    return new Deployment(name, {
+      SHOP: name,
+      PORT: '0',
+      HOLDFAST_LOG_LEVEL: process.env['TEST_LOGS'] ? 'warn' : 'error',
+      HOLDFAST_KAFKA_URL: url,
+      HOLDFAST_KAFKA_REPLICAS: String(replicas),
+      DATABASE_URL_ORDERS: await freshPostgresUrl(),
+      DATABASE_URL_LEDGER: await freshPostgresUrl(),
+    })
+  }
+
+  /** Starts an instance with the comma-separated `services`. */
+  async start(
+    services: string,
+    options: ShopOptions & Pick<ServeOptions, 'broker'> = {},
+  ): Promise<RunningSystem> {
+    const running = await serve(declareShop(this.name, options).shop, {
+      environment: { ...this.environment, HOLDFAST_SERVICES: services },
+      onTelemetry: (each) => void this.telemetry.push(each),
+      ...(options.broker && { broker: options.broker }),
+    })
+    this.#instances.push(running)
+    return running
+  }
+
+  /** Commits events on the first instance. */
+  async send(event: 'placed' | 'shipped', steps: readonly Step[]): Promise<void> {
+    const response = await fetch(`${this.#instances[0]?.origin}/send`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ event, steps }),
+    })
+    assert.ok(response.ok, await response.text())
+  }
+
+  async count(rows = 'seen'): Promise<number> {
+    return Number((await this.ledger.query(`select count(*) from ${rows}`)).rows[0].count)
+  }
+
+  /** Waits for at least `count` effects, and returns all of them by key, in order. */
+  async seen(count: number): Promise<ReturnType<typeof byKey>> {
+    await waitUntil(`${count} effects`, async () => (await this.count()) >= count)
+    return byKey((await this.ledger.query<Step>('select key, n from seen order by place')).rows)
+  }
+
+  async waitForError(pattern: RegExp): Promise<void> {
+    await waitUntil(String(pattern), () =>
+      this.telemetry.some(
+        (each) => each.type === 'error' && pattern.test(`${each.code} ${String(each.error)}`),
+      ),
+    )
+  }
+
+  async cli(...args: readonly string[]): Promise<CliResult> {
+    return runCli([...args, import.meta.dirname], {
+      ...this.environment,
+      HOLDFAST_SERVICES: 'ledger',
+    })
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#instances.splice(0).map(async (each) => each.drain()))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop()
+    await this.ledger.end()
+  }
+}

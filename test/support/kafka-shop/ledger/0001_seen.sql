@@ -1,0 +1,1 @@
+create table seen (place serial primary key, key text not null, n int not null);
