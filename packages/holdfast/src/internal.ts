@@ -46,6 +46,7 @@ export {
   TimedSignal,
   type Timers,
   toDate,
+  uuid,
   type WireHandler,
   type ResponseStream,
   type WireResponse,
@@ -89,6 +90,7 @@ export {
   FIRST_ATTEMPT_RATIO,
   firstAttemptLimitMs,
   flattenSteps,
+  type ForeignService,
   type Freshness,
   freshnessesOf,
   type Handler,
@@ -98,8 +100,10 @@ export {
   type InputOf,
   invalidDeclaration,
   isBasePath,
+  isForeign,
   isHistoryQuery,
   isSendableHeader,
+  isThirdParty,
   type Job,
   jobOperation,
   keyScopeOf,
@@ -154,7 +158,7 @@ export {
   schemeName,
 } from './model/index.ts'
 export { isSecretName, serialize, toSchemaInput, validate } from './model/serialization/index.ts'
-export { parseAddressRange } from './policy/index.ts'
+export { expandServiceName, parseAddressRange, ServiceIdentities } from './policy/index.ts'
 export {
   addFrameworkFolder,
   currentContext,
@@ -221,7 +225,9 @@ export {
   type ExplainedStage,
   explainServer,
   header,
+  isJson,
   matchExternalRoute,
+  problemReply,
   readProblem,
   readRetryAfterMs,
   REFUSED_STATUS,
@@ -229,9 +235,11 @@ export {
   toWebhookKey,
   webhookSecretVariable,
   withCors,
+  writeKey,
 } from './rpc/index.ts'
 export { type Lookup, type LookupResult, ServiceDiscovery } from './rpc/discovery/index.ts'
 export {
+  BATCH_MEDIA_TYPE,
   type Broker,
   type BrokerFactory,
   type BrokerMessage,
@@ -317,6 +325,7 @@ export {
   natsGuarantees,
   NETWORK_CONSTANTS,
   nodeWorld,
+  openServiceNetworks,
   pgliteManifest,
   pgliteVersion,
   REDIS_STREAMS,

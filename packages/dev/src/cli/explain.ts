@@ -7,6 +7,7 @@
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
+  isThirdParty,
   NETWORK_CONSTANTS,
   explain,
   explainServer,
@@ -57,13 +58,13 @@ export async function explainEdge(
   }
   const target = matching[0]?.reference.target ?? ''
   const service = system.services.find((each) => each.name === target)
-  const isExternal = service === undefined
+  const isExternal = isThirdParty(system, target)
   const explained = matching.map(({ name: edge, reference, location, background }) => {
     const out = explain(reference, { isExternal }).map((stage) => withConnection(stage, isExternal))
     return { edge, location, background, out }
   })
   // The server stages of an external service are unknown.
-  const serverStages = isExternal ? [] : explainServer(service).map(withSockets)
+  const serverStages = service === undefined ? [] : explainServer(service).map(withSockets)
   if (options.json) return printJson({ edges: explained, in: serverStages })
   for (const each of explained) printEdge(each)
   print(
@@ -71,7 +72,7 @@ export async function explainEdge(
       'bold',
       serverStages.length > 0
         ? `${target}: server stages, for every request`
-        : `${target} is an external service`,
+        : `${target} is ${isExternal ? 'an external' : 'a foreign'} service`,
     ),
   )
   printStages(serverStages, toRelativeLocation(service?.location))

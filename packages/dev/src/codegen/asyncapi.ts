@@ -15,6 +15,7 @@ import {
   type ContentMode,
   DELIVERIES_MAX,
   DELIVERY_MS_MAX,
+  isForeign,
   type Operation,
   type System,
   EVENTS_PATH,
@@ -25,10 +26,11 @@ type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 
 /** Generates the AsyncAPI document of a system. */
 export function generateAsyncApi(system: System): JsonObject {
-  const events = system.services.flatMap(({ contract }) =>
+  const services = [...system.services, ...system.external.filter(isForeign)]
+  const events = services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event'),
   )
-  const receivers = system.services.flatMap(({ name, subscriptions }) =>
+  const receivers = services.flatMap(({ name, subscriptions }) =>
     subscriptions.map(({ event }) => {
       const edge = system.eventEdges.find(
         ({ source, target }) => source === event.contract && target === name,

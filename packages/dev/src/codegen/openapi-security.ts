@@ -4,6 +4,9 @@
 import type { Service, System } from 'holdfast/internal'
 import { type JsonObject, jsonEquals } from '../map/index.ts'
 
+/** What decides who may call a service's operations. */
+export type ServiceAccess = Pick<Service, 'contract' | 'authenticators' | 'authorize'>
+
 type SecurityScheme = Service['authenticators'][number]['securityScheme']
 
 /** The security of one system. */
@@ -11,7 +14,7 @@ export interface ApiSecurity {
   /** The Security Scheme Objects, by name. */
   readonly schemes: JsonObject
   /** Returns the Security Requirement Objects of an operation. Any one of them is sufficient. */
-  requirementsOf(service: Service, operation: string): readonly JsonObject[]
+  requirementsOf(service: ServiceAccess, operation: string): readonly JsonObject[]
 }
 
 /** Names each distinct scheme after its kind: `jwt`, `apiKey`, `apiKey2` and so on. */
@@ -47,7 +50,7 @@ function describeScheme(scheme: SecurityScheme): object {
 
 /** Describes the 401 and 403 responses that an operation can have, by status. */
 export function describeDenials(
-  service: Service,
+  service: ServiceAccess,
   operation: string,
 ): Readonly<Record<number, string>> {
   if (isWebhook(service, operation)) return { 401: 'The signature is missing, wrong or too old.' }
@@ -59,12 +62,12 @@ export function describeDenials(
   }
 }
 
-function authenticates(service: Service, operation: string): boolean {
+function authenticates(service: ServiceAccess, operation: string): boolean {
   const hasRule = Object.hasOwn(service.authorize, operation)
   return hasRule && service.authenticators.length > 0 && !isWebhook(service, operation)
 }
 
-function isWebhook({ contract }: Service, name: string): boolean {
+function isWebhook({ contract }: ServiceAccess, name: string): boolean {
   const operation = contract['~contract'].operations[name]
   return operation?.kind === 'command' && operation.http?.webhook !== undefined
 }

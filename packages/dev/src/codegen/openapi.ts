@@ -3,7 +3,7 @@
  *
  * Each operation appears once at its public route. On request, the others appear at their internal
  * route `POST /contract/operation`. If two services declare the same route, the first one wins, as it does in
- * the gateway. External services are not included.
+ * the gateway. Third parties are not included.
  *
  * `x-holdfast-*` extensions describe what OpenAPI cannot: the operation's kind, idempotency key,
  * effect and deadline, whether it is safe to retry, and, with the internal operations, the
@@ -14,8 +14,8 @@
 import {
   DEADLINE_MS_DEFAULT,
   DEADLINE_MS_MAX,
+  isForeign,
   type Operation,
-  type Service,
   type System,
   type WebhookScheme,
 } from 'holdfast/internal'
@@ -33,7 +33,7 @@ import {
 } from '../map/index.ts'
 import { describeErrorSchemas, withDeclaredErrors } from './openapi-errors.ts'
 import { describeEchoedHeaders } from './openapi-headers.ts'
-import { describeDenials, describeSecurity } from './openapi-security.ts'
+import { describeDenials, describeSecurity, type ServiceAccess } from './openapi-security.ts'
 import { describeStream, describeUpload, UPLOAD_FAILURES } from './openapi-streaming.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
 
@@ -65,7 +65,10 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
   const { calls } = buildGraph(system)
   const paths: Record<string, JsonObject> = {}
   const normalizePath = createPathNormalizer()
-  for (const service of system.services) {
+  const foreign = system.external
+    .filter(isForeign)
+    .map((each) => ({ ...each, authenticators: [], authorize: {} }))
+  for (const service of [...system.services, ...foreign]) {
     for (const each of Object.values(service.contract['~contract'].operations)) {
       if (each.kind === 'event' || (each.http === undefined && !internal)) continue
       tags.add(service.name)
@@ -169,7 +172,7 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
 
 function buildOperation(
   system: System,
-  service: Service,
+  service: ServiceAccess,
   operation: CallableOperation,
   path: string,
 ): JsonObject {
@@ -323,7 +326,11 @@ function requiredIn(required: unknown): readonly string[] {
   return Array.isArray(required) ? required.map(String) : []
 }
 
-function buildResponses(service: Service, operation: CallableOperation, name: string): JsonObject {
+function buildResponses(
+  service: ServiceAccess,
+  operation: CallableOperation,
+  name: string,
+): JsonObject {
   const denials = Object.entries({
     ...describeDenials(service, operation.name),
     ...(operation.http?.upload && UPLOAD_FAILURES),

@@ -47,7 +47,9 @@ function buildDeclaredMap(system: System): DeclaredMap {
   const edges = [...routes, ...clientEdges(map), ...callEdges(map), ...eventEdges(map)]
   const nodes: Omit<DeclaredMap['nodes'][number], 'box'>[] = [
     ...(routes.length === 0 ? [] : [{ name: publicName, kind: 'public', team: null } as const]),
-    ...clients.map(({ name }) => ({ name, kind: 'client', team: null }) as const),
+    ...clients
+      .filter(({ language }) => language === undefined)
+      .map(({ name }) => ({ name, kind: 'client', team: null }) as const),
     ...services.map(
       ({ name, isExternal, team = null }) =>
         ({ name, kind: isExternal ? 'external' : 'service', team }) as const,

@@ -11,6 +11,7 @@ import {
   EVENTS_PATH,
   header,
   HoldfastError,
+  isThirdParty,
   type Network,
   type OutgoingRequest,
   sleep,
@@ -121,7 +122,7 @@ function callTargets({ services, external }: System, config: Config): [string, T
   return services.flatMap(({ name: caller, uses }) =>
     uses.flatMap(edgeOperations).map(({ target, operation }): [string, Target] => {
       const path = `/${target}/${operation.name}`
-      const matches: Target['matches'] = external.some(({ name }) => name === target)
+      const matches: Target['matches'] = isThirdParty({ external }, target)
         ? matchExternal(
             operation.http ?? { route: `POST /${target}/${operation.name}` },
             config.endpoints.get(target),

@@ -12,6 +12,8 @@ import {
   DELIVERY_MS_MAX,
   edgeOperations,
   HoldfastError,
+  isForeign,
+  isThirdParty,
   listPermissions,
   publicRoutes,
   readConfig,
@@ -67,7 +69,7 @@ export function listWorkloads(system: System, settings: DeploySettings): readonl
   const internal = new Set(system.services.map(({ name }) => name))
   const connections = listPermissions(system).filter(({ kind, caller, service }) => {
     const isBrokered = kind === 'event' && settings.broker !== undefined && internal.has(caller)
-    return caller !== service && !isBrokered
+    return caller !== service && internal.has(service) && !isBrokered
   })
   return system.services
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
@@ -75,7 +77,12 @@ export function listWorkloads(system: System, settings: DeploySettings): readonl
       const own = combineSettings(settings, settings.services?.[service.name] ?? {})
       const config = readOwnConfig(system, own)
       assertCompleteOAuth(system, service, own)
-      const targets = service.uses.map((edge) => edge['~edge'].target)
+      const targets = [
+        ...service.uses.map((edge) => edge['~edge'].target),
+        ...system.eventEdges
+          .filter(({ source, isPushed }) => isPushed && source === service.name)
+          .map(({ target }) => target),
+      ]
       const providers = sorted(targets.filter((target) => !internal.has(target)))
       const usesBroker = settings.broker !== undefined && hasEvents(service)
       const routes = publicRoutes({ services: [service], http: system.http })
@@ -106,6 +113,7 @@ export function listWorkloads(system: System, settings: DeploySettings): readonl
         ],
         secrets,
         optionalSecrets: providers
+          .filter((name) => isThirdParty(system, name))
           .map((name) => `HOLDFAST_CREDENTIALS_${toEnvName(name)}`)
           .filter((each) => !secrets.includes(each)),
         shutdownSeconds: shutdownSeconds(system, service, config),
@@ -175,7 +183,7 @@ const DEPENDENCY_CLOSE_MS_MAX = 10_000
 /** Adds up the steps of `drain`, which run one after the other. */
 function shutdownSeconds(system: System, service: Service, config: Config): number {
   const hasRoutes = publicRoutes({ services: [service], http: system.http }).length > 0
-  const deadlinesMs = [...system.services, ...system.clients]
+  const deadlinesMs = [...system.services, ...system.external.filter(isForeign), ...system.clients]
     .flatMap(({ uses }) => uses.flatMap(edgeOperations))
     .filter(({ target }) => target === service.name)
     .map(({ policy }) => policy.deadlineMs)

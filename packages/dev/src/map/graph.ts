@@ -17,12 +17,15 @@
  *       each call once.
  */
 import {
+  type ForeignService,
   HoldfastError,
   type Acknowledgement,
   type Contract,
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  isForeign,
+  isThirdParty,
   listPermissions,
   type Permission,
   type ResolvedPolicy,
@@ -75,6 +78,8 @@ export interface EventEdge {
   readonly orderedBy: string | undefined
   /** Which acknowledgement lets the producer delete the event, when a broker is used. */
   readonly ack: Acknowledgement
+  /** Set if the target is a foreign service, whose events bypass the message broker. */
+  readonly isPushed?: true
   /** The names of the target's sagas that wait for the event. */
   readonly awaitedBy: readonly string[]
 }
@@ -109,6 +114,8 @@ export interface HandlerNode {
 export interface ServiceNode {
   readonly name: string
   readonly isExternal: boolean
+  /** Present for a foreign service, which also counts as external. */
+  readonly language?: string
   /** The team that owns the service, if one is declared. */
   readonly team: string | undefined
   /** Present if the service is sharded. */
@@ -123,9 +130,11 @@ export interface Store {
   readonly owners: readonly string[]
 }
 
-/** A program that calls the system but is not a service. */
+/** A caller whose retries and deadlines Holdfast does not control. */
 export interface ClientNode {
   readonly name: string
+  /** Present for a foreign service, which is also among the graph's services. */
+  readonly language?: string
   readonly calls: readonly { readonly target: string; readonly operation: string }[]
 }
 
@@ -165,11 +174,15 @@ export type Causes = Readonly<Record<string, Cause>>
 export function buildGraph(system: System, causes: Causes = {}): Graph {
   const contracts = contractsOf(system)
   const calls = system.services.flatMap((each) => buildCallEdges(each, contracts, system))
-  const events = system.services.flatMap((each) => buildEventEdges(each, contracts))
+  const foreign = system.external.filter(isForeign)
+  const events = [...system.services, ...foreign].flatMap((each) =>
+    buildEventEdges(each, contracts),
+  )
   const outgoing = Map.groupBy(calls, ({ source }) => source)
   const handlers = [
     ...system.services.flatMap((each) => buildHandlers(each, outgoing.get(each.name) ?? [])),
     ...system.external.flatMap(({ name, contract }) => buildExternalHandlers(name, contract)),
+    ...foreign.flatMap(buildForeignSubscriptions),
   ]
   const stores = buildStores(system)
   return {
@@ -179,14 +192,19 @@ export function buildGraph(system: System, causes: Causes = {}): Graph {
     calls,
     events,
     handlers: applyCauses(handlers, calls, causes),
-    clients: system.clients.map((each) => buildClient(each, contracts)),
+    clients: [
+      ...system.clients.map((each) => buildClient(each, contracts)),
+      ...foreign
+        .filter(({ uses }) => uses.length > 0)
+        .map((each) => ({ ...buildClient(each, contracts), language: each.language })),
+    ],
     permissions: listPermissions(system),
     ...buildBackgroundWork(system.services),
   }
 }
 
 function buildClient(
-  { name, uses }: System['clients'][number],
+  { name, uses }: Pick<Service, 'name' | 'uses'>,
   contracts: ReadonlyMap<string, Contract>,
 ): ClientNode {
   const calls = uses.flatMap(edgeOperations).map(({ target, operation }) => {
@@ -252,10 +270,7 @@ function buildCallEdges(
         operation: operation.name,
         kind: operation.kind,
         isIdempotent: operation.kind === 'query' || operation.keyed,
-        policy: summarizePolicy(
-          policy,
-          external.some((each) => each.name === target),
-        ),
+        policy: summarizePolicy(policy, isThirdParty({ external }, target)),
         resolved: policy,
         backgroundCallers: findBackgroundCallers(service, reference),
       }
@@ -269,7 +284,10 @@ function referencesOf(edge: Edge): Readonly<Record<string, EdgeOperation>> {
   return references
 }
 
-function buildEventEdges(service: Service, contracts: ReadonlyMap<string, Contract>): EventEdge[] {
+function buildEventEdges(
+  service: Service | ForeignService,
+  contracts: ReadonlyMap<string, Contract>,
+): EventEdge[] {
   return service.subscriptions.map(({ event }) => {
     const name = `${event.contract}>${service.name}.${event.name}`
     assertDeclared(name, 'event', contracts.get(event.contract), event.name)
@@ -279,8 +297,11 @@ function buildEventEdges(service: Service, contracts: ReadonlyMap<string, Contra
       target: service.name,
       event: event.name,
       orderedBy: event.orderingKey === undefined ? undefined : keyName(event.orderingKey),
-      ack: isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
-      awaitedBy: findWaitingSagas(service, `${event.contract}.${event.name}`),
+      ack: isForeign(service) || isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
+      ...(isForeign(service) && { isPushed: true as const }),
+      awaitedBy: isForeign(service)
+        ? []
+        : findWaitingSagas(service, `${event.contract}.${event.name}`),
     }
   })
 }
@@ -375,6 +396,22 @@ function buildExternalHandlers(service: string, contract: Contract): HandlerNode
   })
 }
 
+function buildForeignSubscriptions({ name, subscriptions }: ForeignService): HandlerNode[] {
+  return subscriptions.map(({ event }) => {
+    const subscribesTo = `${event.contract}.${event.name}`
+    return {
+      name: `${name}<${subscribesTo}`,
+      service: name,
+      kind: 'subscription',
+      route: undefined,
+      key: 'event',
+      calls: [],
+      emits: [],
+      subscribesTo,
+    }
+  })
+}
+
 function describeIdempotencyKey(
   rule: ((input: never) => string) | 'from-caller' | undefined,
 ): string | undefined {
@@ -403,7 +440,13 @@ function buildServices({ services, external }: System, stores: readonly Store[])
         ...(sharding && { sharding }),
       }
     }),
-    ...external.map(({ name }) => ({ name, isExternal: true, team: undefined, store: undefined })),
+    ...external.map((each) => ({
+      name: each.name,
+      isExternal: true,
+      ...(isForeign(each) && { language: each.language }),
+      team: undefined,
+      store: undefined,
+    })),
   ]
 }
 

@@ -6,13 +6,17 @@
  *       has produced an output or a business error. Concurrent repeats wait for the first request.
  *   S2. A key that is reused with another input is rejected with 422.
  *   S3. Outputs and business errors match the contract, or the request fails as a bug in the stub.
+ *   S4. For a service of the system, a compensation cancels its call's key, and its handler runs
+ *       only if that call succeeded. A third party makes no such promise.
  */
 import {
+  decodePrincipal,
   describeIssues,
   EVENTS_PATH,
   header,
   HoldfastError,
   type IncomingRequest,
+  problemReply,
   REFUSED_STATUS,
   serialize,
   serializeRefusal,
@@ -32,7 +36,14 @@ import { serviceOf, type Stub } from './stub.ts'
 export interface StubMemory {
   readonly state: unknown
   /** The stored responses, by operation and idempotency key, oldest first. */
-  readonly responses: Map<string, { readonly input: string; readonly response: WireResponse }>
+  readonly responses: Map<string, StoredResponse>
+}
+
+interface StoredResponse {
+  readonly input: string
+  readonly response: WireResponse
+  /** Set if `response` is that of the call's compensation. */
+  readonly isCanceled?: true
 }
 
 /** How a stub is served. */
@@ -120,8 +131,13 @@ class StubServer {
     if ('problem' in call) return errorResponse(call.status, call.problem)
     const { operation, idempotencyKey } = call
     if (idempotencyKey === undefined) return (await this.#run(call, request)).response
-    const key = JSON.stringify([operation.name, request.headers[header.principal], idempotencyKey])
-    const run = async (): Promise<WireResponse> => this.#runOnce(key, call, request)
+    const original = isExternal || operation.kind === 'query' ? undefined : operation.compensates
+    const owner = findKeyOwner(operation, request)
+    const key = JSON.stringify([original ?? operation.name, owner, idempotencyKey])
+    const run = async (): Promise<WireResponse> =>
+      original === undefined
+        ? this.#runOnce(key, call, request)
+        : this.#compensate(key, call, request)
     const response = this.#running.get(key)?.then(run, run) ?? run()
     this.#running.set(key, response)
     return response.finally(() => {
@@ -130,20 +146,51 @@ class StubServer {
   }
 
   async #runOnce(key: string, call: DecodedCall, request: WireRequest): Promise<WireResponse> {
-    const { responses } = this.#options.memory
-    const stored = responses.get(key)
+    const stored = this.#options.memory.responses.get(key)
+    if (stored?.isCanceled)
+      return problemReply(
+        new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', { detail: 'the call was compensated' }),
+      )
     // The handler may keep the input in its state and change it later.
     const input = JSON.stringify(call.input, stringifyBigint)
     if (stored !== undefined) {
-      if (stored.input !== input)
-        return errorResponse(422, 'the idempotency key was already used with another input')
-      const headers = { ...stored.response.headers, [header.replayed]: 'true' }
-      return { ...stored.response, headers }
+      if (stored.input !== input) return this.#rejectOtherInput()
+      return withHeader(stored.response, header.replayed, true)
     }
     const { response, isFinal } = await this.#run(call, request)
-    if (isFinal) responses.set(key, { input, response })
-    if (responses.size > KEYS_MAX) responses.delete(responses.keys().next().value ?? '')
+    if (isFinal) this.#store(key, { input, response })
     return response
+  }
+
+  async #compensate(key: string, call: DecodedCall, request: WireRequest): Promise<WireResponse> {
+    const stored = this.#options.memory.responses.get(key)
+    const input = JSON.stringify(call.input, stringifyBigint)
+    let response = withHeader(jsonResponse(200, 'null'), header.undone, false)
+    if (stored !== undefined && stored.input !== input)
+      return hasCallerKey(call.operation) && !stored.isCanceled
+        ? this.#rejectOtherInput()
+        : response
+    if (stored?.isCanceled) return withHeader(stored.response, header.replayed, true)
+    if (stored !== undefined && stored.response.status !== REFUSED_STATUS) {
+      const result = await this.#run(call, request)
+      if (!result.isFinal) return result.response
+      response = withHeader(result.response, header.undone, true)
+    }
+    this.#store(key, { input, response, isCanceled: true })
+    return response
+  }
+
+  #store(key: string, stored: StoredResponse): void {
+    const { responses } = this.#options.memory
+    responses.set(key, stored)
+    if (responses.size > KEYS_MAX) responses.delete(responses.keys().next().value ?? '')
+  }
+
+  #rejectOtherInput(): WireResponse {
+    const detail = 'the idempotency key was already used with another input'
+    return this.#options.isExternal
+      ? errorResponse(422, detail)
+      : problemReply(new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', { detail }))
   }
 
   async #run(
@@ -170,6 +217,26 @@ class StubServer {
       ? { response: await toWireResponse(result), isFinal: false }
       : { response: await encodeResult(operation, result, this.#options.isExternal), isFinal: true }
   }
+}
+
+function hasCallerKey(operation: StubbedOperation): boolean {
+  return operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
+}
+
+/** Returns whose key a request carries. A third party receives none of these headers. */
+function findKeyOwner(operation: StubbedOperation, { headers }: WireRequest): string | undefined {
+  const caller = hasCallerKey(operation) ? headers[header.caller] : undefined
+  const scope = operation.kind === 'command' ? operation.idempotencyScope : undefined
+  const principal = decodePrincipal(headers[header.principal] ?? '')
+  if (principal === undefined || scope === 'service' || header.keyGenerated in headers)
+    return caller
+  const tenant: unknown = Reflect.get(principal, 'tenant')
+  const isPerTenant = scope === 'tenant' && tenant !== undefined
+  return JSON.stringify([caller, tenant, isPerTenant || Reflect.get(principal, 'id')])
+}
+
+function withHeader(response: WireResponse, name: string, value: boolean): WireResponse {
+  return { ...response, headers: { ...response.headers, [name]: String(value) } }
 }
 
 class StubRefusal {

@@ -14,7 +14,7 @@ import {
   runSystem,
   type SystemOptions,
 } from '../host/index.ts'
-import type { ExternalCredentials, Override, System } from '../model/index.ts'
+import { type ExternalCredentials, isForeign, type Override, type System } from '../model/index.ts'
 import { toCredentials } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { createAdminApi, openAdminPort } from './admin-port.ts'
@@ -218,7 +218,7 @@ function mergeCredentials(
   config: Config,
   options: ServeOptions,
 ): Config['credentials'] {
-  const names = system.external.map(({ name }) => name)
+  const names = system.external.filter((each) => !isForeign(each)).map(({ name }) => name)
   const given = toCredentials('serve: externalCredentials', options.externalCredentials, names)
   return new Map([...config.credentials, ...given])
 }

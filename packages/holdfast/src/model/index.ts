@@ -415,3 +415,10 @@ export {
   uploadTimeoutMs,
 } from './streaming/upload.ts'
 export { awaitsEvents, findEventDependents } from './read-models.ts'
+export {
+  foreignService,
+  type ForeignService,
+  type ForeignServiceOptions,
+  isForeign,
+  isThirdParty,
+} from './foreign-service.ts'

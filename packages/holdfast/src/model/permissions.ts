@@ -3,6 +3,7 @@
  * compares it between revisions.
  */
 import { edgeOperations } from './edge.ts'
+import { isForeign } from './foreign-service.ts'
 import type { System } from './system.ts'
 
 /** Allows `caller` to call one operation of `service`, or to deliver one event to it. */
@@ -15,11 +16,12 @@ export interface Permission {
 }
 
 /**
- * Lists what the services of a system accept, without duplicates. Calls to external services are
- * omitted, because those services make their own decisions.
+ * Lists what the services of a system accept, without duplicates. Calls to third parties are
+ * omitted, because they make their own decisions.
  */
 export function listPermissions(system: System): readonly Permission[] {
-  const { services, clients, eventEdges } = system
+  const { clients, eventEdges } = system
+  const services = [...system.services, ...system.external.filter(isForeign)]
   const internal = new Set(services.map(({ name }) => name))
   const calls = [...services, ...clients].flatMap(({ name: caller, uses }) =>
     uses

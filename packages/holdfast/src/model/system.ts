@@ -11,6 +11,7 @@ import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'
 import { edgeOperations } from './edge.ts'
 import { findExternalRouteProblems } from './external-route.ts'
+import { type ForeignService, isForeign } from './foreign-service.ts'
 import { deepFreeze } from './freeze.ts'
 import { type HttpApi, type HttpApiOptions, resolveHttpApi } from './http-api.ts'
 import { SERVER_ROUTE_OPTIONS } from './http-route.ts'
@@ -19,7 +20,7 @@ import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import { findCachedReadModels } from './read-models.ts'
 import type { Service } from './service.ts'
 
-/** A service outside the system. In production, `HOLDFAST_URL_<NAME>` gives its address. */
+/** A service that Holdfast does not run. In production, `HOLDFAST_URL_<NAME>` gives its address. */
 export interface ExternalService {
   readonly name: string
   readonly contract: Contract
@@ -68,6 +69,8 @@ export interface EventEdge {
   readonly ack: Acknowledgement
   /** `'binary'` if any subscription requests it. */
   readonly contentMode: ContentMode
+  /** Set if `target` is a foreign service, whose events bypass the message broker. */
+  readonly isPushed?: true
 }
 
 /** A declared system. */
@@ -102,6 +105,7 @@ export function system(
   name: string,
   options: {
     readonly services: readonly Service[]
+    /** The results of `external` and `foreignService`. @defaultValue none */
     readonly external?: readonly ExternalService[]
     /** The base path, CORS settings and error format of all public routes. @defaultValue none */
     readonly http?: HttpApiOptions
@@ -110,12 +114,20 @@ export function system(
 ): System {
   assertKnownOptions(`system '${name}'`, options, ['services', 'external', 'clients', 'http'])
   const { services, external: externalServices = [], clients = [] } = options
+  const misplaced = services.find(isForeign)
+  if (misplaced !== undefined)
+    throw invalidDeclaration(
+      `system '${name}'`,
+      `list '${misplaced.name}' in \`external\`, because Holdfast does not run it`,
+    )
+  const foreign = externalServices.filter(isForeign)
+  const members = [...services, ...foreign]
   const reachable = new Set([...services, ...externalServices].map((one) => one.name))
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
-    ...services.flatMap((each) => findProblems(each, reachable)),
+    ...members.flatMap((each) => findProblems(each, reachable)),
     ...findClientProblems(clients, reachable),
-    ...[...services, ...clients].flatMap((each) => findLongDeadlines(each, services)),
+    ...[...members, ...clients].flatMap((each) => findLongDeadlines(each, members)),
     ...findCachedReadModels(services, clients),
     ...findUnmeasurableObjectives(services, externalServices),
   ]
@@ -129,7 +141,7 @@ export function system(
     services,
     external: externalServices,
     clients,
-    eventEdges: services.flatMap(buildEventEdges),
+    eventEdges: [...services.flatMap(buildEventEdges), ...foreign.flatMap(buildPushedEdges)],
     http: resolveHttpApi(`system '${name}'`, options.http),
   })
 }
@@ -169,7 +181,7 @@ function findClientProblems(
 }
 
 function findMissingTargets(
-  { name, uses }: Service | ClientDeclaration,
+  { name, uses }: Pick<Service, 'name' | 'uses'>,
   reachable: ReadonlySet<string>,
 ): string[] {
   return uses
@@ -179,8 +191,8 @@ function findMissingTargets(
 
 /** The callee would silently shorten these deadlines. */
 function findLongDeadlines(
-  { name, uses }: Service | ClientDeclaration,
-  services: readonly Service[],
+  { name, uses }: Pick<Service, 'name' | 'uses'>,
+  services: readonly (Service | ForeignService)[],
 ): string[] {
   return uses
     .flatMap(edgeOperations)
@@ -192,7 +204,7 @@ function findLongDeadlines(
     )
 }
 
-function findProblems(service: Service, reachable: ReadonlySet<string>): string[] {
+function findProblems(service: Service | ForeignService, reachable: ReadonlySet<string>): string[] {
   const missingTargets = findMissingTargets(service, reachable)
   const events = service.subscriptions.map((one) => `${one.event.contract}.${one.event.name}`)
   const missingSources = service.subscriptions
@@ -205,6 +217,19 @@ function findProblems(service: Service, reachable: ReadonlySet<string>): string[
     .filter((one, index) => events.indexOf(one) !== index)
     .map((one) => `'${service.name}' has two handlers for '${one}'`)
   return [...missingTargets, ...missingSources, ...duplicates]
+}
+
+function buildPushedEdges({ name: target, subscriptions }: ForeignService): EventEdge[] {
+  return [...Map.groupBy(subscriptions, ({ event }) => event.contract)].map(([source, all]) => ({
+    name: `${source}>${target}`,
+    source,
+    target,
+    events: all.map(({ event }) => event.name),
+    nonBlockingEvents: [],
+    ack: 'end-to-end',
+    contentMode: 'structured',
+    isPushed: true,
+  }))
 }
 
 function buildEventEdges(target: Service): EventEdge[] {

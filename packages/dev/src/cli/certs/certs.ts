@@ -2,7 +2,14 @@
  * Implements `holdfast certs`, which issues development certificates for a system's services and
  * prints the environment variables that select them.
  */
-import { HoldfastError, loadSystem, print, printJson, readConfig } from 'holdfast/internal'
+import {
+  HoldfastError,
+  isForeign,
+  loadSystem,
+  print,
+  printJson,
+  readConfig,
+} from 'holdfast/internal'
 import { loadEnvFile } from '../dev/env-file.ts'
 import { ensureCertificates } from './dev-certificates.ts'
 
@@ -21,7 +28,9 @@ export async function certs(
   const system = await loadSystem(folder)
   const { directory } = readConfig(process.env, system)
   const names = new Set([
-    ...[...system.services, ...system.clients].map(({ name }) => name),
+    ...[...system.services, ...system.external.filter(isForeign), ...system.clients].map(
+      ({ name }) => name,
+    ),
     ...client,
   ])
   const variables = await ensureCertificates(directory, [...names])

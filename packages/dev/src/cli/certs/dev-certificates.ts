@@ -15,6 +15,7 @@ import { join, resolve } from 'node:path'
 import {
   type Config,
   HoldfastError,
+  isForeign,
   nodeClock,
   nodeRandom,
   nodeTimers,
@@ -67,15 +68,16 @@ export async function ensureCertificates(
  * nothing if the environment already says how to protect the internal ports.
  */
 export async function keepCertificatesCurrent(
-  { name: service }: System,
+  { name: service, external }: System,
   { security, directory, services }: Config,
   onTelemetry: TelemetryListener,
 ): Promise<{ readonly variables: Variables; stop(): void }> {
   if (security.kind !== 'plaintext' || security.isAllowed) return { variables: {}, stop: () => {} }
-  const variables = await ensureCertificates(directory, services)
+  const names = [...services, ...external.filter(isForeign).map(({ name }) => name)]
+  const variables = await ensureCertificates(directory, names)
   const renew = (): void => {
     cancel = nodeTimers.after(RENEWAL_CHECK_MS, renew)
-    ensureCertificates(directory, services).catch((error: unknown) => {
+    ensureCertificates(directory, names).catch((error: unknown) => {
       const code = 'HF_CERTIFICATE_INVALID'
       onTelemetry({ type: 'error', service, operation: 'tls', code, error, traceId: undefined })
     })

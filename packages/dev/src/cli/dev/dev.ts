@@ -139,7 +139,8 @@ async function startWithTools(
     print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
   const certificates = await keepCertificatesCurrent(system, config, onTelemetry)
   tools.defer(() => certificates.stop())
-  const stubs = await startStubs(system, config, onTelemetry)
+  const secured = readConfig({ ...variables, ...certificates.variables }, system)
+  const stubs = await startStubs(system, secured, onTelemetry)
   tools.defer(() => stubs.stop())
   const issuer = devIssuerVariables(system, config.directory, variables)
   const environment = {

@@ -9,7 +9,10 @@ import { join } from 'node:path'
 import {
   type Config,
   httpNetwork,
+  isForeign,
   type Listener,
+  type Network,
+  openServiceNetworks,
   type System,
   type TelemetryListener,
   toEnvName,
@@ -37,15 +40,22 @@ export async function startStubs(
 ): Promise<RunningStubs> {
   const variables: Record<string, string> = {}
   const listeners: Listener[] = []
+  const networks = new AsyncDisposableStack()
   const stop = async (): Promise<void> => {
     await Promise.allSettled(listeners.map(async (each) => each.close()))
+    await networks.disposeAsync()
   }
   try {
     for (const [index, external] of system.external.entries()) {
       const stub = config.endpoints.has(external.name) ? undefined : await loadStub(external)
       if (stub === undefined) continue
       const port = config.port === 0 ? 0 : config.port + system.services.length + 1 + index
-      const listener = await listen(stub, port, config, onTelemetry)
+      // Callers verify the identity of a foreign service, so its stub needs that certificate.
+      const isExternal = !isForeign(external)
+      const services = isExternal ? [] : [external.name]
+      const secured = await openServiceNetworks({ ...config, services }, networks, onTelemetry)
+      const network = secured.get(external.name) ?? httpNetwork()
+      const listener = await listen(stub, { network, port, isExternal }, config, onTelemetry)
       listeners.push(listener)
       variables[`HOLDFAST_URL_${toEnvName(external.name)}`] = listener.origin
     }
@@ -58,7 +68,7 @@ export async function startStubs(
 
 async function listen(
   stub: Stub,
-  port: number,
+  { network, port, isExternal }: { network: Network; port: number; isExternal: boolean },
   { internalHost: host, directory }: Config,
   onTelemetry: TelemetryListener,
 ): Promise<Listener> {
@@ -75,8 +85,8 @@ async function listen(
       traceId: undefined,
     })
   const { memory, save } = openStubFile(stub, join(directory, 'stubs', service), report)
-  const handler = serveStub(stub, { memory, isExternal: true, onError, onHandled: save })
-  const listener = await httpNetwork().listen({ host, port, isPublic: true }, handler)
+  const handler = serveStub(stub, { memory, isExternal, onError, onHandled: save })
+  const listener = await network.listen({ host, port, isPublic: isExternal }, handler)
   report(`stub at ${listener.origin}`)
   return listener
 }

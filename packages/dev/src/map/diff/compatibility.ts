@@ -21,9 +21,12 @@
  */
 import {
   type Contract,
+  type ForeignService,
+  isForeign,
   keyScopeOf,
   type Operation,
   type Schema,
+  type Service,
   type System,
 } from 'holdfast/internal'
 import { toJsonSchema, type SchemaSide } from '../json-schema.ts'
@@ -64,8 +67,8 @@ type Change = Omit<BreakingChange, 'affected' | 'location'> & { readonly isPubli
 
 /** Returns the breaking changes between two versions of a system, grouped by contract. */
 export function findBreakingChanges(before: System, after: System): readonly BreakingChange[] {
-  const current = new Map(after.services.map(({ name, contract }) => [name, contract]))
-  return before.services.flatMap(({ name, contract }) => {
+  const current = new Map(servicesOf(after).map(({ name, contract }) => [name, contract]))
+  return servicesOf(before).flatMap(({ name, contract }) => {
     const operations = operationsOf(current.get(name))
     return Object.values(operationsOf(contract)).flatMap((previous) => {
       const changes = current.has(name)
@@ -82,6 +85,10 @@ export function findBreakingChanges(before: System, after: System): readonly Bre
       })
     })
   })
+}
+
+function servicesOf({ services, external }: System): readonly (Service | ForeignService)[] {
+  return [...services, ...external.filter(isForeign)]
 }
 
 const EXTERNAL_CLIENTS = 'external clients'
@@ -106,7 +113,8 @@ function operationsOf(contract: Contract | undefined): Readonly<Record<string, O
  * Returns the services and clients with an edge or a subscription to an operation, plus external
  * clients if it has a public route.
  */
-function findConsumers({ services, clients }: System, operation: Operation): readonly string[] {
+function findConsumers(system: System, operation: Operation): readonly string[] {
+  const services = servicesOf(system)
   const { contract, name } = operation
   if (operation.kind === 'event') {
     return services
@@ -115,7 +123,7 @@ function findConsumers({ services, clients }: System, operation: Operation): rea
       )
       .map((each) => each.name)
   }
-  const callers = [...services, ...clients].filter(({ uses }) =>
+  const callers = [...services, ...system.clients].filter(({ uses }) =>
     uses.some((edge) => edge['~edge'].target === contract && Object.hasOwn(edge, name)),
   )
   return [

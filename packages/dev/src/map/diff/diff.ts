@@ -110,8 +110,8 @@ function withLabel(label: string, value: string | undefined): readonly string[] 
 function collectItems({ graph, calls, paths, findings, broker }: SystemMap): MapItems {
   const handlers = new Map(graph.handlers.map((each) => [each.name, each]))
   const items: readonly MapItem[] = [
-    ...graph.services.map(({ name, isExternal, store }): MapItem => {
-      const owned = isExternal ? 'external' : `owns ${store ?? 'no database'}`
+    ...graph.services.map(({ name, isExternal, language, store }): MapItem => {
+      const owned = isExternal ? (language ?? 'external') : `owns ${store ?? 'no database'}`
       return { kind: 'service', name, attributes: { '': owned } }
     }),
     ...graph.stores.map(({ name, owners }): MapItem => {

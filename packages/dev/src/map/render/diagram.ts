@@ -75,7 +75,7 @@ export function buildDiagram(map: SystemMap): Diagram {
     ...map.graph.services.map((each) =>
       buildServiceNode(each, map, entryPoints.get(each.name) ?? []),
     ),
-    ...map.graph.clients.map(buildClientNode),
+    ...map.graph.clients.filter(({ language }) => language === undefined).map(buildClientNode),
     ...unknownNodes,
   ]
   return { nodes, edges: edges.filter(({ source, target }) => source !== target) }
@@ -111,11 +111,12 @@ function findEntryPoints({ graph, paths }: SystemMap): ReadonlyMap<string, reado
 }
 
 function buildServiceNode(
-  { name: title, isExternal, store, sharding }: ServiceNode,
+  { name: title, isExternal, language, store, sharding }: ServiceNode,
   { graph, staleness }: SystemMap,
   entryPoints: readonly string[],
 ): DiagramNode {
-  if (isExternal) return { name: title, kind: 'external', lines: [declaredLine('external')] }
+  if (isExternal)
+    return { name: title, kind: 'external', lines: [declaredLine(language ?? 'external')] }
   const owners = graph.stores.find((each) => each.name === store)?.owners ?? []
   const shared = owners.filter((each) => each !== title)
   const own =

@@ -99,7 +99,7 @@ function describeRetrySafety(kind: 'command' | 'query', key: string | undefined)
 export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): string {
   const { orderedBy } = arrow
   const order = orderedBy === undefined ? 'unordered' : `ordered by ${orderedBy}`
-  const brokerText = describeBroker(arrow, broker)
+  const brokerText = arrow.isPushed ? 'over HTTP' : describeBroker(arrow, broker)
   const suffix = brokerText === undefined ? '' : `, ${brokerText}`
   const awaited = arrow.awaitedBy.map((name) => `; awaited by saga ${name}`).join('')
   return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}${awaited}`

@@ -25,9 +25,10 @@ export function toJson(map: SystemMap): Json {
   return {
     version: 1,
     system: graph.system,
-    services: graph.services.map(({ name, isExternal, team, store, sharding }) => ({
+    services: graph.services.map(({ name, isExternal, language, team, store, sharding }) => ({
       name,
       external: isExternal,
+      ...(language && { language }),
       team: team ?? null,
       store: store ?? null,
       ...(sharding && { sharding: { ...sharding } }),

@@ -43,13 +43,15 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
   ].join('\n')
 }
 
-function nodeLine({ name, isExternal }: ServiceNode): string {
-  return isExternal ? `  s_${name}(["${name}<br/>external"]):::external` : `  s_${name}["${name}"]`
+function nodeLine({ name, isExternal, language = 'external' }: ServiceNode): string {
+  return isExternal
+    ? `  s_${name}(["${name}<br/>${language}"]):::external`
+    : `  s_${name}["${name}"]`
 }
 
-function clientLines({ name, calls }: ClientNode): string[] {
+function clientLines({ name, language, calls }: ClientNode): string[] {
   return [
-    `  s_${name}(["${name}<br/>client"]):::external`,
+    ...(language === undefined ? [`  s_${name}(["${name}<br/>client"]):::external`] : []),
     ...calls.map(({ target, operation }) => `  s_${name} == "${operation}" ==> s_${target}`),
   ]
 }

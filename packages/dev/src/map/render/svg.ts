@@ -97,7 +97,7 @@ const NO_TEAMS_FIX =
   'Declare a `team` on each service to group the diagram by team, or print the map as text or JSON.'
 
 function buildHeader({ graph, findings }: SystemMap, { nodes, edges }: Diagram): readonly string[] {
-  const externalCount = graph.services.filter(({ isExternal }) => isExternal).length
+  const externalCount = graph.services.filter((each) => each.isExternal && !each.language).length
   const errorCount = findings.filter(({ severity }) => severity === 'error').length
   const isGrouped = nodes.some(({ kind }) => kind === 'team')
   const isObserved = edges.some(({ lines }) => lines.some(({ tone }) => tone === 'observed'))

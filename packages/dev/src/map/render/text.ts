@@ -72,10 +72,11 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
 }
 
 function headline({ graph, paths }: SystemMap, paint: Paint): string {
-  const externalCount = graph.services.filter(({ isExternal }) => isExternal).length
+  const externalCount = graph.services.filter((each) => each.isExternal && !each.language).length
   const counts = [
     plural(graph.services.length - externalCount, 'service'),
     ...(externalCount > 0 ? [`${externalCount} external`] : []),
+    ...graph.services.flatMap(({ name, language }) => (language ? `${name} in ${language}` : [])),
     plural(graph.calls.length, 'call'),
     plural(graph.events.length, 'event'),
     plural(paths.filter((each) => !each.isEvent && !each.isBackground).length, 'entry point'),
@@ -110,9 +111,15 @@ function entryPointRows({ graph, paths }: SystemMap, paint: Paint): readonly Row
 }
 
 function clientRows({ graph }: SystemMap, paint: Paint): readonly Row[] {
-  return graph.clients.flatMap(({ name, calls }) =>
+  return graph.clients.flatMap(({ name, language, calls }) =>
     calls.map(({ target, operation }) =>
-      edgeRow(name, `==${operation}==>`, target, 'not a service', paint),
+      edgeRow(
+        name,
+        `==${operation}==>`,
+        target,
+        language === undefined ? 'not a service' : `with its own policies, in ${language}`,
+        paint,
+      ),
     ),
   )
 }

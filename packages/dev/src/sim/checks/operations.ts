@@ -6,6 +6,7 @@
  * operation, such as whether a response to `payments.charge` was ever lost.
  */
 import {
+  isForeign,
   matchRoute,
   type Operation,
   scheduleOperation,
@@ -82,7 +83,7 @@ export function findOperationByRoute(
 ): Operation | undefined {
   const [pathname = ''] = path.split('?', 1)
   const external = system.external.find(({ name }) => name === target)
-  if (external !== undefined)
+  if (external !== undefined && !isForeign(external))
     return matchExternalRoute(external.contract, { method, path })?.operation
   const { basePath } = system.http
   return operationsByService(system)

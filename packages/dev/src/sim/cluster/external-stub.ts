@@ -6,6 +6,7 @@ import { inspect } from 'node:util'
 import {
   fnv1aString,
   HoldfastError,
+  isThirdParty,
   type System,
   toEnvName,
   type WireHandler,
@@ -159,7 +160,7 @@ export class RunningStubs {
   #serve(stub: Stub, incarnation: Incarnation): WireHandler {
     return serveStub(stub, {
       memory: this.#memoryOf(stub),
-      isExternal: this.#system.external.some(({ name }) => name === serviceOf(stub)),
+      isExternal: isThirdParty(this.#system, serviceOf(stub)),
       onError: (error) => incarnation.onUncaughtError(error),
       onHandled: () => {
         this.#requests += 1

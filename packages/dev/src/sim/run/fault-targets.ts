@@ -25,7 +25,9 @@ export function collectFaultTargets(
     synchronous: [...servers.values()]
       .filter(({ replication }) => replication.isSynchronous)
       .map(({ name }) => name),
-    brokered: hasBroker ? system.eventEdges.map(({ name }) => name) : [],
+    brokered: hasBroker
+      ? system.eventEdges.filter(({ isPushed }) => !isPushed).map(({ name }) => name)
+      : [],
     operations: listOperations(system),
     serviceOf: Object.fromEntries(
       processes

@@ -12,8 +12,8 @@ export interface BrokerUser {
 
 /** Lists every service, and every external service that produces events. */
 export function listBrokerUsers({ services, eventEdges }: System): readonly BrokerUser[] {
-  // A service's events to itself do not pass through the broker.
-  const edges = eventEdges.filter(({ source, target }) => source !== target)
+  // A service's events to itself and to foreign services do not pass through the broker.
+  const edges = eventEdges.filter(({ source, target, isPushed }) => source !== target && !isPushed)
   const names = new Set([...services.map(({ name }) => name), ...edges.map(({ source }) => source)])
   return [...names].map((name) => ({
     name,

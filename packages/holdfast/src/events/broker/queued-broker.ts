@@ -81,8 +81,8 @@ class QueuedBroker implements Broker {
     this.#inbox.open(inbox)
     await this.#queues.open(
       system.eventEdges.filter(
-        ({ source, target }) =>
-          source !== target && (source === service.name || target === service.name),
+        ({ source, target, isPushed }) =>
+          source !== target && !isPushed && (source === service.name || target === service.name),
       ),
     )
     this.#address = this.#queues.listen((correlationId, body) => {

@@ -20,7 +20,13 @@
 import { Deadline, getHybridClock, formatHlc } from '../../base/time/index.ts'
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { receivePrincipal } from '../../execution/auth/index.ts'
-import { type Call, describeIssues, type Principal, type Subscription } from '../../model/index.ts'
+import {
+  type Call,
+  describeIssues,
+  isThirdParty,
+  type Principal,
+  type Subscription,
+} from '../../model/index.ts'
 import {
   accountNameOf,
   childTrace,
@@ -191,7 +197,7 @@ async function validatePrincipal(
 ): Promise<Principal | undefined> {
   const schema = service.contract['~contract'].principal
   if (schema === undefined || principal === undefined) return undefined
-  if (system.external.some(({ name }) => name === producer)) {
+  if (isThirdParty(system, producer)) {
     throw new HoldfastError('HF_EVENT_INVALID', {
       detail: `${event}: it has a principal, but an external producer cannot act for a user`,
       fix: 'Send the event without the attribute `holdfastprincipal`.',

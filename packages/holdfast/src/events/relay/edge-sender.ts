@@ -379,8 +379,8 @@ function toFailureUpdates(
  * Returns false if the subscriber's contract declares no principal. A subscriber that this release
  * does not know may need it.
  */
-function acceptsPrincipal({ services }: System, { target }: EventEdge): boolean {
-  const subscriber = services.find(({ name }) => name === target)
+function acceptsPrincipal({ services, external }: System, { target }: EventEdge): boolean {
+  const subscriber = [...services, ...external].find(({ name }) => name === target)
   return subscriber === undefined || subscriber.contract['~contract'].principal !== undefined
 }
 

@@ -44,6 +44,8 @@ import {
   selectNextDue,
 } from '../../execution/outbox/index.ts'
 import type { Broker } from '../broker/broker.ts'
+import { httpPush } from '../broker/http-push.ts'
+import { withSendSpans } from '../broker/traced-broker.ts'
 import { reportError } from '../../telemetry/index.ts'
 import { type DispatchControl, Dispatcher } from './dispatcher.ts'
 import { type DueAt, IdleBackoff } from '../../execution/background/index.ts'
@@ -216,7 +218,9 @@ class EventRelay implements Relay {
 
   #createDispatcher(edge: EventEdge): Dispatcher {
     const abandoned = (): readonly string[] => this.#subscriptions.abandonedOn(edge.name)
-    return new Dispatcher(this.#serviceContext, this.#broker, edge, abandoned)
+    const context = this.#serviceContext
+    const broker = edge.isPushed ? withSendSpans(httpPush(context), context.tracer) : this.#broker
+    return new Dispatcher(context, broker, edge, abandoned)
   }
 
   #allPartitions(): readonly Partition[] {

@@ -9,7 +9,13 @@
  */
 import type { AccessMode, Credentials, PublicOptions, Role } from '../../execution/context/index.ts'
 import { describeEtcdProblem, type EtcdOptions } from './etcd-config.ts'
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../../model/index.ts'
+import {
+  DEADLINE_MS_DEFAULT,
+  DEADLINE_MS_MAX,
+  isForeign,
+  isThirdParty,
+  type System,
+} from '../../model/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import { parseAddressRange } from '../../policy/index.ts'
 import { type AdminConfig, readAdminConfig } from './admin-config.ts'
@@ -121,7 +127,12 @@ export function readConfig(environment: Environment, system: System): Config {
     endpoints: readByName(names, (name) => readEndpointConfig(environment, system, name, problems)),
     credentials: readByName(
       system.external.map((each) => each.name),
-      (name) => readCredentials(environment, toEnvName(name), problems),
+      (name) => {
+        const credentials = readCredentials(environment, toEnvName(name), problems)
+        if (credentials !== undefined && !isThirdParty(system, name))
+          problems.push(`remove the credentials of '${name}': a foreign service uses mutual TLS`)
+        return credentials
+      },
     ),
     services,
     role: readRole(environment['HOLDFAST_ROLE'] || 'all', local, problems),
@@ -177,7 +188,9 @@ function readInternalPorts(
 ): Pick<Config, 'security' | 'healthPort'> {
   const identities = Object.fromEntries(
     readByName(
-      [...system.services, ...system.clients].map(({ name }) => name),
+      [...system.services, ...system.external.filter(isForeign), ...system.clients].map(
+        ({ name }) => name,
+      ),
       (name) => environment[`HOLDFAST_IDENTITY_${toEnvName(name)}`] || undefined,
     ),
   )
@@ -403,7 +416,7 @@ function readEndpointConfig(
   problems: string[],
 ): EndpointConfig | undefined {
   const name = `HOLDFAST_URL_${toEnvName(service)}`
-  const isExternal = system.external.some((each) => each.name === service)
+  const isExternal = isThirdParty(system, service)
   const text = environment[name]
   if (text === undefined || text === '') return undefined
   const found = parseEndpointConfig(text, { allowsPath: isExternal })

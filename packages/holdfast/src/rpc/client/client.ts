@@ -11,6 +11,7 @@ import {
   type ExternalCredentials,
   type HedgePolicy,
   type CallerInput,
+  isThirdParty,
   type Outcome,
   Refused,
 } from '../../model/index.ts'
@@ -116,8 +117,7 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
   const { service, system, world, resolve, unreachable, onTelemetry, credentials } = serviceContext
   const declared = new Set(service.uses.flatMap((edge) => Object.values<unknown>(edge)))
   const declares = (reference: EdgeOperation): boolean => declared.has(reference)
-  const isExternal = (target: string): boolean =>
-    system.external.some(({ name }) => name === target)
+  const isExternal = (target: string): boolean => isThirdParty(system, target)
   const hooks = unreachable === undefined ? {} : { unreachable }
   return createCallFactory({
     name: service.name,
