@@ -1,5 +1,5 @@
 /**
- * `holdfast-dev/testing` declares stubs for services, and runs a system inside a test.
+ * `holdfast-dev/testing` declares stubs and probes for services, and runs a system inside a test.
  */
 export {
   type InterceptedRequest,
@@ -19,3 +19,10 @@ export {
   type TestSystem,
   type TestSystemOptions,
 } from './testing/index.ts'
+export {
+  probe,
+  type Probe,
+  type ProbeContext,
+  type ProbeIds,
+  type ProbeOptions,
+} from './conform/index.ts'

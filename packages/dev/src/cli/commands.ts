@@ -232,6 +232,23 @@ function addTestingCommands(cli: Command): void {
       ),
     )
   cli
+    .command('conform')
+    .description(
+      'check a running service in any language against its contract and the wire protocol',
+    )
+    .argument('<url>', "origin of the service's internal port, which receives real writes")
+    .argument(...FOLDER_ARGUMENT)
+    .option('--service <name>', 'use NAME.conform.ts (default: the only such file)')
+    .option(
+      '--skip <names...>',
+      'rules or operations to leave out, or pairs such as orders.place:reused-key',
+    )
+    .option('--yes', 'confirm the writes to an address that is not local')
+    .option(...JSON_OPTION)
+    .action(async (url, folder, options) =>
+      (await import('./conform/conform.ts')).conform(url, folder, options),
+    )
+  cli
     .command('check')
     .description('check a recorded history for consistency')
     .command('linearizable')
