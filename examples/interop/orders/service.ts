@@ -1,0 +1,42 @@
+import { edge, saga, service, sql } from 'holdfast'
+import { loyalty } from '../loyalty/contract.ts'
+import { Order, orders } from './contract.ts'
+
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+
+// Nothing here depends on the language of `loyalty`.
+const toLoyalty = edge(loyalty, { only: ['redeem', 'refund'], deadline: '5s' })
+
+const checkout = saga(orders, database, {
+  name: 'checkout',
+  state: Order,
+  id: (order) => order.orderId,
+  steps: (steps) =>
+    steps
+      .call('redeem', toLoyalty.redeem, {
+        input: ({ state: { orderId, customer, points } }) => ({ orderId, customer, points }),
+        compensate: toLoyalty.refund,
+      })
+      .localPivot('takeStock', async ({ tx, state: { orderId, customer, sku }, emit, abort }) => {
+        const { rowCount } = await tx.query(
+          'update stock set available = available - 1 where sku = $1 and available > 0',
+          [sku],
+        )
+        if (rowCount === 0) return abort('soldOut')
+        emit.settled({ orderId, customer, status: 'confirmed' })
+        return undefined
+      }),
+  onCompensated: ({ state: { orderId, customer }, emit }) => {
+    emit.settled({ orderId, customer, status: 'canceled' })
+  },
+})
+
+export const ordersService = service(orders, database, {
+  uses: [toLoyalty],
+  sagas: [checkout],
+  handlers: {
+    place: async ({ input, sagas }) => {
+      await sagas.start(checkout, input)
+    },
+  },
+})
