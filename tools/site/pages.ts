@@ -10,7 +10,7 @@ const IMAGE = /\.(svg|webp|png)$/
 /** Code is matched too, so that what looks like a link or a comment inside it stays as it is. */
 const CODE_COMMENT_OR_LINK =
   /^ *(?:````[\s\S]*?^````|```[\s\S]*?^ *```)$|<!--[\s\S]*?-->|`[^`\n]*`|\]\(([^)\s]+)\)/gm
-const LANGUAGES = new Set(['ts', 'js', 'json', 'sql', 'sh', 'yaml'])
+const LANGUAGES = new Set(['ts', 'js', 'json', 'sql', 'sh', 'yaml', 'py', 'go'])
 
 /** Returns the path of a repository file's page, relative to the root of the site. */
 export function sitePathOf(file: string): string {

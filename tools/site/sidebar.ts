@@ -16,11 +16,11 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Build: inFolder(
     'build',
-    'services http-api files live-updates call-edge event-edge background-work jobs sagas compensation schedules leaders dependencies external-services openapi-import serialization',
+    'services http-api files live-updates call-edge event-edge background-work jobs sagas compensation schedules leaders dependencies external-services openapi-import other-languages serialization',
   ),
   Test: inFolder(
     'test',
-    'testing stubs generated-workloads simulation simulate-existing sim-compatibility map check shard-rehearsal',
+    'testing stubs conform generated-workloads simulation simulate-existing sim-compatibility map check shard-rehearsal',
   ),
   'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
   'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),
@@ -39,7 +39,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
 }
 const REFERENCES = inFolder(
   'reference',
-  'api cli configuration errors findings mux-protocol glossary support',
+  'api cli configuration errors findings wire-protocol mux-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {

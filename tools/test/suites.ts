@@ -162,6 +162,7 @@ export const FULL_ONLY: readonly string[] = [
   'examples/recipes/agent/agent.test.ts',
   'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',
+  'test/chaos/conform.test.ts',
   'test/chaos/console-attached.test.ts',
   'test/chaos/console-pages.test.ts',
   'test/chaos/deploy.test.ts',

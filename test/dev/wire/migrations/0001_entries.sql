@@ -1,0 +1,1 @@
+create table entries (account text not null, cents int not null);
