@@ -5,11 +5,12 @@ import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 
 import { join } from 'node:path'
 import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
 
-/** Debian has no API server and no SeaweedFS, and only version 1 of Compose. */
+/** Debian has no API server and no SeaweedFS, only version 1 of Compose, and an old Go. */
 const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set([
   'kubernetes-server',
   'docker-compose',
   'seaweedfs',
+  'go',
 ])
 
 /** Installs each missing server from Debian, conda-forge or Maven Central. Throws if that fails. */
@@ -101,7 +102,11 @@ function installKafka(): void {
 }
 
 function installFromCondaForge(server: Server): boolean {
-  const spec = server.replace('postgresql-', 'postgresql=').replace('etcd-server', 'etcd')
+  const spec = server
+    .replace('postgresql-', 'postgresql=')
+    .replace('etcd-server', 'etcd')
+    .replace('python3', 'python')
+    .replace(/^go$/, 'go-nocgo')
   const channel = ['--override-channels', '--channel', 'conda-forge']
   return installInto(server, (directory) =>
     run(['micromamba', 'create', '--quiet', '--yes', '--prefix', directory, ...channel, spec]),

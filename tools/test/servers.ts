@@ -24,6 +24,8 @@ export type Server =
   | 'prometheus'
   | 'kubernetes-server'
   | 'docker-compose'
+  | 'python3'
+  | 'go'
   | 'hurl'
   | 'schemathesis'
 

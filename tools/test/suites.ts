@@ -54,6 +54,8 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['kubernetes-server.ts', /./, 'kubernetes-server'],
   ['kubernetes-server.ts', /./, 'etcd-server'],
   ['docker-compose.ts', /./, 'docker-compose'],
+  ['python-service.ts', /./, 'python3'],
+  ['go-program.ts', /./, 'go'],
 ]
 
 /** A file runs the simulator if it imports one of these names from one of these modules. */
@@ -106,6 +108,8 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       'prometheus',
       'kubernetes-server',
       'docker-compose',
+      'python3',
+      'go',
     ] as const
   ).filter((each) => needs.has(each))
   const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
@@ -164,6 +168,7 @@ export const FULL_ONLY: readonly string[] = [
   'examples/recipes/agent/agent.test.ts',
   'test/chaos/bad-input.test.ts',
   'test/chaos/commands-during-dev.test.ts',
+  'test/chaos/conform-python.test.ts',
   'test/chaos/conform.test.ts',
   'test/chaos/console-attached.test.ts',
   'test/chaos/console-pages.test.ts',

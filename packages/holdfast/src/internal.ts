@@ -110,6 +110,7 @@ export {
   type LeaderEffect,
   leaderOperation,
   levelOf,
+  listDirectTargets,
   listPermissions,
   type LocalStep,
   matchRoute,

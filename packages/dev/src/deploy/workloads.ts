@@ -14,6 +14,7 @@ import {
   HoldfastError,
   isForeign,
   isThirdParty,
+  listDirectTargets,
   listPermissions,
   publicRoutes,
   readConfig,
@@ -77,12 +78,7 @@ export function listWorkloads(system: System, settings: DeploySettings): readonl
       const own = combineSettings(settings, settings.services?.[service.name] ?? {})
       const config = readOwnConfig(system, own)
       assertCompleteOAuth(system, service, own)
-      const targets = [
-        ...service.uses.map((edge) => edge['~edge'].target),
-        ...system.eventEdges
-          .filter(({ source, isPushed }) => isPushed && source === service.name)
-          .map(({ target }) => target),
-      ]
+      const targets = listDirectTargets(system, service)
       const providers = sorted(targets.filter((target) => !internal.has(target)))
       const usesBroker = settings.broker !== undefined && hasEvents(service)
       const routes = publicRoutes({ services: [service], http: system.http })

@@ -190,6 +190,7 @@ export {
   type EventEdge,
   external,
   type ExternalService,
+  listDirectTargets,
   system,
   type System,
   findSystem,

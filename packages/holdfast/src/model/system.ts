@@ -146,6 +146,15 @@ export function system(
   })
 }
 
+/** Lists the services that `service` calls, and the foreign ones to which it pushes events. */
+export function listDirectTargets(
+  { eventEdges }: System,
+  { name, uses }: Service,
+): readonly string[] {
+  const pushed = eventEdges.filter(({ source, isPushed }) => isPushed && source === name)
+  return [...new Set([...uses.map((edge) => edge['~edge']), ...pushed].map(({ target }) => target))]
+}
+
 function findDuplicateNames(all: readonly { readonly name: string }[]): string[] {
   const names = all.map((each) => each.name)
   return names

@@ -3,16 +3,16 @@
  * starts and is ready, and only its calls fail.
  */
 import { type Config, toEnvName } from '../../host/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import { listDirectTargets, type Service, type System } from '../../model/index.ts'
 import { fail, pass, type Verdict } from './check.ts'
 
 /** Reads only the configuration, and sends no request. */
-export function checkAddresses({ uses }: Service, system: System, config: Config): Verdict {
+export function checkAddresses(service: Service, system: System, config: Config): Verdict {
   const hasAddress = (target: string): boolean =>
     config.endpoints.has(target) ||
     config.services.includes(target) ||
     (config.registryUrl !== undefined && system.services.some(({ name }) => name === target))
-  const targets = [...new Set(uses.map((edge) => edge['~edge'].target))]
+  const targets = listDirectTargets(system, service)
   const missing = targets.filter((target) => !hasAddress(target))
   if (missing.length === 0) return pass(`configured for ${targets.join(', ')}`)
   const variables = missing.map((target) => `HOLDFAST_URL_${toEnvName(target)}`)

@@ -5,7 +5,7 @@
 import { inspectCertificate } from '../../adapters/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { assertPortsAreProtected, readConfig } from '../../host/index.ts'
-import type { System } from '../../model/index.ts'
+import { listDirectTargets, type System } from '../../model/index.ts'
 import { nodeClock } from '../../base/world/index.ts'
 import { paint, print, printJson } from '../output.ts'
 import { loadSystem } from '../project/load-system.ts'
@@ -97,7 +97,7 @@ export async function diagnose(
     runCheck('node-version', 'process', checkNode),
     ...names.map((name) => runCheck('certificate', name, () => checkCertificate(name, deployment))),
   ]
-  for (const service of services.filter(({ uses }) => uses.length > 0))
+  for (const service of services.filter((each) => listDirectTargets(system, each).length > 0))
     others.push(runCheck('addresses', service.name, () => checkAddresses(service, system, config)))
   if (etcd !== undefined) others.push(runCheck('etcd-quorum', 'etcd', () => checkEtcd(etcd)))
   if (nats !== undefined) {
