@@ -27,6 +27,7 @@ import {
   isForeign,
   isThirdParty,
   listPermissions,
+  listPublications,
   type Permission,
   type ResolvedPolicy,
   type Service,
@@ -82,6 +83,8 @@ export interface EventEdge {
   readonly isPushed?: true
   /** The names of the target's sagas that wait for the event. */
   readonly awaitedBy: readonly string[]
+  /** Present if the event is read from, or published on, a topic that other programs use. */
+  readonly topic?: { readonly name: string; readonly isPublished: boolean }
 }
 
 /** A call that a handler may make, and how many times per execution. */
@@ -115,7 +118,7 @@ export interface ServiceNode {
   readonly name: string
   readonly isExternal: boolean
   /** Present for a foreign service, which also counts as external. */
-  readonly language?: string
+  readonly language?: string | undefined
   /** The team that owns the service, if one is declared. */
   readonly team: string | undefined
   /** Present if the service is sharded. */
@@ -175,9 +178,10 @@ export function buildGraph(system: System, causes: Causes = {}): Graph {
   const contracts = contractsOf(system)
   const calls = system.services.flatMap((each) => buildCallEdges(each, contracts, system))
   const foreign = system.external.filter(isForeign)
-  const events = [...system.services, ...foreign].flatMap((each) =>
-    buildEventEdges(each, contracts),
-  )
+  const events = [...system.services, ...foreign].flatMap((each) => [
+    ...buildEventEdges(each, contracts),
+    ...buildPublishedEdges(each),
+  ])
   const outgoing = Map.groupBy(calls, ({ source }) => source)
   const handlers = [
     ...system.services.flatMap((each) => buildHandlers(each, outgoing.get(each.name) ?? [])),
@@ -302,8 +306,27 @@ function buildEventEdges(
       awaitedBy: isForeign(service)
         ? []
         : findWaitingSagas(service, `${event.contract}.${event.name}`),
+      ...(event.topic && {
+        orderedBy: 'key',
+        topic: { name: event.topic.name, isPublished: false },
+      }),
     }
   })
+}
+
+function buildPublishedEdges({ name: source, contract }: Service | ForeignService): EventEdge[] {
+  return listPublications(contract).flatMap(({ topic, target, events }) =>
+    events.map(({ name, orderingKey }) => ({
+      name: `${source}>${target}.${name}`,
+      source,
+      target,
+      event: name,
+      orderedBy: orderingKey && keyName(orderingKey),
+      ack: 'broker',
+      awaitedBy: [],
+      topic: { name: topic, isPublished: true },
+    })),
+  )
 }
 
 /**
@@ -429,6 +452,10 @@ function buildStores({ services }: System): Store[] {
 }
 
 function buildServices({ services, external }: System, stores: readonly Store[]): ServiceNode[] {
+  const topics = services
+    .flatMap(({ contract }) => listPublications(contract))
+    .map(({ target }) => target)
+  const languages = new Map(external.filter(isForeign).map((each) => [each.name, each.language]))
   const storeOf = new Map(stores.flatMap(({ name, owners }) => owners.map((each) => [each, name])))
   return [
     ...services.map(({ name, team, db: { sharding } }) => {
@@ -440,10 +467,10 @@ function buildServices({ services, external }: System, stores: readonly Store[])
         ...(sharding && { sharding }),
       }
     }),
-    ...external.map((each) => ({
-      name: each.name,
+    ...[...external.map(({ name }) => name), ...new Set(topics)].map((name) => ({
+      name,
       isExternal: true,
-      ...(isForeign(each) && { language: each.language }),
+      ...(languages.has(name) && { language: languages.get(name) }),
       team: undefined,
       store: undefined,
     })),

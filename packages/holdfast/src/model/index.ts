@@ -137,6 +137,7 @@ export {
   REQUESTS_IN_FLIGHT_MAX,
 } from './limits.ts'
 export {
+  assertCount,
   assertKnownOptions,
   assertOneOf,
   describeUnknownOption,
@@ -423,3 +424,5 @@ export {
   isForeign,
   isThirdParty,
 } from './foreign-service.ts'
+export { hasOnlyTopics, listPublications, listSharedTopics, topic } from './topic.ts'
+export { assertTopicName, type TopicMessage } from './topic-message.ts'

@@ -19,6 +19,7 @@ import { DEADLINE_MS_MAX } from './limits.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import { findCachedReadModels } from './read-models.ts'
 import type { Service } from './service.ts'
+import { findTopicProblems, listPublications } from './topic.ts'
 
 /** A service that Holdfast does not run. In production, `HOLDFAST_URL_<NAME>` gives its address. */
 export interface ExternalService {
@@ -71,6 +72,8 @@ export interface EventEdge {
   readonly contentMode: ContentMode
   /** Set if `target` is a foreign service, whose events bypass the message broker. */
   readonly isPushed?: true
+  /** Present if the target is not a service, but this Kafka topic. */
+  readonly topic?: string
 }
 
 /** A declared system. */
@@ -126,6 +129,7 @@ export function system(
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
     ...members.flatMap((each) => findProblems(each, reachable)),
+    ...services.flatMap(findTopicProblems),
     ...findClientProblems(clients, reachable),
     ...[...members, ...clients].flatMap((each) => findLongDeadlines(each, members)),
     ...findCachedReadModels(services, clients),
@@ -141,7 +145,11 @@ export function system(
     services,
     external: externalServices,
     clients,
-    eventEdges: [...services.flatMap(buildEventEdges), ...foreign.flatMap(buildPushedEdges)],
+    eventEdges: [
+      ...services.flatMap(buildEventEdges),
+      ...services.flatMap(buildTopicEdges),
+      ...foreign.flatMap(buildPushedEdges),
+    ],
     http: resolveHttpApi(`system '${name}'`, options.http),
   })
 }
@@ -259,4 +267,17 @@ function buildEventEdges(target: Service): EventEdge[] {
         : 'structured',
     }
   })
+}
+
+function buildTopicEdges({ name: source, contract }: Service): EventEdge[] {
+  return listPublications(contract).map(({ topic, target, events }) => ({
+    name: `${source}>${target}`,
+    source,
+    target,
+    topic,
+    events: events.map(({ name }) => name),
+    nonBlockingEvents: [],
+    ack: 'broker',
+    contentMode: 'structured',
+  }))
 }

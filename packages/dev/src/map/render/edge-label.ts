@@ -97,9 +97,11 @@ function describeRetrySafety(kind: 'command' | 'query', key: string | undefined)
 
 /** Describes what a subscriber can rely on. */
 export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): string {
-  const { orderedBy } = arrow
+  const { orderedBy, topic } = arrow
   const order = orderedBy === undefined ? 'unordered' : `ordered by ${orderedBy}`
-  const brokerText = arrow.isPushed ? 'over HTTP' : describeBroker(arrow, broker)
+  if (topic?.isPublished === true)
+    return `at least once, ${order}; published on the Kafka topic ${topic.name}`
+  const brokerText = topic ? `from the Kafka topic ${topic.name}` : describeBroker(arrow, broker)
   const suffix = brokerText === undefined ? '' : `, ${brokerText}`
   const awaited = arrow.awaitedBy.map((name) => `; awaited by saga ${name}`).join('')
   return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}${awaited}`
@@ -110,9 +112,10 @@ export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): strin
  * broker.
  */
 function describeBroker(
-  { ack }: Pick<EventEdge, 'ack'>,
+  { ack, isPushed }: Pick<EventEdge, 'ack' | 'isPushed'>,
   { name, ack: brokerAck, durability }: BrokerGuarantees,
 ): string | undefined {
+  if (isPushed) return 'over HTTP'
   if (brokerAck === 'end-to-end') return undefined
   if (ack === 'end-to-end') return `via ${name}, acknowledged by the consumer`
   return `acknowledged by ${name}; LOST if ${durability}`
@@ -123,9 +126,10 @@ function describeBroker(
  * ack`.
  */
 export function formatBrokerLabel(
-  { ack }: Pick<EventEdge, 'ack'>,
+  { ack, topic }: Pick<EventEdge, 'ack' | 'topic'>,
   { name, ack: brokerAck }: BrokerGuarantees,
 ): string | undefined {
+  if (topic !== undefined) return 'Kafka topic'
   if (brokerAck === 'end-to-end') return undefined
   return ack === 'end-to-end' ? `${name} · end-to-end ack` : `${name} · broker ack`
 }

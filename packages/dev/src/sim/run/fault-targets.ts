@@ -26,7 +26,9 @@ export function collectFaultTargets(
       .filter(({ replication }) => replication.isSynchronous)
       .map(({ name }) => name),
     brokered: hasBroker
-      ? system.eventEdges.filter(({ isPushed }) => !isPushed).map(({ name }) => name)
+      ? system.eventEdges
+          .filter(({ topic, isPushed }) => topic === undefined && !isPushed)
+          .map(({ name }) => name)
       : [],
     operations: listOperations(system),
     serviceOf: Object.fromEntries(

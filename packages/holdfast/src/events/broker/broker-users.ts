@@ -13,7 +13,9 @@ export interface BrokerUser {
 /** Lists every service, and every external service that produces events. */
 export function listBrokerUsers({ services, eventEdges }: System): readonly BrokerUser[] {
   // A service's events to itself and to foreign services do not pass through the broker.
-  const edges = eventEdges.filter(({ source, target, isPushed }) => source !== target && !isPushed)
+  const edges = eventEdges.filter(
+    ({ source, target, topic, isPushed }) => source !== target && topic === undefined && !isPushed,
+  )
   const names = new Set([...services.map(({ name }) => name), ...edges.map(({ source }) => source)])
   return [...names].map((name) => ({
     name,

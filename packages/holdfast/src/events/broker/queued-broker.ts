@@ -64,6 +64,7 @@ class QueuedBroker implements Broker {
     this.receiver = {
       start: async (inbox) => this.#start(inbox, consumerLoop),
       stop: async () => consumerLoop.stop(),
+      problems: () => queues.problems?.() ?? [],
       close: async () => queues.close(),
     }
   }
@@ -81,8 +82,11 @@ class QueuedBroker implements Broker {
     this.#inbox.open(inbox)
     await this.#queues.open(
       system.eventEdges.filter(
-        ({ source, target, isPushed }) =>
-          source !== target && !isPushed && (source === service.name || target === service.name),
+        ({ source, target, topic, isPushed }) =>
+          topic === undefined &&
+          !isPushed &&
+          source !== target &&
+          (source === service.name || target === service.name),
       ),
     )
     this.#address = this.#queues.listen((correlationId, body) => {
