@@ -1,4 +1,5 @@
-import { client, edge, foreignService, system } from 'holdfast'
+import { client, edge, external, foreignService, system } from 'holdfast'
+import { shelves } from './kiosk/contract.ts'
 import { loyalty } from './loyalty/contract.ts'
 import { orders } from './orders/contract.ts'
 import { ordersService } from './orders/service.ts'
@@ -19,6 +20,6 @@ const kiosk = client('kiosk', {
 
 export const interop = system('interop', {
   services: [ordersService],
-  external: [loyaltyService],
+  external: [loyaltyService, external(shelves)],
   clients: [kiosk],
 })

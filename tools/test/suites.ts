@@ -176,6 +176,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/dev-application.test.ts',
   'test/chaos/dev-reload.test.ts',
   'test/chaos/disk-full.test.ts',
+  'test/chaos/interop.test.ts',
   'test/chaos/kill-pglite.test.ts',
   'test/chaos/kill.test.ts',
   'test/chaos/leader-etcd.test.ts',

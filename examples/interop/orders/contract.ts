@@ -15,5 +15,6 @@ export const orders = contract('orders', {
   settled: event({
     payload: z.object({ orderId: Id, customer: Id, status: z.enum(['confirmed', 'canceled']) }),
     orderingKey: (order) => order.customer,
+    publishTo: 'orders.settled',
   }),
 })

@@ -1,4 +1,5 @@
-import { edge, saga, service, sql } from 'holdfast'
+import { edge, saga, service, sql, subscribe } from 'holdfast'
+import { shelves } from '../kiosk/contract.ts'
 import { loyalty } from '../loyalty/contract.ts'
 import { Order, orders } from './contract.ts'
 
@@ -34,6 +35,14 @@ const checkout = saga(orders, database, {
 export const ordersService = service(orders, database, {
   uses: [toLoyalty],
   sagas: [checkout],
+  subscriptions: [
+    subscribe(shelves.restocked, async ({ tx, event }) => {
+      await tx.query(
+        'insert into stock values ($1, $2) on conflict (sku) do update set available = stock.available + $2',
+        [event.sku, event.count],
+      )
+    }),
+  ],
   handlers: {
     place: async ({ input, sagas }) => {
       await sagas.start(checkout, input)

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, foreignService, system } from 'holdfast'
+import { command, contract, edge, foreignService, system, topic } from 'holdfast'
 import { readConfig } from 'holdfast/internal'
 import { z } from 'zod'
 import { generateAsyncApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
@@ -23,6 +23,11 @@ test('a declaration that could not work is rejected', () => {
   const routed = contract('a', { b: command({ input: z.object({}), http: { route: 'POST /b' } }) })
   assert.throws(() => foreignService(routed, { language }), /serves no public routes/)
   assert.throws(() => foreignService(legacy, { language: '<b>' }), /`language`/)
+  const feed = contract('feed', { line: topic('lines', { payload: z.string() }) })
+  assert.throws(
+    () => foreignService(legacy, { language, subscribesTo: [feed.line] }),
+    /Kafka topics itself/,
+  )
   // @ts-expect-error -- a command is not an event.
   assert.throws(
     () => foreignService(legacy, { language, subscribesTo: [ledger.add] }),

@@ -117,7 +117,8 @@ function listProbeable(target: Target): readonly Operation[] {
     ...operationsOf(target).filter(
       (each) => each.kind === 'query' || (each.kind === 'command' && !each.compensates),
     ),
-    ...own.subscriptions.map(({ event }) => event),
+    // The messages of a Kafka topic do not arrive by the wire protocol.
+    ...own.subscriptions.map(({ event }) => event).filter(({ topic }) => topic === undefined),
   ]
 }
 

@@ -43,7 +43,8 @@ export interface ForeignService {
  * trusted to pass a principal on. It must implement docs/reference/wire-protocol.md, which
  * `holdfast conform` checks.
  *
- * @throws HF_DECLARATION_INVALID if an option is invalid, or an operation has a public route.
+ * @throws HF_DECLARATION_INVALID if an option is invalid, an operation has `http` or `publishTo`, or
+ *   `subscribesTo` has a `topic`.
  * @example
  * const mailer = foreignService(contract('mailer', {}), {
  *   language: 'Python',
@@ -60,6 +61,14 @@ export function foreignService(contract: Contract, options: ForeignServiceOption
     throw invalidDeclaration(where, "`language` must be a short name, such as 'Python'")
   if (subscribesTo.some((each) => each?.kind !== 'event'))
     throw invalidDeclaration(where, '`subscribesTo` must list events, such as `orders.placed`')
+  if (
+    subscribesTo.some((each) => 'topic' in each) ||
+    Object.values(operations).some((each) => 'publishTo' in each)
+  )
+    throw invalidDeclaration(
+      where,
+      'it must read and write Kafka topics itself. Remove `publishTo` from its contract, and topics from `subscribesTo`',
+    )
   const routed = Object.values(operations).find((each) => each.kind !== 'event' && each.http)
   if (routed !== undefined) {
     const problem = `${routed.name} has \`http\`, but Holdfast serves no public routes for it. Remove that option, or use \`external\` to call an API at its own routes`

@@ -3,6 +3,7 @@
  */
 import type { Environment, Override } from 'holdfast'
 import {
+  isForeign,
   ServiceDiscovery,
   type HostStats,
   createServiceHost,
@@ -179,7 +180,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
     return users.flat()
   })
   replicas.push(...createReplicas(options.replicas ?? {}, { seed, scheduler, primaries }))
-  const called = system.external.filter(({ contract }) => !hasOnlyTopics(contract))
+  const called = system.external.filter((each) => isForeign(each) || !hasOnlyTopics(each.contract))
   const stubs = [...called.map(({ name }) => name), ...(options.replaced ?? [])].map((name) =>
     addProcess(name, options.runningStubs.createMain(name, ready)),
   )
