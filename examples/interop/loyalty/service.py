@@ -2,6 +2,7 @@
 
 Each request runs in one transaction, which commits its effect together with its idempotency key or
 event ID. SQLite runs one such transaction at a time, so concurrent copies wait for the first one.
+A real service also needs a job that deletes keys and event IDs after their retention.
 """
 
 import json

@@ -14,8 +14,9 @@ import {
   renderMermaid,
 } from '../../../packages/dev/src/map/index.ts'
 import { buildDiagram } from '../../../packages/dev/src/map/render/diagram.ts'
+import { listTopics } from '../../../packages/holdfast/src/adapters/kafka/topics.ts'
 import { listBrokerUsers } from '../../../packages/holdfast/src/events/index.ts'
-import { ledger, legacy, legacyService, mixed } from './system.ts'
+import { ledger, ledgerService, legacy, legacyService, mixed } from './system.ts'
 
 const language = 'Go'
 
@@ -28,8 +29,8 @@ test('a declaration that could not work is rejected', () => {
     () => foreignService(legacy, { language, subscribesTo: [feed.line] }),
     /Kafka topics itself/,
   )
-  // @ts-expect-error -- a command is not an event.
   assert.throws(
+    // @ts-expect-error -- a command is not an event.
     () => foreignService(legacy, { language, subscribesTo: [ledger.add] }),
     /must list events/,
   )
@@ -97,4 +98,8 @@ test('a deployment needs its address and admits it, but has no workload or queue
     [['HOLDFAST_URL_LEGACY'], ['legacy'], []],
   )
   assert.deepEqual(listBrokerUsers(mixed)[0]?.produces, [])
+  assert.deepEqual(
+    listTopics(mixed, ledgerService, 'p').filter(({ edge }) => edge === 'ledger>legacy'),
+    [],
+  )
 })

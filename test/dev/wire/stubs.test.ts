@@ -9,6 +9,7 @@ import { stub } from 'holdfast-dev/testing'
 import { createStubMemory, serveStub } from '../../../packages/dev/src/stubs/index.ts'
 import { startScripted } from '../../support/scripted-server.ts'
 import { ledger, legacy, mixed } from './system.ts'
+import { type EdgeOperation } from 'holdfast/internal'
 
 const legacyStub = stub(legacy, {
   state: () => ({ cents: 0, requests: new Array<string>() }),
@@ -46,7 +47,10 @@ test('the stub undoes only a successful call of the same user, once, and cancels
       onHandled: () => {},
     }),
   )
-  const toLegacy = edge(legacy, { only: 'all', deadline: '1s' })
+  const operations: Record<'add' | 'remove', EdgeOperation> = edge(legacy, {
+    only: 'all',
+    deadline: '1s',
+  })
   const send = async (
     name: 'add' | 'remove',
     idempotencyKey: string,
@@ -54,7 +58,7 @@ test('the stub undoes only a successful call of the same user, once, and cancels
   ) =>
     world.run(
       call(
-        toLegacy[name],
+        operations[name],
         { ...entry, cents },
         { idempotencyKey, principal: { id: 'ada', tenant } },
       ),

@@ -246,7 +246,7 @@ function addTestingCommands(cli: Command): void {
     .option('--yes', 'confirm the writes to an address that is not local')
     .option(...JSON_OPTION)
     .action(async (url, folder, options) =>
-      (await import('./conform/conform.ts')).conform(url, folder, options),
+      (await import('./conform/conform.ts')).conformAndExit(url, folder, options),
     )
   cli
     .command('check')

@@ -21,6 +21,7 @@ import {
   print,
   printJson,
   readConfig,
+  reportFailure,
   type System,
 } from 'holdfast/internal'
 import { checkService, isProbe, type RuleResult, UNDECLARED_CALLER } from '../../conform/index.ts'
@@ -44,8 +45,21 @@ const STATUSES = {
   skipped: { label: 'skipped', style: 'dim' },
 } as const
 
-/** Checks the service at `url`, and prints a result for each rule. */
-export async function conform(url: string, folder: string, options: ConformOptions): Promise<void> {
+/** Checks the service at `url` and exits, because a probe may have left a database connection open. */
+export async function conformAndExit(
+  url: string,
+  folder: string,
+  options: ConformOptions,
+): Promise<void> {
+  await conform(url, folder, options).catch((error: unknown) =>
+    reportFailure(error, options.json === true),
+  )
+  for (const stream of [process.stdout, process.stderr])
+    await new Promise((resolve) => stream.write('', resolve))
+  process.exit()
+}
+
+async function conform(url: string, folder: string, options: ConformOptions): Promise<void> {
   const origin = parseOrigin(url, options.yes === true)
   loadEnvFile(folder)
   const system = await loadSystem(folder)

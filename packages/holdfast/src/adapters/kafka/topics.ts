@@ -49,6 +49,7 @@ export function listTopics(
   prefix: string,
 ): readonly Topic[] {
   return eventEdges
+    .filter(({ isPushed }) => !isPushed)
     .filter(({ source, target }) => source !== target && [source, target].includes(service.name))
     .flatMap(({ name: edge, source, events, ack, topic }): Topic[] => {
       if (topic !== undefined) return [{ kind: 'published', name: topic, edge, access: 'write' }]
