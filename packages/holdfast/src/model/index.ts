@@ -191,6 +191,7 @@ export {
   type EventEdge,
   external,
   type ExternalService,
+  listDirectTargets,
   system,
   type System,
   findSystem,
@@ -416,5 +417,12 @@ export {
   uploadTimeoutMs,
 } from './streaming/upload.ts'
 export { awaitsEvents, findEventDependents } from './read-models.ts'
+export {
+  foreignService,
+  type ForeignService,
+  type ForeignServiceOptions,
+  isForeign,
+  isThirdParty,
+} from './foreign-service.ts'
 export { hasOnlyTopics, listPublications, listSharedTopics, topic } from './topic.ts'
 export { assertTopicName, type TopicMessage } from './topic-message.ts'

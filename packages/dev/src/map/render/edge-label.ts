@@ -112,9 +112,10 @@ export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): strin
  * broker.
  */
 function describeBroker(
-  { ack }: Pick<EventEdge, 'ack'>,
+  { ack, isPushed }: Pick<EventEdge, 'ack' | 'isPushed'>,
   { name, ack: brokerAck, durability }: BrokerGuarantees,
 ): string | undefined {
+  if (isPushed) return 'over HTTP'
   if (brokerAck === 'end-to-end') return undefined
   if (ack === 'end-to-end') return `via ${name}, acknowledged by the consumer`
   return `acknowledged by ${name}; LOST if ${durability}`

@@ -82,8 +82,9 @@ class QueuedBroker implements Broker {
     this.#inbox.open(inbox)
     await this.#queues.open(
       system.eventEdges.filter(
-        ({ source, target, topic }) =>
+        ({ source, target, topic, isPushed }) =>
           topic === undefined &&
+          !isPushed &&
           source !== target &&
           (source === service.name || target === service.name),
       ),
