@@ -22,6 +22,7 @@ export function formatExercised(
     errors = {},
     trace = {},
     notes = {},
+    uncompared = {},
   } = exercised
   const warnings = [
     ...formatList('note', Object.keys(notes)),
@@ -51,6 +52,7 @@ export function formatExercised(
     `${paint('dim', 'checked')}  ${formatCounts({ races: 0, effects: 0, compensations: 0, access: 0, ...checks })}`,
     ...formatList('never succeeded', listMissed(operations).map(withStatuses)),
     ...formatList('never reached', listMissed(steps)),
+    ...formatList('not compared', Object.keys(uncompared)),
     ...formatList('server error', Object.values(errors)),
     ...formatList('not tried', coverage ? listMissed(faults ?? {}) : []),
     ...warnings,

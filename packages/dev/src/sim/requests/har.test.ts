@@ -52,6 +52,42 @@ test('credentials are replaced, and the requests that carried them get a user', 
   assert.equal(requests[0]?.signsIn, true)
 })
 
+test('credentials in other headers and in short parameters are not saved either', () => {
+  const { requests, skipped } = convert(
+    entry('/login?code=private&sig=private&key=private', { reply: { token: 'private-1' } }),
+    entry('/a', { headers: { 'X-Auth-Token': 'private-1', 'X-Region': 'private', Accept: '*/*' } }),
+  )
+
+  assert.doesNotMatch(JSON.stringify(requests), /private/)
+  assert.partialDeepStrictEqual(requests, [
+    { user: 'user-1', signsIn: true },
+    { user: 'user-1', tokenHeader: 'x-auth-token' },
+  ])
+  assert.deepEqual(skipped, ['the header x-region. Add it to `headers` if it is needed'])
+})
+
+test('a cookie and a CSRF token that rotate stay with their user', () => {
+  const { requests } = convert(
+    entry('/login', { cookie: 'sid=private-1', reply: { csrf: 'first' } }),
+    entry('/a', {
+      headers: { Cookie: 'sid=private-1', 'X-CSRF-Token': 'first' },
+      cookie: 'sid=private-2',
+      reply: { csrf: 'second' },
+    }),
+    entry('/b', { headers: { Cookie: 'sid=private-2', 'X-CSRF-Token': 'second' } }),
+  )
+
+  assert.partialDeepStrictEqual(requests[2], {
+    user: 'user-1',
+    headers: { 'x-csrf-token': '{{2.body.csrf}}' },
+  })
+  // A request that signs in gets no faults and no access check.
+  assert.deepEqual(
+    requests.map(({ signsIn }) => signsIn),
+    [true, undefined, undefined],
+  )
+})
+
 test('an ID refers to the response that had it, but an equal quantity does not', () => {
   const { requests } = convert(
     entry('/products', { reply: { id: 1 } }),

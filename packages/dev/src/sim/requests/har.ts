@@ -29,6 +29,12 @@ interface Exchange {
 
 const KEPT_HEADER =
   /^(?:content-type|origin|if-match|(?:x-)?idempotency-key|x-[cx]srf-token|x-requested-with|x-(?:tenant|org\w*|user)(?:-id)?)$/
+/** Headers that clients and proxies add, and that a replay does not need. */
+const ROUTINE_HEADER =
+  /^(?::|accept|sec-|if-|x-forwarded-|trace)|^(?:authorization|cookie|host|connection|content-length|transfer-encoding|user-agent|referer|cache-control|pragma|priority)$/
+/** Parameters that carry credentials in a URL, although a body can have harmless fields of these names. */
+const SECRET_PARAMETER = /^(?:key|sig|code|sid|session|ticket|hmac|hash)$/i
+const SIGN_IN_PATH = /(?:log|sign)[-_]?(?:in|up)|register|auth|session|verify|callback/i
 const NOT_API =
   /\.(?:css|m?js|map|ico|png|jpe?g|gif|svg|webp|woff2?)$|^\/(?:(?:ready|live|health)z$|metrics$)/
 const EMAIL = /[\w.+-]{1,64}(?:@|%40)[\w-]+(?:\.[\w-]+)+/g
@@ -70,6 +76,9 @@ export function convertHar(
       ...usable
         .slice(REQUESTS_MAX)
         .map(() => `a request after the first ${REQUESTS_MAX}. Record fewer at a time`),
+      ...usable
+        .flatMap(listDroppedHeaders)
+        .map((name) => `the header ${name}. Add it to \`headers\` if it is needed`),
     ],
   }
 }
@@ -144,8 +153,24 @@ function findObstacle(
   return typeof body === 'string' ? 'a body that is neither JSON nor a URL-encoded form' : undefined
 }
 
+function listDroppedHeaders({ headers }: Exchange): readonly string[] {
+  return Object.keys(headers).filter(
+    (name) =>
+      !KEPT_HEADER.test(name) && !ROUTINE_HEADER.test(name) && name !== findTokenHeader(headers),
+  )
+}
+
+/** Finds a header such as `X-Auth-Token` that takes the place of `Authorization`. */
+function findTokenHeader(headers: Exchange['headers']): string | undefined {
+  if ('authorization' in headers) return undefined
+  return Object.keys(headers).find(
+    (name) => /(?:token|api-?key|auth)$/.test(name) && !/[cx]srf/.test(name),
+  )
+}
+
 function listCredentials({ headers }: Exchange): readonly string[] {
-  const { authorization, cookie = '', 'x-api-key': key } = headers
+  const { authorization, cookie = '' } = headers
+  const key = headers[findTokenHeader(headers) ?? '']
   const cookies = Object.values(parseCookies(cookie.split(';'))).filter(
     (each) => each.length >= DISTINCTIVE_CHARS_MIN,
   )
@@ -193,12 +218,17 @@ class Converter {
         ]
       })
     const [, scheme = 'Bearer'] = /^(\w+) /.exec(exchange.headers['authorization'] ?? '') ?? []
+    const tokenHeader = findTokenHeader(exchange.headers)
+    const query = mapLeaves(toFields(url.searchParams), (leaf, [name = '']) =>
+      this.#replace(leaf, SECRET_PARAMETER.test(name) ? 'secret' : name),
+    )
     const request = {
       id,
       request: `${method} ${path.join('/')}`,
       ...this.#identify(exchange),
       ...(scheme !== 'Bearer' && { scheme }),
-      ...(url.search !== '' && { query: clean(toFields(url.searchParams)) }),
+      ...(url.search !== '' && { query }),
+      ...(tokenHeader !== undefined && { tokenHeader }),
       ...(headers.length > 0 && { headers: Object.fromEntries(headers) }),
       ...(exchange.body !== undefined && { body: clean(exchange.body) }),
       ...(reply.kind !== 'ok' && { succeeds: false }),
@@ -228,7 +258,12 @@ class Converter {
       (each) => this.#users.get(each) ?? [],
     )
     for (const each of [...presented, ...issued]) this.#users.set(each, user)
-    return issued.length > 0 ? { user, signsIn: true } : { user }
+    // A session's cookie can be renewed by any response.
+    const isRenewal =
+      presented.length > 0 &&
+      findToken(body) === undefined &&
+      !SIGN_IN_PATH.test(exchange.url.pathname)
+    return issued.length > 0 && !isRenewal ? { user, signsIn: true } : { user }
   }
 
   #replace(value: unknown, field: string): unknown {

@@ -39,6 +39,21 @@ const DEPTH_MAX = 4
 const FIELDS_MAX = 500
 const AMOUNTS = [1, 1, 2, 2, 3, 5, 10, 100]
 
+/** The probabilities of the choices of a value. They were tuned on the injected bugs. */
+const CHANCE = {
+  swap: 0.6,
+  example: 0.7,
+  knownAfterFailure: 0.7,
+  onlyMatch: 0.7,
+  related: 0.7,
+  latest: 0.3,
+  wholeBalance: 0.4,
+  optionalInQuery: 0.2,
+  optionalInCommand: 0.5,
+  knownAgain: 0.95,
+  knownAfterFresh: 0.4,
+}
+
 /** Returns the input that a draft describes. */
 export function toInput({ shape, fields }: Draft): unknown {
   return mapLeaves(shape, (index) => fields[Number(index)]?.value)
@@ -104,9 +119,7 @@ export class InputGenerator {
           'prefixItems' in schema ? asArray(schema['prefixItems']) : this.#chooseItems(schema, path)
         return items.map((each, index) => build(each, [...path, String(index)]))
       }
-      // Many OpenAPI documents do not say which fields of a body are required.
-      const isVague = path[0] === 'body' && !endpoint.isDeclared && !('required' in schema)
-      const share = path.length > DEPTH_MAX ? 0 : isVague ? 1 : endpoint.isQuery ? 0.2 : 0.5
+      const share = chanceOfOptional(endpoint, schema, path)
       const entries = Object.entries(asObject(schema['properties'])).flatMap(([name, each]) => {
         const isRequired =
           requiredIn(schema).includes(name) || this.#findCustom(endpoint, [name]) !== undefined
@@ -138,7 +151,7 @@ export class InputGenerator {
         each.value !== field.value &&
         JSON.stringify(each.schema) === JSON.stringify(field.schema),
     )
-    if (field.origin === 'known' && other !== undefined && this.#random.chance(0.6))
+    if (field.origin === 'known' && other !== undefined && this.#random.chance(CHANCE.swap))
       return replace(replace(draft, field, { ...field, value: other.value }), other, {
         ...other,
         value: field.value,
@@ -153,8 +166,8 @@ export class InputGenerator {
     const ownIds = listOwnIds(draft)
     for (const field of draft.fields) {
       const key = keyOfField(draft.endpoint, field.path)
-      const share = field.origin === 'known' ? 0.95 : ownIds.includes(field) ? 0 : 0.4
-      if (!this.#learned.has(key)) this.#learned.set(key, share)
+      const share = field.origin === 'known' ? CHANCE.knownAgain : CHANCE.knownAfterFresh
+      if (!this.#learned.has(key)) this.#learned.set(key, ownIds.includes(field) ? 0 : share)
     }
   }
 
@@ -230,7 +243,9 @@ export class InputGenerator {
     ])
     // An example may be the only sign of a constraint, but it cannot be unique.
     const usesExample = example !== undefined && !isReference && !/email|name/i.test(name)
-    return usesExample && random.chance(0.7) ? other(example) : this.#createFresh({ path, schema })
+    return usesExample && random.chance(CHANCE.example)
+      ? other(example)
+      : this.#createFresh({ path, schema })
   }
 
   #createFresh({ path, schema }: Pick<Field, 'path' | 'schema'>): Field {
@@ -256,19 +271,19 @@ export class InputGenerator {
     const named = this.#known.findByName(name, entityOf(endpoint, name), isUsable)
     const isFailing = this.#failing.has(endpoint)
     const isLikely = named.length > 0 && (name !== 'id' || isInPath || endpoint.isQuery)
-    const guess = isLikely ? (isFailing && !isInPath ? 0.7 : 1) : isFailing ? 0.7 : 0
+    const guess = isFailing && !(isLikely && isInPath) ? CHANCE.knownAfterFailure : Number(isLikely)
     const learned = this.#learned.get(keyOfField(endpoint, path))
     if (!random.chance(learned ?? guess)) return undefined
     const isKey = (each: KnownValue): boolean => each.isKey && isUsable(each.value)
     const all =
-      named.length > 1 || (named.length > 0 && random.chance(0.7))
+      named.length > 1 || (named.length > 0 && random.chance(CHANCE.onlyMatch))
         ? named
         : [...this.#known.filter(isKey), ...named]
     const unused = all.filter(({ input }) => !others.some(({ value }) => value === input))
     const sources = new Set(this.#listRelated(others).map(({ source }) => source))
     const related = unused.filter(({ source }) => sources.has(source))
-    if (related.length > 0 && random.chance(0.7)) return random.pick(related)
-    return random.chance(0.3)
+    if (related.length > 0 && random.chance(CHANCE.related)) return random.pick(related)
+    return random.chance(CHANCE.latest)
       ? (unused.at(-1) ?? all.at(-1))
       : (random.pick(unused) ?? random.pick(all))
   }
@@ -299,12 +314,26 @@ export class InputGenerator {
     const old = others.find((each) => each.path === path)?.value
     const lists = [
       endpoint.isQuery || name.endsWith('version') ? [0, 1] : [],
-      random.chance(0.4) ? balances.filter((each) => each > 0 && each <= 1_000_000) : [],
+      random.chance(CHANCE.wholeBalance)
+        ? balances.filter((each) => each > 0 && each <= 1_000_000)
+        : [],
       AMOUNTS,
       [schema['minimum'], 2 * Number(schema['minimum'])],
     ].map((list) => list.filter((each) => each !== old && fits(schema, each)))
     return random.pick(lists.find((list) => list.length > 0) ?? []) ?? createValue(schema, name, 1)
   }
+}
+
+/** Returns the probability that an optional property of an object is generated. */
+function chanceOfOptional(
+  { isDeclared, isQuery }: Endpoint,
+  schema: JsonObject,
+  path: Path,
+): number {
+  if (path.length > DEPTH_MAX) return 0
+  // Many OpenAPI documents do not say which fields of a body are required.
+  if (path[0] === 'body' && !isDeclared && !('required' in schema)) return 1
+  return isQuery ? CHANCE.optionalInQuery : CHANCE.optionalInCommand
 }
 
 /** Services with the same operation, such as replicas, share what is learned about it. */

@@ -7,7 +7,7 @@ import { isObject } from '../../map/index.ts'
 import { findOperationByRoute } from '../checks/operations.ts'
 import { authenticate } from './contract-endpoints.ts'
 import { encodeForm, FORM, toHeaders, toText, withQuery } from './encode.ts'
-import { type Endpoint, listDependencies, type Step } from './step.ts'
+import { type Endpoint, listDependencies, type Step, withoutParameters } from './step.ts'
 
 /** One entry of a recording's `requests`. */
 export interface RecordedRequest {
@@ -21,6 +21,8 @@ export interface RecordedRequest {
   readonly signsIn?: boolean
   /** The scheme with which the user's token is sent. @defaultValue 'Bearer' */
   readonly scheme?: string
+  /** The header that carries the token without a scheme, if it is not `Authorization`. */
+  readonly tokenHeader?: string
   readonly query?: unknown
   readonly headers?: unknown
   readonly body?: unknown
@@ -46,6 +48,7 @@ const TYPES: Readonly<Record<string, string>> = {
   user: 'string',
   signsIn: 'boolean',
   scheme: 'string',
+  tokenHeader: 'string',
   query: 'object',
   headers: 'object',
   body: 'any',
@@ -125,6 +128,7 @@ function toEndpoint(
   const described = endpoints.find(
     (each) => withoutParameters(each.name) === withoutParameters(name),
   )
+  const { scheme = 'Bearer', tokenHeader } = entry
   const keyHeader = Object.keys(asObject(entry.headers)).find((each) =>
     /idempotency-key$/i.test(each),
   )
@@ -145,7 +149,9 @@ function toEndpoint(
         ...toHeaders(recorded),
         ...(keyHeader !== undefined && { [keyHeader]: sender.idempotencyKey }),
         ...(owner === undefined
-          ? sender.session?.toHeaders(['authorization', `${entry.scheme ?? 'Bearer'} `])
+          ? sender.session?.toHeaders(
+              tokenHeader === undefined ? ['authorization', `${scheme} `] : [tokenHeader, ''],
+            )
           : authenticate(owner, sender)),
       }
       const isForm = headers['content-type']?.startsWith(FORM) === true
@@ -157,8 +163,4 @@ function toEndpoint(
       }
     },
   }
-}
-
-function withoutParameters(name: string): string {
-  return name.replaceAll(/\{[^{}]*\}/g, '{}')
 }

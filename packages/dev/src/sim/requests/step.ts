@@ -90,3 +90,8 @@ export function renumberReferences(input: unknown, ids: ReadonlyMap<number, numb
 export function isIdempotent({ endpoint, hasOwnId }: Step): boolean {
   return endpoint.hasIdempotencyKey || hasOwnId === true
 }
+
+/** Removes the names of a route's parameters, so that routes can be compared. */
+export function withoutParameters(route: string): string {
+  return route.replaceAll(/:\w+|\{[^{}]*\}/g, '{}')
+}

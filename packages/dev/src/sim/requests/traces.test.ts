@@ -87,3 +87,12 @@ test('an operation whose body cannot be generated is named', () => {
     /was not called.*text\/csv/,
   )
 })
+
+test('spans that are their own ancestors are read without a loop', () => {
+  const { requests } = parse(
+    span('a', [1, 50], ROUTE, { parentSpanId: 'b' }),
+    span('b', [2, 9], {}, { kind: 1, parentSpanId: 'a' }),
+  )
+
+  assert.equal(requests.length, 1)
+})

@@ -8,7 +8,7 @@ import { HoldfastError } from 'holdfast/internal'
 import { asObject } from '../../codegen/index.ts'
 import { asArray, readOtlp, type Span } from '../../map/index.ts'
 import { parseBody } from './reply.ts'
-import type { Endpoint } from './step.ts'
+import { type Endpoint, withoutParameters } from './step.ts'
 
 /** One failed attempt of a call. */
 export interface TracedFault {
@@ -138,10 +138,6 @@ function findEndpoint({ attributes }: Span, endpoints: readonly Endpoint[]): End
     endpoints.find(({ name }) => name === attributes.get('holdfast.operation')) ??
     endpoints.find((each) => withoutParameters(each.route) === route)
   )
-}
-
-function withoutParameters(route: string): string {
-  return route.replaceAll(/:\w+|\{[^{}]*\}/g, '{}')
 }
 
 /** True if the client sent the previous request again, after an error or without a response. */

@@ -23,6 +23,8 @@ export interface Exercised {
   readonly faults?: Readonly<Record<string, number>>
   /** The requests, overlaps and failed calls of a trace. */
   readonly trace?: Readonly<Record<string, number>>
+  /** The tables and columns that the checks left out, each with the reason. */
+  readonly uncompared?: Readonly<Record<string, number>>
   /** What the simulator could not do. */
   readonly notes?: Readonly<Record<string, number>>
 }

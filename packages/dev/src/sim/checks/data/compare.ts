@@ -33,6 +33,8 @@ const TIMESTAMP = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.]*(?:Z|[+-][\d:]+)?/g
 const UUID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi
 /** A password hash, a hexadecimal string, or a long word with digits or capitals in it. */
 const TOKEN = /^\$\w+\$\S+|(?=[a-z_-]{0,19}[A-Z\d])[\w+=-]{20,}|\b[\da-f]{12,}\b/g
+/** A value of an enumeration, which can be as long as a token. */
+const CONSTANT = /^[A-Z]+(?:_[A-Z]+)+$/
 const YEAR_MS = 366 * 86_400_000
 
 const LISTED_MAX = 3
@@ -41,6 +43,7 @@ const LINE_CHARS_MAX = 240
 /** Replaces the times, UUIDs and tokens in a JSON value with placeholders. */
 export function normalize(value: unknown): unknown {
   if (typeof value === 'number') return isTime(value) ? '<time>' : value
+  if (typeof value === 'string' && CONSTANT.test(value)) return value
   if (typeof value === 'string')
     return value.replaceAll(TIMESTAMP, '<time>').replaceAll(UUID, '<id>').replaceAll(TOKEN, '<id>')
   // An array that requests append to is in the order of their arrival.

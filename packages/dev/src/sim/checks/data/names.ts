@@ -22,6 +22,11 @@ export function namesId(name: string): boolean {
   return /(?:^|_)(?:id|uuid|key|ref|reference)$/.test(toSingular(name))
 }
 
+/** True for a field with something that only one request should be given, such as `ticketNumber`. */
+export function namesIssuedValue(name: string): boolean {
+  return namesId(name) || /(?:^|_)(?:number|code|seat|slot|ticket)$/.test(toWords(name))
+}
+
 /** True for a column that says how a row was processed, which a retry may rightly change. */
 export function namesBookkeeping(column: string): boolean {
   return /(?:^|_)(?:attempts?|retry|retries|tries|error|locked_by|lease|worker|version|revision|etag)(?:_|$)/.test(

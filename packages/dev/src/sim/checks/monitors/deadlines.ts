@@ -9,6 +9,7 @@
  * Invariants:
  *   D1. If a process receives several requests with one trace ID, the latest deadline applies.
  *   D2. Calls without an incoming request, such as those of a client or a job, are not checked.
+ *       That also holds once their trace has come back to the process, as a callback or misrouted.
  *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
  *       edge's deadline.
  *   D4. Operations that a saga calls are not checked. A saga continues the trace of the request
@@ -55,15 +56,14 @@ export class DeadlineMonitor implements Monitor {
     const isOwnCall = from === server && serviceOf(message) === server.process.service
     if (isOwnCall && request.path !== EVENTS_PATH) return
     const remainingMs = parseRemainingMs(request) ?? Infinity
-    const deadlines = this.#deadlinesMs.get(server) ?? new Map<string, number>()
-    this.#deadlinesMs.set(server, deadlines)
-    for (const trace of findTraceIds(request)) {
-      setBounded(
-        deadlines,
-        trace,
-        Math.max(deadlines.get(trace) ?? 0, nowMsOf(server) + remainingMs),
-      )
-    }
+    for (const trace of findTraceIds(request))
+      this.#extend(server, trace, nowMsOf(server) + remainingMs)
+  }
+
+  #extend(process: Participant, trace: string, untilMs: number): void {
+    const deadlines = this.#deadlinesMs.get(process) ?? new Map<string, number>()
+    this.#deadlinesMs.set(process, deadlines)
+    setBounded(deadlines, trace, Math.max(deadlines.get(trace) ?? 0, untilMs))
   }
 
   onSend(message: ObservedMessage): MonitorViolation | undefined {
@@ -73,6 +73,7 @@ export class DeadlineMonitor implements Monitor {
     if (remainingMs === undefined || traceId === undefined || request.path === EVENTS_PATH)
       return undefined
     const deadlineMs = this.#deadlinesMs.get(from)?.get(traceId)
+    if (deadlineMs === undefined) this.#extend(from, traceId, Infinity)
     if (deadlineMs === undefined || request.sagaAttempt !== undefined) return undefined
     const callerRemainingMs = deadlineMs - nowMsOf(from)
     if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isExempt(message)) return undefined

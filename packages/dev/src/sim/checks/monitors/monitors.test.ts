@@ -197,6 +197,16 @@ test("D1: a deadline that exceeds the caller's remaining time is a violation", a
   assert.match(violations[0]?.detail ?? '', /702 ms, but the caller of orders has only 700 ms left/)
 })
 
+test('D2: a trace that returns to the process that started it sets no deadline', () => {
+  const { monitors, violations, createMessage, orders: process } = createFixture()
+  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }))
+  monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
+
+  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }))
+
+  assert.deepEqual(violations, [])
+})
+
 test('D3: a cached query may use the full deadline of its edge', () => {
   const { monitors, violations, createMessage, orders: process } = createFixture()
   monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)

@@ -3,11 +3,10 @@
  * before that user sends it.
  *
  * A row is a user's if it has their ID, or if their request created it and it names an owner.
- * The other users take no part
- * in the workload, so nothing has been shared with them. This is the test for broken object level
- * authorization (OWASP API1:2023).
+ * The other users take no part in the workload, so nothing has been shared with them. This is the
+ * test for broken object level authorization (OWASP API1:2023).
  */
-import { isObject, type JsonObject } from '../../../map/index.ts'
+import type { JsonObject } from '../../../map/index.ts'
 import { formatChanges, formatValue, normalize } from '../../checks/data/compare.ts'
 import { namesBookkeeping, namesId, toWords } from '../../checks/data/names.ts'
 import { identifyRow, type RowChange, type Snapshot } from '../../checks/data/snapshot.ts'
@@ -22,6 +21,9 @@ const OWNER_COLUMN = /^(?:user|owner|customer|member|buyer|holder)(?:_?id)?$/
 /** The author of a row is the only one to change it, but others in the same tenant may read it. */
 const AUTHOR_COLUMN = /^(?:author|creator|created_by|seller)(?:_?id)?$/
 const TENANT_COLUMN = /^(?:tenant|org|organization|workspace)(?:_?id)?$/
+
+/** A related row was created by the owner's request, but nothing marks it as private. */
+type Ownership = 'private' | 'related' | 'unrelated'
 
 /** How often one operation is tried in a seed. */
 const TRIES_MAX = 3
@@ -129,32 +131,29 @@ class AccessCheck {
   }
 
   #judge(original: Baseline, attempt: Baseline): Finding | undefined {
-    const { step, turn } = attempt
-    const isOwned = (table: string, row: JsonObject): boolean =>
-      !this.#experiment.ignored.has(table) &&
-      this.#isPrivate(
-        row,
-        this.#creators.get(keyOf(turn.before, table, row)),
-        original.step.user,
-        step,
+    const { step, turn, reply } = attempt
+    const { ignored, options } = this.#experiment
+    const owner = original.step.user
+    const classify = (table: string, row: JsonObject): Ownership => {
+      const creator = this.#creators.get(keyOf(turn.before, table, row))
+      if (
+        options.allow?.data?.includes(table) !== true &&
+        this.#isPrivate(row, creator, owner, step)
       )
+        return 'private'
+      return creator?.user === owner ? 'related' : 'unrelated'
+    }
     const changed = turn.changes.filter(
-      (each) => each.before !== undefined && isOwned(each.table, each.before) && isHarmful(each),
+      (each) =>
+        each.before !== undefined &&
+        classify(each.table, each.before) === 'private' &&
+        isHarmful(each, ignored),
     )
-    const isOthers = (table: string, row: JsonObject): boolean =>
-      this.#creators.get(keyOf(turn.before, table, row))?.user !== original.step.user
     const read =
-      step.endpoint.isQuery && attempt.reply.kind === 'ok'
-        ? findDisclosedRow(attempt, isOwned, isOthers)
-        : undefined
+      step.endpoint.isQuery && reply.kind === 'ok' ? findDisclosedRow(attempt, classify) : undefined
     const table = changed[0]?.table ?? read?.table
     if (table === undefined) return undefined
-    const intruder =
-      step.user === undefined
-        ? 'an anonymous client'
-        : step.user === OUTSIDER
-          ? 'another tenant'
-          : 'another user'
+    const intruder = describeIntruder(step.user)
     return {
       check: `${step.endpoint.name} keeps users apart`,
       detail: `${intruder} ${read === undefined ? 'changed' : 'read'} a row of ${table} that belongs to ${original.step.user}`,
@@ -205,6 +204,11 @@ class AccessCheck {
   }
 }
 
+function describeIntruder(user: string | undefined): string {
+  if (user === undefined) return 'an anonymous client'
+  return user === OUTSIDER ? 'another tenant' : 'another user'
+}
+
 function keyOf(snapshot: Snapshot, table: string, row: JsonObject): string {
   return `${table} ${identifyRow(snapshot.get(table) ?? { key: [] }, row)}`
 }
@@ -217,62 +221,68 @@ function rename(input: unknown): unknown {
 }
 
 /** Others may rightly add to a number, as with a like or a payment. */
-function isHarmful({ before = {}, after }: RowChange): boolean {
+function isHarmful(
+  { table, before = {}, after }: RowChange,
+  ignored: ReadonlySet<string>,
+): boolean {
+  if (ignored.has(table)) return false
   if (after === undefined) return true
   return Object.entries(before).some(([column, old]) => {
     const now = after[column]
-    if (namesBookkeeping(column)) return false
+    if (namesBookkeeping(column) || ignored.has(`${table}.${column}`)) return false
     if (typeof old === 'number' && typeof now === 'number' && !namesId(column)) return now < old
     return JSON.stringify(normalize(old)) !== JSON.stringify(normalize(now))
   })
 }
 
-/** Finds an owned row whose values are in a response, and could not have come from another's row. */
+/** Finds a private row whose values are in a response, and could not have come from an unrelated row. */
 function findDisclosedRow(
   { input, reply, turn }: Baseline,
-  isOwned: (table: string, row: JsonObject) => boolean,
-  isOthers: (table: string, row: JsonObject) => boolean,
+  classify: (table: string, row: JsonObject) => Ownership,
 ): { readonly table: string; readonly row: JsonObject } | undefined {
   const asked = new Set(listLeaves(input).map(([, value]) => String(value)))
-  const objects = Map.groupBy(
-    listLeaves(isObject(reply.body) || Array.isArray(reply.body) ? reply.body : {}),
-    ([path]) => path.slice(0, -1).join(),
-  )
+  const objects = [
+    ...Map.groupBy(listLeaves(reply.body), ([path]) => path.slice(0, -1).join()).values(),
+  ]
   const all = [...turn.before].flatMap(([table, { rows, key }]) =>
     rows.map((row) => ({ table, row, key })),
   )
-  return all
-    .filter(({ table, row }) => isOwned(table, row))
-    .find(({ row, key }) =>
-      [...objects.values()].some((leaves) => {
-        const shown = Object.keys(row).filter((column) =>
-          leaves.some(
-            ([path, value]) =>
-              `_${toWords(fieldOf(path))}`.endsWith(`_${toWords(column)}`) &&
-              String(value) === String(row[column]),
-          ),
-        )
-        const named = key.filter((column) => asked.has(String(row[column])))
-        const matched = [...new Set([...shown, ...named])]
-        // Zero is also what a response has when it finds nothing, and an account's name is usually public.
-        const secrets = shown.filter(
-          (column) =>
-            !named.includes(column) && !asked.has(String(row[column])) && row[column] !== 0,
-        )
-        const isAccount = Object.keys(row).some((column) => /password/i.test(column))
-        if (
-          matched.length < 2 ||
-          !secrets.some((column) => !isAccount || /email|password/i.test(column))
-        )
-          return false
-        return !all.some((other) => {
-          const values = Object.values(other.row)
-          return (
-            matched.every((column) => values.includes(row[column])) &&
-            isOthers(other.table, other.row) &&
-            !isOwned(other.table, other.row)
-          )
-        })
-      }),
-    )
+  const { private: candidates = [], unrelated = [] } = Object.groupBy(all, ({ table, row }) =>
+    classify(table, row),
+  )
+  const isElsewhere = (values: readonly unknown[]): boolean =>
+    unrelated.some(({ row }) => values.every((value) => Object.values(row).includes(value)))
+  return candidates.find(({ row, key }) =>
+    objects.some((leaves) => {
+      const isAsked = (column: string): boolean => asked.has(String(row[column]))
+      const shown = listShownColumns(row, leaves)
+      const matched = [...new Set([...shown, ...key.filter(isAsked)])]
+      // One equal value can be a coincidence.
+      return (
+        matched.length >= 2 &&
+        shown.some((column) => !isAsked(column) && isConfidential(row, column)) &&
+        !isElsewhere(matched.map((column) => row[column]))
+      )
+    }),
+  )
+}
+
+/** Lists the columns whose value is in a field with a matching name. */
+function listShownColumns(
+  row: JsonObject,
+  leaves: ReturnType<typeof listLeaves>,
+): readonly string[] {
+  return Object.keys(row).filter((column) =>
+    leaves.some(
+      ([path, value]) =>
+        String(value) === String(row[column]) &&
+        `_${toWords(fieldOf(path))}`.endsWith(`_${toWords(column)}`),
+    ),
+  )
+}
+
+/** Zero is also what a response has when it finds nothing, and an account's name is usually public. */
+function isConfidential(row: JsonObject, column: string): boolean {
+  const isAccount = Object.keys(row).some((each) => /password/i.test(each))
+  return row[column] !== 0 && (!isAccount || /email|password/i.test(column))
 }

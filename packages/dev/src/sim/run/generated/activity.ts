@@ -78,7 +78,10 @@ export class Activity {
   }
 }
 
-const WRITTEN_TABLE = /\b(?:into|update|delete\s+from)\s+([\w."]+)/gi
+const WRITTEN_TABLE = /\b(?:into|(?<!\b(?:for|key|do)\s+)update|delete\s+from)\s+([\w."]+)/gi
+
+/** Matches each column that an UPDATE sets, and possibly others. */
+const ASSIGNED_COLUMN = /(?:\bset\s|,)\s*(?:"(\w+)"|(\w+))\s*=/gi
 
 /** Observes one run. */
 export class ActivityObserver implements RunObserver {
@@ -86,7 +89,7 @@ export class ActivityObserver implements RunObserver {
   disturbance: Disturbance | undefined
   /** The commands that each provider has accepted, as the table `provider.requests`. */
   readonly providers: Map<string, Table> = new Map()
-  /** The tables that a schedule or a leader has written. Their rows depend on the time. */
+  /** The tables or columns that a schedule or a leader has written. They depend on the time. */
   readonly timed: Set<string> = new Set()
   /** The operations of services that have succeeded. */
   readonly succeeded: Set<string> = new Set()
@@ -197,7 +200,7 @@ export class ActivityObserver implements RunObserver {
           ([, name = '']) => `${database}.${name.replaceAll('"', '').replace(/^public\./, '')}`,
         )
         if (isRecurring(session.context?.operation)) {
-          for (const table of tables) this.timed.add(table)
+          for (const name of narrowToColumns(tables, text)) this.timed.add(name)
           return
         }
         // Some SQL clients write values into the text.
@@ -221,4 +224,14 @@ export class ActivityObserver implements RunObserver {
 /** True for the operation of a schedule or a leader. */
 function isRecurring(operation = ''): boolean {
   return /^\w+(?:@|\.leader:)/.test(operation)
+}
+
+/** Returns `table.column` for what a plain UPDATE sets, and the whole tables for any other write. */
+function narrowToColumns(tables: readonly string[], text: string): readonly string[] {
+  const isPlainUpdate =
+    tables.length === 1 && /^\s*update\b/i.test(text) && !/[)\]]\s*=|--|\/\*/.test(text)
+  if (!isPlainUpdate) return tables
+  return [...text.matchAll(ASSIGNED_COLUMN)].map(
+    ([, quoted, plain]) => `${tables[0]}.${quoted ?? plain?.toLowerCase()}`,
+  )
 }

@@ -26,7 +26,7 @@ import { describeFault } from './disturbance.ts'
 import { type Experiment, type Finding, formatSent } from './experiment.ts'
 import { type Baseline, hasEffect } from './explorer.ts'
 import type { Move, Player, Turn } from './player.ts'
-import { isExplained, isJudged, listSerialMoves } from './verdict.ts'
+import { isExplained, isJudged, listSerialMoves, repeatsIssuedValue } from './verdict.ts'
 
 /** A move's result, and the run that it was part of. */
 interface Observed {
@@ -155,6 +155,7 @@ class Comparison {
     )
     if (last === undefined || backlog > last.backlog || (sent.length > 1 && ours !== theirs))
       return false
+    if (repeatsIssuedValue(sent, expected)) return false
     return this.#hasBaselineData(
       player,
       sent.map(({ step }) => step),
@@ -215,8 +216,15 @@ class Comparison {
       return player.play(closestMove)
     })
     if (control === undefined) return
-    for (const name of findNoise(closest.value.after, control.value.after))
+    for (const name of findNoise(closest.value.after, control.value.after)) {
       this.#experiment.ignored.add(name)
+    }
+    const { after } = closest.value
+    for (const { table } of compareData(after, control.value.after, new Set(this.#ignored)))
+      this.#experiment.count(
+        'uncompared',
+        `${table}  has values that differ between two correct runs`,
+      )
     if ([control, ...orders.values()].some((serial) => this.#explains(early, serial))) return
     const patience = move.steps.length === 1 ? PATIENCE.fault : PATIENCE.race
     const actual = await this.#branch(async (player) =>

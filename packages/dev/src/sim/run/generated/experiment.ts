@@ -132,7 +132,9 @@ export class Experiment implements PlayerContext {
     })
     this.results.push(result)
     for (const table of state.player?.oversized ?? [])
-      this.count('notes', `${table} was not compared, because it has more than ${ROWS_MAX} rows`)
+      this.count('uncompared', `${table}  has more than ${ROWS_MAX} rows`)
+    for (const name of state.observer?.timed ?? [])
+      this.count('uncompared', `${name}  is written by a schedule or a leader`)
     for (const name of state.observer?.succeeded ?? [])
       if (this.catalog.operations.includes(name)) this.count('operations', name)
     if (result.violations.length + result.unconfirmed.length > 0) this.failure = result

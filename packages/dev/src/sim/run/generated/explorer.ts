@@ -44,6 +44,21 @@ const REPEATS_MAX = 10
 /** The most attempts to find values with which a required request succeeds. */
 const GUESSES_MAX = 5
 
+/** The probabilities of the workload's choices. They were tuned on the injected bugs. */
+const CHANCE = {
+  owner: 0.8,
+  firstUser: 0.5,
+  noFollowUp: 0.15,
+  sameUser: 0.6,
+  variation: 0.45,
+  variationOfSetter: 0.8,
+  usingUp: 0.7,
+  manyRepeats: 0.15,
+  repeatOfRecorded: 0.5,
+}
+/** How much an operation is preferred, by what its requests have achieved. */
+const WEIGHT = { untried: 6, failing: 3, answered: 0.3, writingMax: 8 }
+
 /** Plays a single step. */
 export async function playStep(player: Player, step: Step): Promise<Baseline> {
   const turn = await player.play({ steps: [step] })
@@ -138,7 +153,7 @@ export class Explorer {
   /** Reading and deleting need data, so they mostly wait for the second half. */
   #weigh(endpoint: Endpoint, isEarly: boolean): number {
     const route = toWords(endpoint.route)
-    const weight = this.#weights.get(endpoint) ?? 6
+    const weight = this.#weights.get(endpoint) ?? WEIGHT.untried
     if (/(?:log|sign)_?out/.test(route)) return isEarly ? 0.01 : weight / 4
     return isEarly && (endpoint.isQuery || route.startsWith('delete')) ? weight / 8 : weight
   }
@@ -146,7 +161,7 @@ export class Explorer {
   #chooseUser({ endpoint, fields }: Draft): string | undefined {
     const owner = fields.findLast(({ source }) => (source?.user ?? ADMIN) !== ADMIN)?.source?.user
     const regular = this.#users.filter((name) => name !== ADMIN)
-    const usual = this.#random.chance(owner === undefined ? 0.5 : 0.8)
+    const usual = this.#random.chance(owner === undefined ? CHANCE.firstUser : CHANCE.owner)
       ? (owner ?? regular[0])
       : undefined
     return this.#permitted.get(endpoint) ?? usual ?? this.#random.pick(regular) ?? this.#users[0]
@@ -161,15 +176,15 @@ export class Explorer {
       isAnonymous ? undefined : this.#chooseUser(draft),
     )
     this.#inputs.learn(draft, endpoint.isQuery ? first.reply.kind === 'ok' : hasEffect(first))
-    if (!hasEffect(first) || random.chance(0.15)) return
-    const keepsUser = isAnonymous || this.#permitted.has(endpoint) || random.chance(0.6)
+    if (!hasEffect(first) || random.chance(CHANCE.noFollowUp)) return
+    const keepsUser = isAnonymous || this.#permitted.has(endpoint) || random.chance(CHANCE.sameUser)
     const others = this.#users.filter((name) => name !== first.step.user && name !== ADMIN)
     const user = (keepsUser ? undefined : random.pick(others)) ?? first.step.user
     // Repeating a request that only sets a value shows little.
     const isSetter = this.#played.some(
       (each) => each.step.endpoint === endpoint && each.reply.kind === 'ok' && !hasEffect(each),
     )
-    if (random.chance(isSetter ? 0.8 : 0.45))
+    if (random.chance(isSetter ? CHANCE.variationOfSetter : CHANCE.variation))
       return void (await this.#send(this.#inputs.vary(draft), user))
     for (let left = this.#chooseRepeats(first); left > 0 && !this.#isOver; left -= 1) {
       const next = await this.#send(this.#inputs.repeat(draft), user)
@@ -183,8 +198,8 @@ export class Explorer {
       .flatMap(listQuantities)
       .filter(({ from, to }) => to < from && to >= 0)
     const needed = Math.min(...falling.map(({ from, to }) => Math.floor(to / (from - to)) + 1))
-    if (needed <= REPEATS_MAX && this.#random.chance(0.7)) return needed
-    return this.#random.chance(0.15) ? REPEATS_MAX / 2 : 1
+    if (needed <= REPEATS_MAX && this.#random.chance(CHANCE.usingUp)) return needed
+    return this.#random.chance(CHANCE.manyRepeats) ? REPEATS_MAX / 2 : 1
   }
 
   async #sendAsPermitted(draft: Draft, user: string | undefined): Promise<Baseline> {
@@ -228,11 +243,7 @@ export class Explorer {
       this.#known.addStep(step, input, toOutput(reply, turn.changes))
     const isNew = [...turn.activity.reached].some((each) => !this.#reached.has(each))
     for (const each of turn.activity.reached) this.#reached.add(each)
-    const own = this.#played.filter((each) => each.step.endpoint === step.endpoint)
-    const commits = Math.max(...own.map((each) => each.turn.activity.commits.length))
-    const isDone = step.endpoint.isQuery && own.some((each) => each.reply.kind === 'ok')
-    // A request that leads to many commits has many places for faults.
-    const weight = own.some(hasEffect) ? Math.min(commits + 0.5, 8) : isDone ? 0.3 : 3 / own.length
+    const weight = weighResults(this.#played.filter((each) => each.step.endpoint === step.endpoint))
     this.#weights.set(step.endpoint, isNew ? 2 * weight : weight)
     return played
   }
@@ -267,7 +278,7 @@ export class Explorer {
           'notes',
           `recorded request ${step.id} (${step.endpoint.name}) now gets status ${played.reply.status}`,
         )
-      if (hasEffect(played) && this.#random.chance(0.5))
+      if (hasEffect(played) && this.#random.chance(CHANCE.repeatOfRecorded))
         hasRepeated = hasEffect(await this.#play(played.step)) || hasRepeated
     }
   }
@@ -314,6 +325,15 @@ export class Explorer {
       }
     }
   }
+}
+
+/** Returns the weight of an operation after these requests to it. */
+function weighResults(own: readonly Baseline[]): number {
+  // A request that leads to many commits has many places for faults.
+  const commits = Math.max(...own.map(({ turn }) => turn.activity.commits.length))
+  if (own.some(hasEffect)) return Math.min(commits + 0.5, WEIGHT.writingMax)
+  const isAnswered = own.some(({ step, reply }) => step.endpoint.isQuery && reply.kind === 'ok')
+  return isAnswered ? WEIGHT.answered : WEIGHT.failing / own.length
 }
 
 /** Gives each field of a draft the value that has the same key in `source`, unless that was redacted. */

@@ -22,6 +22,7 @@ import { Experiment, formatSent, type RunOnce } from './experiment.ts'
 import { type Baseline, Explorer, playStep } from './explorer.ts'
 import { planFaults, planRaces, planTrace } from './plans.ts'
 import type { Move } from './player.ts'
+import { namesLog } from '../../checks/data/names.ts'
 
 /** Without invariants, random faults find less than the other stages, so only every nth seed has them. */
 const RANDOM_FAULTS_EVERY = 3
@@ -110,6 +111,8 @@ function countBaseline(experiment: Experiment, baseline: readonly Baseline[]): v
     experiment.count('operations', step.endpoint.name, Number(reply.kind === 'ok'))
     for (const each of turn.activity.reached)
       if (each.startsWith('sql ')) experiment.count('statements', each.slice(4))
+    for (const { table } of turn.changes)
+      if (namesLog(table)) experiment.count('uncompared', `${table}  is named like a log`)
     if (reply.kind === 'failed')
       experiment.errors[step.endpoint.name] ??= `seed ${experiment.seed}${formatSent(played)}`
   }

@@ -8,6 +8,8 @@ import { outcomeOf } from '../../requests/reply.ts'
 import type { DirectedFault } from './disturbance.ts'
 import type { Move, Sent, Turn } from './player.ts'
 import { isIdempotent } from '../../requests/step.ts'
+import { namesIssuedValue } from '../../checks/data/names.ts'
+import { isObject } from '../../../map/index.ts'
 
 /** False if a move's result says nothing about correctness. `baseline` has the turn of each of its steps. */
 export function isJudged(
@@ -73,6 +75,7 @@ export function isExplained(
   if (actual.sent.length > 1)
     return (
       differences.every(({ isPermuted }) => isPermuted) &&
+      !repeatsIssuedValue(actual.sent, serial.sent) &&
       (isSameOutcome || isHarmlessRepeat(actual))
     )
   if (differences.length === 0 || actual.backlog > serial.backlog) return true
@@ -81,6 +84,30 @@ export function isExplained(
   return actual.faults.some((fault) =>
     isHandled(fault, { actual, serial, differences, isSameOutcome }),
   )
+}
+
+/** True if two responses have the same ID or number, although each got its own when they were serial. */
+export function repeatsIssuedValue(actual: readonly Sent[], serial: readonly Sent[]): boolean {
+  const compared = actual.filter(({ step }) => serial.some((each) => each.step === step))
+  const usual = listRepeatedFields(serial)
+  return listRepeatedFields(compared).some((field) => !usual.includes(field))
+}
+
+function listRepeatedFields(sent: readonly Sent[]): readonly string[] {
+  const issued = sent
+    .filter(({ reply }) => reply.kind === 'ok')
+    .flatMap(({ step, reply: { body } }) =>
+      Object.entries(isObject(body) ? body : {})
+        .filter(([name, value]) => namesIssuedValue(name) && typeof value !== 'object')
+        .map(([name, value]) => ({ field: `${step.endpoint.name} ${name}`, value })),
+    )
+  return issued
+    .filter((one) =>
+      issued.some(
+        (other) => other !== one && other.field === one.field && other.value === one.value,
+      ),
+    )
+    .map(({ field }) => field)
 }
 
 /** Two deletions of one row, or two copies of one request, may both succeed if the data is right. */
