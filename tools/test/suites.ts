@@ -188,7 +188,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/dev/papers/papers.test.ts',
   'test/dev/sim/broker.test.ts',
   'test/dev/sim/disk-cache.test.ts',
-  'test/dev/sim/generated/checks.test.ts',
+  'test/dev/sim/generated/patterns.test.ts',
   'test/dev/sim/generated/programs.test.ts',
   'test/dev/sim/generated/workloads.test.ts',
   'test/dev/sim/instances.test.ts',

@@ -94,10 +94,20 @@ function formatList(label: string, lines: readonly string[]): readonly string[] 
 }
 
 /** Prints the result of a simulation in which no check failed. Checks of data prove nothing if there is none. */
-export function printPassed({ writes }: Pick<SimulationResult, 'writes'>): void {
-  print(
-    writes > 0
-      ? paint('green', 'no violation')
-      : paint('yellow', 'no check failed, but the workload wrote nothing'),
-  )
+export function printPassed({
+  writes,
+  exercised,
+}: Pick<SimulationResult, 'writes' | 'exercised'>): void {
+  const { operations = {}, trace } = exercised ?? {}
+  const isShallow =
+    trace === undefined && 2 * listMissed(operations).length > Object.keys(operations).length
+  if (writes === 0) print(paint('yellow', 'no check failed, but the workload wrote nothing'))
+  else if (isShallow)
+    print(
+      paint(
+        'yellow',
+        'no check failed, but most operations never succeeded. Add seed data, a setup or a recording',
+      ),
+    )
+  else print(paint('green', 'no violation'))
 }

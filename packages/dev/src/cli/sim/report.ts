@@ -77,7 +77,7 @@ export function printUnshrunkReplay(target: SimTarget, violations: readonly Viol
 
 /** Prints the failure report, if there is one, and then the overall result in one line. */
 export function printVerdict(
-  { seeds, violations, unconfirmed, writes }: SimulationResult,
+  { seeds, violations, unconfirmed, writes, exercised }: SimulationResult,
   target: SimTarget & { readonly keepGoing: boolean },
   report: FailureReport | undefined,
 ): void {
@@ -96,7 +96,7 @@ export function printVerdict(
     )
   else if (process.exitCode === 130 && writes > 0)
     print(paint('yellow', `interrupted: no violation in ${plural(seeds, 'seed')}`))
-  else printPassed({ writes })
+  else printPassed({ writes, exercised })
 }
 
 /** Formats a failed check with the seeds in which it failed and the detail of the first failure. */

@@ -1,53 +1,84 @@
 /**
- * The access check: sends a user's request anonymously, as another user and as another tenant, just
- * before that user sends it.
+ * The access check: sends a user's request anonymously, as another user and as another tenant.
+ * A write is tried just before that user sends it. A read is tried just after, when it may be cached.
  *
- * A row is a user's if it has their ID, or if their request created it and it names an owner.
+ * A row is a user's if it has their ID, or if their request created it and it names an owner
+ * or is part of a row that does.
  * The other users take no part in the workload, so nothing has been shared with them. This is the
  * test for broken object level authorization (OWASP API1:2023).
  */
 import type { JsonObject } from '../../../map/index.ts'
-import { formatChanges, formatValue, normalize } from '../../checks/data/compare.ts'
-import { namesBookkeeping, namesId, toWords } from '../../checks/data/names.ts'
-import { identifyRow, type RowChange, type Snapshot } from '../../checks/data/snapshot.ts'
+import { formatChanges, formatValue } from '../../checks/data/compare.ts'
+import { toWords } from '../../checks/data/names.ts'
+import { identifyRow, type Snapshot } from '../../checks/data/snapshot.ts'
 import { fieldOf, listLeaves, mapLeaves } from '../../requests/json-leaves.ts'
-import { renumberReferences, type Step, STEPS_MAX } from '../../requests/step.ts'
+import { NO_REPLY } from '../../requests/reply.ts'
+import { listDependencies, renumberReferences, type Step, STEPS_MAX } from '../../requests/step.ts'
 import { ADMIN, OUTSIDER, STRANGER } from '../../requests/users.ts'
 import { type Experiment, type Finding, formatSent } from './experiment.ts'
 import { type Baseline, playStep } from './explorer.ts'
-import type { Player } from './player.ts'
+import type { Player, Turn } from './player.ts'
+import {
+  formatNormalized,
+  isHarmful,
+  isMarkedPublic,
+  listDisclosedRows,
+  listParents,
+  type Ownership,
+} from './private-rows.ts'
 
 const OWNER_COLUMN = /^(?:user|owner|customer|member|buyer|holder)(?:_?id)?$/
 /** The author of a row is the only one to change it, but others in the same tenant may read it. */
 const AUTHOR_COLUMN = /^(?:author|creator|created_by|seller)(?:_?id)?$/
 const TENANT_COLUMN = /^(?:tenant|org|organization|workspace)(?:_?id)?$/
 
-/** A related row was created by the owner's request, but nothing marks it as private. */
-type Ownership = 'private' | 'related' | 'unrelated'
+/** Whoever knows the value of such a field is meant to have access, as with a link for sharing. */
+const CAPABILITY_FIELD =
+  /(?:^|_)(?:token|secret|signature|share|invite|invitation)(?:_(?:code|key|link))?$/
+
+/** How many references are followed from a row to one that names its owner. */
+const PARENTS_MAX = 2
+
+/** How much later background work may run if a request is left out. */
+const LATENESS_MS = 1_000
 
 /** How often one operation is tried in a seed. */
 const TRIES_MAX = 3
+
+interface Intrusion extends Finding {
+  readonly attemptId: number
+  readonly isWrite: boolean
+}
 
 /** Runs the check, if the workload has users. */
 export async function checkAccess(
   experiment: Experiment,
   baseline: readonly Baseline[],
 ): Promise<void> {
-  const candidates = baseline.filter(({ step: { endpoint, user, signsIn }, reply, turn }) => {
-    if (user === undefined || signsIn === true || reply.kind !== 'ok') return false
-    if (endpoint.access === 'open' || experiment.allows('shared', endpoint.name)) return false
-    return endpoint.isQuery || turn.changes.some(({ before }) => before !== undefined)
-  })
+  const candidates = baseline.filter(
+    ({ step: { endpoint, user, signsIn }, input, reply, turn }) => {
+      const fields = listLeaves(input).filter(([[place = '']]) => !place.startsWith('header'))
+      if (fields.some(([path]) => CAPABILITY_FIELD.test(toWords(fieldOf(path))))) return false
+      if (user === undefined || signsIn === true || reply.kind !== 'ok') return false
+      if (endpoint.access === 'open' || experiment.allows('shared', endpoint.name)) return false
+      return endpoint.isQuery || turn.changes.some(({ before }) => before !== undefined)
+    },
+  )
   const tried = [...Map.groupBy(candidates, ({ step }) => step.endpoint.name).values()].flatMap(
     (own) => own.slice(-TRIES_MAX),
   )
   if (tried.length === 0) return
-  const ended = await experiment.run(async (player) => {
-    const finding = await new AccessCheck(experiment, player).run(baseline, tried)
-    player.run.stop()
-    return finding
-  })
-  if (ended?.value !== undefined) experiment.report(ended.value, ended.result)
+  const run = async (omitted?: Intrusion) =>
+    experiment.run(async (player) => {
+      const intrusion = await new AccessCheck(experiment, player, omitted).run(baseline, tried)
+      player.run.stop()
+      return intrusion
+    })
+  const ended = await run()
+  if (ended?.value === undefined) return
+  // Background work may have changed the row at the same time. It then does so without the request too.
+  if (ended.value.isWrite && (await run(ended.value))?.value !== undefined) return
+  experiment.report(ended.value, ended.result)
 }
 
 class AccessCheck {
@@ -55,9 +86,14 @@ class AccessCheck {
   readonly #player: Player
   /** The step that created each row, by table and primary key. */
   readonly #creators = new Map<string, Step>()
+  /** What each user reads from an operation before the workload has created anything. */
+  readonly #defaults = new Map<string, unknown>()
+  readonly #omitted: Intrusion | undefined
   #lastId = 2 * STEPS_MAX
 
-  constructor(experiment: Experiment, player: Player) {
+  /** With `omitted`, the check only waits in place of that attempt, and then ends. */
+  constructor(experiment: Experiment, player: Player, omitted: Intrusion | undefined) {
+    this.#omitted = omitted
     this.#experiment = experiment
     this.#player = player
   }
@@ -65,25 +101,51 @@ class AccessCheck {
   async run(
     baseline: readonly Baseline[],
     tried: readonly Baseline[],
-  ): Promise<Finding | undefined> {
+  ): Promise<Intrusion | undefined> {
     const intruders = await this.#signIn(baseline.map(({ step }) => step))
-    for (const original of baseline.slice(
-      0,
-      baseline.findLastIndex((each) => tried.includes(each)) + 1,
-    )) {
+    await this.#readDefaults(tried.filter(isRead), intruders)
+    const end = baseline.findLastIndex((each) => tried.includes(each)) + 1
+    for (const original of baseline.slice(0, end)) {
+      if (isRead(original)) await this.#play(original.step)
       for (const user of tried.includes(original) ? intruders : []) {
-        const attempt = await this.#play({ ...original.step, id: ++this.#lastId, user })
+        const step = { ...original.step, id: ++this.#lastId, user }
+        if (step.id === this.#omitted?.attemptId)
+          return this.#judge(original, {
+            ...original,
+            step,
+            reply: NO_REPLY,
+            turn: await this.#waitFor(this.#omitted),
+          })
+        const attempt = await this.#play(step)
         this.#experiment.count('checks', 'access')
-        const { access, isQuery } = original.step.endpoint
+        const { access, isQuery } = step.endpoint
         // Without a declaration, a page that needs no credentials is taken to be public.
         if (user === undefined && access === 'undeclared' && isQuery && attempt.reply.kind === 'ok')
           break
-        const finding = this.#judge(original, attempt)
-        if (finding !== undefined) return finding
+        const intrusion = this.#judge(original, attempt)
+        if (intrusion !== undefined) return intrusion
       }
-      await this.#play(original.step)
+      if (!isRead(original)) await this.#play(original.step)
     }
     return undefined
+  }
+
+  async #waitFor({ turn: { endedAtUs } }: Intrusion): Promise<Turn> {
+    const turn = await this.#player.play({ steps: [] })
+    return this.#player.extend(turn, (endedAtUs - turn.endedAtUs) / 1_000 + LATENESS_MS)
+  }
+
+  async #readDefaults(
+    reads: readonly Baseline[],
+    intruders: readonly (string | undefined)[],
+  ): Promise<void> {
+    for (const original of reads.filter(({ step }) => listDependencies(step.input).length === 0)) {
+      for (const user of intruders.filter((each) => each !== undefined)) {
+        const step = { ...original.step, id: ++this.#lastId, user }
+        if (!this.#defaults.has(keyOfRequest(step)))
+          this.#defaults.set(keyOfRequest(step), (await this.#play(step)).reply.body)
+      }
+    }
   }
 
   /** Registers the stranger in the same way as the first user. Returns who can repeat requests. */
@@ -130,18 +192,24 @@ class AccessCheck {
     return played
   }
 
-  #judge(original: Baseline, attempt: Baseline): Finding | undefined {
+  #judge(original: Baseline, attempt: Baseline): Intrusion | undefined {
     const { step, turn, reply } = attempt
     const { ignored, options } = this.#experiment
     const owner = original.step.user
-    const classify = (table: string, row: JsonObject): Ownership => {
-      const creator = this.#creators.get(keyOf(turn.before, table, row))
-      if (
-        options.allow?.data?.includes(table) !== true &&
-        this.#isPrivate(row, creator, owner, step)
-      )
-        return 'private'
-      return creator?.user === owner ? 'related' : 'unrelated'
+    const creatorOf = (table: string, row: JsonObject): Step | undefined =>
+      this.#creators.get(keyOf(turn.before, table, row))
+    const classify = (table: string, row: JsonObject, depth = 0): Ownership => {
+      const creator = creatorOf(table, row)
+      const isShared =
+        options.allow?.data?.includes(table) === true ||
+        (step.endpoint.isQuery && isMarkedPublic(row))
+      if (isShared) return 'unrelated'
+      if (this.#isPrivate(row, creator, owner, step)) return 'private'
+      if (creator?.user !== owner) return 'unrelated'
+      const parents = depth < PARENTS_MAX ? listParents(turn.before, row) : []
+      return parents.some((each) => classify(each.table, each.row, depth + 1) === 'private')
+        ? 'private'
+        : 'related'
     }
     const changed = turn.changes.filter(
       (each) =>
@@ -149,8 +217,15 @@ class AccessCheck {
         classify(each.table, each.before) === 'private' &&
         isHarmful(each, ignored),
     )
+    // A response that was the same before a row existed has not come from that row.
+    const isDefault =
+      formatNormalized(reply.body) === formatNormalized(this.#defaults.get(keyOfRequest(step)))
     const read =
-      step.endpoint.isQuery && reply.kind === 'ok' ? findDisclosedRow(attempt, classify) : undefined
+      step.endpoint.isQuery && reply.kind === 'ok'
+        ? listDisclosedRows(attempt, classify).find(
+            ({ table, row }) => !isDefault || creatorOf(table, row) === undefined,
+          )
+        : undefined
     const table = changed[0]?.table ?? read?.table
     if (table === undefined) return undefined
     const intruder = describeIntruder(step.user)
@@ -168,6 +243,8 @@ class AccessCheck {
       ],
       allow: ['shared', step.endpoint.name],
       tables: [table],
+      attemptId: step.id,
+      isWrite: read === undefined,
       turn: { ...turn, sent: [original] },
     }
   }
@@ -204,6 +281,15 @@ class AccessCheck {
   }
 }
 
+/** False for a query that uses something up. */
+function isRead({ step, turn }: Baseline): boolean {
+  return step.endpoint.isQuery && !turn.changes.some((each) => isHarmful(each, new Set()))
+}
+
+function keyOfRequest({ endpoint, input, user }: Step): string {
+  return JSON.stringify([endpoint.name, input, user])
+}
+
 function describeIntruder(user: string | undefined): string {
   if (user === undefined) return 'an anonymous client'
   return user === OUTSIDER ? 'another tenant' : 'another user'
@@ -218,71 +304,4 @@ function rename(input: unknown): unknown {
   return mapLeaves(input, (value, path) =>
     typeof value === 'string' && /email|name|login/i.test(fieldOf(path)) ? `x${value}` : value,
   )
-}
-
-/** Others may rightly add to a number, as with a like or a payment. */
-function isHarmful(
-  { table, before = {}, after }: RowChange,
-  ignored: ReadonlySet<string>,
-): boolean {
-  if (ignored.has(table)) return false
-  if (after === undefined) return true
-  return Object.entries(before).some(([column, old]) => {
-    const now = after[column]
-    if (namesBookkeeping(column) || ignored.has(`${table}.${column}`)) return false
-    if (typeof old === 'number' && typeof now === 'number' && !namesId(column)) return now < old
-    return JSON.stringify(normalize(old)) !== JSON.stringify(normalize(now))
-  })
-}
-
-/** Finds a private row whose values are in a response, and could not have come from an unrelated row. */
-function findDisclosedRow(
-  { input, reply, turn }: Baseline,
-  classify: (table: string, row: JsonObject) => Ownership,
-): { readonly table: string; readonly row: JsonObject } | undefined {
-  const asked = new Set(listLeaves(input).map(([, value]) => String(value)))
-  const objects = [
-    ...Map.groupBy(listLeaves(reply.body), ([path]) => path.slice(0, -1).join()).values(),
-  ]
-  const all = [...turn.before].flatMap(([table, { rows, key }]) =>
-    rows.map((row) => ({ table, row, key })),
-  )
-  const { private: candidates = [], unrelated = [] } = Object.groupBy(all, ({ table, row }) =>
-    classify(table, row),
-  )
-  const isElsewhere = (values: readonly unknown[]): boolean =>
-    unrelated.some(({ row }) => values.every((value) => Object.values(row).includes(value)))
-  return candidates.find(({ row, key }) =>
-    objects.some((leaves) => {
-      const isAsked = (column: string): boolean => asked.has(String(row[column]))
-      const shown = listShownColumns(row, leaves)
-      const matched = [...new Set([...shown, ...key.filter(isAsked)])]
-      // One equal value can be a coincidence.
-      return (
-        matched.length >= 2 &&
-        shown.some((column) => !isAsked(column) && isConfidential(row, column)) &&
-        !isElsewhere(matched.map((column) => row[column]))
-      )
-    }),
-  )
-}
-
-/** Lists the columns whose value is in a field with a matching name. */
-function listShownColumns(
-  row: JsonObject,
-  leaves: ReturnType<typeof listLeaves>,
-): readonly string[] {
-  return Object.keys(row).filter((column) =>
-    leaves.some(
-      ([path, value]) =>
-        String(value) === String(row[column]) &&
-        `_${toWords(fieldOf(path))}`.endsWith(`_${toWords(column)}`),
-    ),
-  )
-}
-
-/** Zero is also what a response has when it finds nothing, and an account's name is usually public. */
-function isConfidential(row: JsonObject, column: string): boolean {
-  const isAccount = Object.keys(row).some((each) => /password/i.test(each))
-  return row[column] !== 0 && (!isAccount || /email|password/i.test(column))
 }

@@ -37,6 +37,9 @@ interface Observed {
 /** How often a seed continues with the remaining moves after a difference that was explained. */
 const ROUNDS_MAX = 2
 
+/** A choice between two values is the same in this many runs once in a thousand times. */
+const CONTROLS_MAX = 10
+
 /**
  * How long background work may take to remove a difference. After a fault, that includes a lease
  * that has to expire, or a sweep every five minutes. The limit on events is for programs that poll often.
@@ -210,22 +213,7 @@ class Comparison {
   async #judge(move: Move, early: Observed): Promise<void> {
     const orders = await this.#runOrders(early)
     if (orders === undefined) return
-    const [closestMove, closest] = this.#findClosest(early, orders)
-    const control = await this.#branch(async (player) => {
-      await player.perturb(1_234)
-      return player.play(closestMove)
-    })
-    if (control === undefined) return
-    for (const name of findNoise(closest.value.after, control.value.after)) {
-      this.#experiment.ignored.add(name)
-    }
-    const { after } = closest.value
-    for (const { table } of compareData(after, control.value.after, new Set(this.#ignored)))
-      this.#experiment.count(
-        'uncompared',
-        `${table}  has values that differ between two correct runs`,
-      )
-    if ([control, ...orders.values()].some((serial) => this.#explains(early, serial))) return
+    if (await this.#isNoise(early, orders)) return
     const patience = move.steps.length === 1 ? PATIENCE.fault : PATIENCE.race
     const actual = await this.#branch(async (player) =>
       wait(player, await this.#play(player, move), patience, () => false),
@@ -239,11 +227,44 @@ class Comparison {
     this.#experiment.report(finding, actual.result, serial.result)
   }
 
+  /** Repeats the closest order with other times and random numbers, and ignores what then differs. */
+  async #isNoise(actual: Observed, orders: ReadonlyMap<Move, Observed>): Promise<boolean> {
+    const experiment = this.#experiment
+    const [move, closest] = this.#findClosest(actual, orders)
+    const controls = mayBeRandom(actual.value, this.#compare(actual, closest)) ? CONTROLS_MAX : 1
+    for (let draws = 1; draws <= controls; draws += 1) {
+      const control = await this.#branch(async (player) => {
+        await player.perturb(draws)
+        return player.play(move)
+      })
+      if (control === undefined) return true
+      for (const { table } of this.#compare(control, closest))
+        experiment.count('uncompared', `${table}  has values that differ between two correct runs`)
+      for (const name of findNoise(closest.value.after, control.value.after))
+        experiment.ignored.add(name)
+      if ([control, ...orders.values()].some((serial) => this.#explains(actual, serial)))
+        return true
+    }
+    return false
+  }
+
   #findClosest(actual: Observed, orders: ReadonlyMap<Move, Observed>): readonly [Move, Observed] {
     const distance = ([, serial]: readonly [Move, Observed]): number =>
       this.#compare(actual, serial).flatMap((each) => [...each.actual, ...each.expected]).length
     return [...orders].reduce((best, each) => (distance(each) < distance(best) ? each : best))
   }
+}
+
+/** True if only the values in new rows differ, as when one of a few colors is chosen at random. */
+function mayBeRandom({ changes }: Turn, differences: readonly Difference[]): boolean {
+  return (
+    differences.length > 0 &&
+    differences.every(
+      ({ table, actual, expected }) =>
+        actual.length === expected.length &&
+        changes.some((each) => each.table === table && each.before === undefined),
+    )
+  )
 }
 
 /** Lets time pass until `isDone`, or until the patience is used up. */

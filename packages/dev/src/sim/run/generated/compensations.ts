@@ -17,6 +17,8 @@ interface Remainder {
   readonly changes: readonly RowChange[]
 }
 
+const RESERVED = /(?:^|_)(?:reserved|held|booked|taken|sold)(?:_|$)/
+
 /** A number with such a name may only ever grow. */
 const COUNTER =
   /(?:^|_)(?:count|counter|seq|sequence|next|last|number|failed|failures|cancell?ed|refunded|released)(?:_|$)/
@@ -76,17 +78,19 @@ function findQuantity(
   ignored: ReadonlySet<string>,
 ): Remainder | undefined {
   if (!activity.isCompensated || backlog === Infinity) return undefined
-  for (const change of changes.filter(({ table }) => activity.sagaWrites.has(table))) {
+  for (const change of changes) {
     const all = listQuantities(change)
     const left = all.find(({ table, column, from, to }) => {
       // Two totals that grow together, such as `charged` and `refunded`, cancel out.
       const isOffset = all.some(
         (each) => each.column !== column && each.to - each.from === to - from,
       )
-      return (
-        !ignored.has(`${table}.${column}`) &&
-        (to < from || !(isOffset || COUNTER.test(toWords(column))))
-      )
+      if (ignored.has(`${table}.${column}`)) return false
+      // The handler that starts a saga can also reserve something for it, but more often it only counts.
+      const isTaken = activity.sagaWrites.has(table)
+        ? !COUNTER.test(toWords(column))
+        : RESERVED.test(toWords(column))
+      return to < from || (isTaken && !isOffset)
     })
     if (left !== undefined)
       return {

@@ -41,13 +41,16 @@ export async function prepareGeneratedSeeds(
 async function runGeneratedSeed(experiment: Experiment): Promise<SeedResult> {
   const { options, catalog } = experiment
   const whole: Baseline[] = []
+  const isReduced = (options.onlyClients ?? options.simplifiedSteps) !== undefined
   const first = await experiment.run(
-    async (player) => new Explorer(experiment, player, whole).explore(),
+    async (player) => {
+      await new Explorer(experiment, player, whole).explore()
+      if (isReduced) player.run.stop()
+    },
     { rebuildsProjections: true },
   )
   validateAllowedData(experiment, whole)
   countBaseline(experiment, whole)
-  const isReduced = (options.onlyClients ?? options.simplifiedSteps) !== undefined
   const { value: baseline = [], result } =
     (isReduced ? await replaySubset(experiment) : first && { ...first, value: whole }) ?? {}
   // The plans are made for the whole workload, so that removing one step changes no other.
@@ -106,8 +109,13 @@ function validateAllowedData({ options, system }: Experiment, [first]: readonly 
 }
 
 function countBaseline(experiment: Experiment, baseline: readonly Baseline[]): void {
-  for (const played of baseline) {
+  for (const [index, played] of baseline.entries()) {
     const { step, reply, turn } = played
+    if (turn.backlog > (baseline[index - 1]?.turn.backlog ?? 0))
+      experiment.count(
+        'uncompared',
+        `${step.endpoint.name}  leaves delayed work, whose effects need an invariant`,
+      )
     experiment.count('operations', step.endpoint.name, Number(reply.kind === 'ok'))
     for (const each of turn.activity.reached)
       if (each.startsWith('sql ')) experiment.count('statements', each.slice(4))
@@ -122,7 +130,7 @@ function countBaseline(experiment: Experiment, baseline: readonly Baseline[]): v
 async function replaySubset(
   experiment: Experiment,
 ): Promise<{ readonly value: readonly Baseline[]; readonly result: SeedResult } | undefined> {
-  const { onlyClients: kept, simplifiedSteps = [] } = experiment.options
+  const { onlyClients: kept, simplifiedSteps = [], onlyStage = 'serial' } = experiment.options
   experiment.steps = experiment.steps
     .filter(({ id }) => kept?.includes(id) !== false)
     .map((step) =>
@@ -133,7 +141,9 @@ async function replaySubset(
     async (player) => {
       const played: Baseline[] = []
       for (const step of experiment.steps) played.push(await playStep(player, step))
-      if (played.some(({ turn }) => checkCompensation(experiment, turn))) player.run.stop()
+      // The final checks are slow, and only the serial stage can have failed them.
+      if (onlyStage !== 'serial' || played.some(({ turn }) => checkCompensation(experiment, turn)))
+        player.run.stop()
       return played
     },
     { rebuildsProjections: true },

@@ -76,6 +76,7 @@ export interface PlayerContext {
 const SETTLE = { pollMs: 40, horizonMs: 5_000, maxMs: 40_000 }
 /** The background work of a program is invisible, so its data must have been unchanged for this long. */
 const PROGRAM_QUIET_MS = 600
+const PERTURBATION_MS = 1_234
 const RETRY = { attemptsMax: 12, delayMs: 700 }
 
 const SKIP_SEQUENCES_SQL = `select nextval(oid) from pg_class
@@ -92,6 +93,7 @@ export class Player {
   readonly #observer: ActivityObserver
   readonly #reader: SnapshotReader
   readonly #values = new Map<string, string | number>()
+  #lastDueTimes = ''
 
   constructor(
     context: PlayerContext,
@@ -181,7 +183,12 @@ export class Player {
   }
 
   /** Changes what no correct result depends on: the time, random numbers and sequences. */
-  async perturb(ms: number): Promise<void> {
+  async perturb(draws: number): Promise<void> {
+    for (let draw = 0; draw < draws; draw += 1) await this.#drawRandomNumbers()
+    await this.#sleep(PERTURBATION_MS)
+  }
+
+  async #drawRandomNumbers(): Promise<void> {
     const { processes, servers } = this.run.cluster
     const client = processes.find(({ name }) => name === CLIENT)?.alive
     for (const { alive } of processes) alive?.world.random.float()
@@ -192,7 +199,6 @@ export class Player {
         await openDatabase(createConnectionPool(server, client), client.world).query(
           'select random()',
         )
-    await this.#sleep(ms)
   }
 
   async #sendAll(
@@ -263,7 +269,7 @@ export class Player {
 
   /** Waits until the system has nothing to do soon, and returns its backlog. */
   async #settle(programQuietMs = PROGRAM_QUIET_MS, isComplete?: () => boolean): Promise<number> {
-    const { scheduler, cluster, timers } = this.run
+    const { cluster } = this.run
     const quietMs = cluster.services.some(({ isProgram }) => isProgram) ? programQuietMs : 0
     const countWrites = (): number =>
       [...cluster.servers.values()].reduce((sum, { writes }) => sum + writes, 0)
@@ -273,21 +279,26 @@ export class Player {
       if (countWrites() !== last.writes && waitedMs < SETTLE.horizonMs)
         last = { writes: countWrites(), atMs: waitedMs }
       const isQuiet = waitedMs - last.atMs >= quietMs || isComplete?.() === true
-      if (isQuiet && this.run.findUnfinishedWork()?.pending.length === 0) {
-        const waiting = timers.list().filter(({ isRecurring }) => !isRecurring)
-        if (
-          waiting.every(
-            ({ atUs, isRunning }) =>
-              !isRunning && atUs > scheduler.nowUs + SETTLE.horizonMs * 1_000,
-          )
-        )
-          return waiting.reduce((sum, { count }) => sum + count, 0)
-      }
+      const backlog = isQuiet ? this.#countDistantWork() : undefined
+      if (backlog !== undefined) return backlog
       const pauseMs = SETTLE.pollMs + waitedMs / 4
       await this.#sleep(pauseMs)
       waitedMs += pauseMs
     }
     return Infinity
+  }
+
+  /** Returns `undefined` if any work is running or is due soon. */
+  #countDistantWork(): number | undefined {
+    if (this.run.findUnfinishedWork()?.pending.length !== 0) return undefined
+    const waiting = this.run.timers.list().filter(({ isRecurring }) => !isRecurring)
+    const horizonUs = this.run.scheduler.nowUs + SETTLE.horizonMs * 1_000
+    if (waiting.some(({ atUs, isRunning }) => isRunning || atUs <= horizonUs)) return undefined
+    // Between the claim of a job and its start, its lease looks like a distant timer.
+    const dueTimes = waiting.map(({ slotMs }) => slotMs).join()
+    const isNew = dueTimes !== '' && dueTimes !== this.#lastDueTimes
+    this.#lastDueTimes = dueTimes
+    return isNew ? undefined : waiting.reduce((sum, { count }) => sum + count, 0)
   }
 
   async #sleep(ms: number): Promise<void> {

@@ -45,7 +45,12 @@ export function listSerialMoves(
     (reply.kind === 'ok' && !usual.includes(outcomeOf(reply))) ||
     (reply.kind === 'failed' && activity.hasSerializationFailure)
   const accepted = sent.filter((each) => !isTurnedAway(each))
-  const orders = [...(accepted.length < sent.length ? permute(accepted) : []), ...permute(sent)]
+  const subsets = [
+    ...(accepted.length < sent.length ? [accepted] : []),
+    // Requests with the same response may have shared one unique job, however briefly it ran.
+    ...(activity.hasJobs ? listWithoutTwins(sent) : []),
+  ]
+  const orders = [...subsets, sent].flatMap(permute)
   const moves = orders.map((order) => ({ steps: order.map(({ step }) => step) }))
   // A request may rightly act on another's unfinished work, for example by joining its job.
   const maySeeWork =
@@ -53,6 +58,16 @@ export function listSerialMoves(
   return maySeeWork
     ? [...moves, ...moves.map((move) => ({ ...move, pace: 'back-to-back' as const }))]
     : moves
+}
+
+/** Lists the subsets that leave out some of the requests with equal responses. */
+function listWithoutTwins(sent: readonly Sent[]): readonly (readonly Sent[])[] {
+  const keyOf = ({ step, reply }: Sent): string => JSON.stringify([step.endpoint.name, reply.body])
+  const twins = [...Map.groupBy(sent, keyOf).values()].find(({ length }) => length > 1) ?? []
+  return twins.flatMap((twin) => [
+    sent.filter((each) => each === twin || !twins.includes(each)),
+    ...(twins.length > 2 ? [sent.filter((each) => each !== twin)] : []),
+  ])
 }
 
 function permute<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
