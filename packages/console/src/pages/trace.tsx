@@ -66,7 +66,10 @@ function saveForSimulator({ traceId, spans, values }: Trace): void {
   link.href = URL.createObjectURL(new Blob([text], { type: 'application/json' }))
   link.click()
   URL.revokeObjectURL(link.href)
-  toast.set({ tone: 'good', message: `Run: holdfast sim --from-trace ${link.download}` })
+  toast.set({
+    tone: 'good',
+    message: `Move the download to your project, and run: npx --no-install holdfast sim --from-trace ${link.download}`,
+  })
 }
 
 function TraceView({ trace }: { trace: Trace }) {

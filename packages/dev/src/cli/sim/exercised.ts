@@ -2,7 +2,7 @@
  * Says what a simulation has exercised and what it has missed, so that a pass can be judged.
  */
 import { paint, print } from 'holdfast/internal'
-import type { SimulationResult } from '../../sim/index.ts'
+import { isMostlyMissed, type SimulationResult } from '../../sim/index.ts'
 
 const LISTED_MAX = 8
 
@@ -99,9 +99,10 @@ export function printPassed({
   exercised,
 }: Pick<SimulationResult, 'writes' | 'exercised'>): void {
   const { operations = {}, trace } = exercised ?? {}
-  const isShallow =
-    trace === undefined && 2 * listMissed(operations).length > Object.keys(operations).length
+  const isShallow = trace === undefined && isMostlyMissed(operations)
   if (writes === 0) print(paint('yellow', 'no check failed, but the workload wrote nothing'))
+  else if (listMissed(trace ?? {}).length > 0)
+    print(paint('yellow', 'no check failed, but a part of the trace was not reproduced'))
   else if (isShallow)
     print(
       paint(

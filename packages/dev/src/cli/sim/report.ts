@@ -75,9 +75,19 @@ export function printUnshrunkReplay(target: SimTarget, violations: readonly Viol
   )
 }
 
+/** Prints a finding of a generated workload on standard error, because confirming it takes several runs. */
+export function printUnconfirmed(violations: readonly Violation[]): void {
+  const found = selectSimplestViolation(violations)
+  if (found?.stage === undefined) return
+  print(
+    `Confirming that “${found.check}” fails in seed ${found.seed}: ${found.detail}`,
+    process.stderr,
+  )
+}
+
 /** Prints the failure report, if there is one, and then the overall result in one line. */
 export function printVerdict(
-  { seeds, violations, unconfirmed, writes, exercised }: SimulationResult,
+  { seeds, violations, unconfirmed, writes, exercised = {} }: SimulationResult,
   target: SimTarget & { readonly keepGoing: boolean },
   report: FailureReport | undefined,
 ): void {

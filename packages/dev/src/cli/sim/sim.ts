@@ -28,7 +28,7 @@ import { runInterruptibly } from './interruptible.ts'
 import { withVersion } from '../project/revision.ts'
 import { Progress } from './progress.ts'
 import { checkDeterminism } from './determinism-check.ts'
-import { printSummary, printUnshrunkReplay, printVerdict } from './report.ts'
+import { printSummary, printUnconfirmed, printUnshrunkReplay, printVerdict } from './report.ts'
 import { buildFailureReport, toSimulateOptions } from './failure-report.ts'
 import type { Confirmation } from './confirm.ts'
 import { parseInteger } from '../parse-integer.ts'
@@ -112,6 +112,8 @@ async function runCommand(config: SimConfig, options: SimOptions): Promise<void>
     return checkDeterminism({ ...config, seed: first, count: runs })
   }
   let { result, failure, extraSeeds, directedRuns } = await search(config, options)
+  progress.clear()
+  printUnconfirmed(result.violations)
   const onConfirmed = ({ violations, leak }: Confirmation): void => {
     result = withResultCheck({ ...result, violations }, config.scenario, first)
     failure ??= leak

@@ -9,7 +9,7 @@ import type { Program } from '../cluster/program.ts'
 import { listContractEndpoints, listInternalOperations } from './contract-endpoints.ts'
 import { listOpenApiEndpoints } from './openapi-endpoints.ts'
 import type { GenerateOptions } from './options.ts'
-import { parseRecording, type RecordedStep } from './recording.ts'
+import { listSecretFields, parseRecording, type RecordedStep } from './recording.ts'
 import type { Endpoint } from './step.ts'
 import { parseTraces, type TracedRequest } from './traces.ts'
 import { listFieldNames } from './users.ts'
@@ -88,15 +88,17 @@ function toFile(option: string, url: unknown): string {
 }
 
 function validate(
-  { endpoints, operations }: Catalog,
+  { endpoints, operations, recordings }: Catalog,
   { generate = {}, allow = {} }: CatalogOptions,
 ): void {
   for (const [key, create] of Object.entries(generate.fields ?? {})) {
-    const isUsed = endpoints.some((endpoint) =>
-      [...listFieldNames(endpoint)].some(
-        (field) => key === field || key === `${endpoint.name}.${field}`,
-      ),
-    )
+    const isUsed =
+      listSecretFields(recordings.flat().map(({ input }) => input)).includes(key) ||
+      endpoints.some((endpoint) =>
+        [...listFieldNames(endpoint)].some(
+          (field) => key === field || key === `${endpoint.name}.${field}`,
+        ),
+      )
     if (!isUsed || typeof create !== 'function')
       throw invalid(
         `generate.fields['${key}'] must be a function, and name a field of a generated request`,

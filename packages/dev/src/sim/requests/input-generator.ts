@@ -14,6 +14,7 @@ import { entityOf, type KnownValue, type KnownValues, type Source } from './know
 import type { GenerateOptions } from './options.ts'
 import { fieldOf, mapLeaves, type Path } from './json-leaves.ts'
 import type { Endpoint } from './step.ts'
+import { SECRET } from './recording.ts'
 
 /** One scalar of an input, and how it was chosen. */
 interface Field {
@@ -131,6 +132,13 @@ export class InputGenerator {
       return Object.fromEntries(entries)
     }
     return { endpoint, shape: build(endpoint.schema, []), fields, optional }
+  }
+
+  /** Fills in the secrets of a recorded input for which the scenario has a generator. */
+  fillSecrets(endpoint: Endpoint, input: unknown): unknown {
+    return mapLeaves(input, (leaf, path) =>
+      leaf === SECRET ? (this.#findCustom(endpoint, path)?.(this.#random) ?? leaf) : leaf,
+    )
   }
 
   /** Returns a new request with the same content. */

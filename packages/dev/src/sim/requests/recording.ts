@@ -8,6 +8,7 @@ import { findOperationByRoute } from '../checks/operations.ts'
 import { authenticate } from './contract-endpoints.ts'
 import { encodeForm, FORM, toHeaders, toText, withQuery } from './encode.ts'
 import { type Endpoint, listDependencies, type Step, withoutParameters } from './step.ts'
+import { fieldOf, listLeaves } from './json-leaves.ts'
 
 /** One entry of a recording's `requests`. */
 export interface RecordedRequest {
@@ -163,4 +164,10 @@ function toEndpoint(
       }
     },
   }
+}
+
+/** Lists the names of the fields whose whole value was replaced with `SECRET`. */
+export function listSecretFields(requests: unknown): readonly string[] {
+  const secrets = listLeaves(requests).filter(([, value]) => value === SECRET)
+  return [...new Set(secrets.map(([path]) => fieldOf(path)))]
 }

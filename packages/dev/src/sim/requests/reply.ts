@@ -65,3 +65,14 @@ export function outcomeOf({ kind, body }: Reply): string {
   )
   return `${kind} ${JSON.stringify(normalize(Object.fromEntries(verdicts)))}`
 }
+
+/** Returns the status, with the name of a Holdfast error, as in `422 soldOut`. */
+export function formatStatus(reply: Reply): string {
+  if (reply.status === 0) return 'no response'
+  return [reply.status, findErrorName(reply) ?? []].flat().join(' ')
+}
+
+/** Returns the business error or the error code, if the reply is an error from a Holdfast service. */
+export function findErrorName({ body }: Reply): string | undefined {
+  return isObject(body) ? /^urn:holdfast:.*:(\w+)$/.exec(String(body['type']))?.[1] : undefined
+}

@@ -7,7 +7,7 @@
  */
 import type { Violation } from '../checks/violation.ts'
 import type { SimulateOptions } from './options.ts'
-import type { SimulationResult } from './results.ts'
+import type { Exercised, SimulationResult } from './results.ts'
 
 /**
  * The HTTP statuses that count as business errors. Other 4xx statuses suggest a malformed workload.
@@ -33,12 +33,10 @@ export function withResultCheck(
     return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
   }
   if (result.exercised !== undefined) {
-    const detail =
-      'no generated request changed any data. Add `generate.setup`, `generate.fields` or a recording, or give each program its `openapi` document.'
-    const hasWritten = result.writes > 0 || allow.emptyWorkload === true
-    return hasWritten
+    const gap = findGap(result.exercised, result.writes > 0 || allow.emptyWorkload === true)
+    return gap === undefined
       ? result
-      : { ...result, violations: [violation('the workload writes data', detail)] }
+      : { ...result, violations: [violation(gap.check, gap.detail)] }
   }
   const operations = Object.entries(result.outcomes)
   if (operations.length === 0 && allow.emptyWorkload !== true) {
@@ -56,6 +54,37 @@ export function withResultCheck(
       return violation(`${name} produces a result`, detail)
     })
   return { ...result, violations }
+}
+
+/** Finds what a generated workload was meant to do, but did in no seed. */
+function findGap(
+  { trace = {}, recorded = {} }: Exercised,
+  hasWritten: boolean,
+): Pick<Violation, 'check' | 'detail'> | undefined {
+  if (isMostlyMissed(trace))
+    return {
+      check: 'the trace is reproduced',
+      detail:
+        'most of it was not. Create the data that its requests need in `generate.setup`, or run more seeds.',
+    }
+  if (isMostlyMissed(recorded))
+    return {
+      check: 'the recorded requests succeed',
+      detail:
+        'most of them did not. Correct their values, or record them again on a database with only the seed data.',
+    }
+  if (hasWritten) return undefined
+  return {
+    check: 'the workload writes data',
+    detail:
+      'no generated request changed any data. Add `generate.setup`, `generate.fields` or a recording, or give each program its `openapi` document.',
+  }
+}
+
+/** True if more than half of the counts are zero. */
+export function isMostlyMissed(counts: Readonly<Record<string, number>>): boolean {
+  const all = Object.values(counts)
+  return 2 * all.filter((count) => count === 0).length > all.length
 }
 
 function isResult(outcome: string): boolean {

@@ -23,6 +23,8 @@ export interface Exercised {
   readonly faults?: Readonly<Record<string, number>>
   /** The requests, overlaps and failed calls of a trace. */
   readonly trace?: Readonly<Record<string, number>>
+  /** The successes of each recorded request that is meant to succeed. */
+  readonly recorded?: Readonly<Record<string, number>>
   /** The tables and columns that the checks left out, each with the reason. */
   readonly uncompared?: Readonly<Record<string, number>>
   /** What the simulator could not do. */

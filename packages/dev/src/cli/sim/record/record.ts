@@ -8,7 +8,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { HoldfastError, loadSystem, paint, print } from 'holdfast/internal'
-import { convertHar, readDocument, readText } from '../../../sim/index.ts'
+import { convertHar, listSecretFields, readDocument, readText } from '../../../sim/index.ts'
 import { RECORDING_SUFFIX } from '../load-target.ts'
 
 const CAPTURE = new URL(`./capture${extname(import.meta.url)}`, import.meta.url)
@@ -37,13 +37,18 @@ export async function record(
   if (requests.length === 0) {
     throw new HoldfastError('HF_USAGE', {
       detail: `${source} has no request that can be recorded`,
-      fix: 'A command must start a Node.js server that receives requests on a port. Tests that call `inject` or `app.request` send none.',
+      fix: 'A command must start, without an error, a Node.js server that receives requests on a port. Tests that call `inject` or `app.request` send none.',
     })
   }
   await writeFile(target, `${JSON.stringify({ requests }, undefined, 2)}\n`, { flag: 'wx' })
   print(
     `Wrote ${requests.length} requests to ${target}, without the passwords, tokens and cookies that were recognized.`,
   )
+  const secrets = listSecretFields(requests)
+  if (secrets.length > 0)
+    print(
+      `These fields became {{secret}}: ${secrets.join(', ')}. Unless the system issues such a value, edit it or set it in \`generate.fields\`.`,
+    )
   print(
     'Check it for other private data before you commit it. `holdfast sim` uses it if the scenario has no workload.',
   )

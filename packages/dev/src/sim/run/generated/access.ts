@@ -106,7 +106,7 @@ class AccessCheck {
     await this.#readDefaults(tried.filter(isRead), intruders)
     const end = baseline.findLastIndex((each) => tried.includes(each)) + 1
     for (const original of baseline.slice(0, end)) {
-      if (isRead(original)) await this.#play(original.step)
+      const own = isRead(original) ? await this.#play(original.step) : original
       for (const user of tried.includes(original) ? intruders : []) {
         const step = { ...original.step, id: ++this.#lastId, user }
         if (step.id === this.#omitted?.attemptId)
@@ -122,7 +122,7 @@ class AccessCheck {
         // Without a declaration, a page that needs no credentials is taken to be public.
         if (user === undefined && access === 'undeclared' && isQuery && attempt.reply.kind === 'ok')
           break
-        const intrusion = this.#judge(original, attempt)
+        const intrusion = this.#judge(own, attempt)
         if (intrusion !== undefined) return intrusion
       }
       if (!isRead(original)) await this.#play(original.step)
@@ -233,7 +233,7 @@ class AccessCheck {
       check: `${step.endpoint.name} keeps users apart`,
       detail: `${intruder} ${read === undefined ? 'changed' : 'read'} a row of ${table} that belongs to ${original.step.user}`,
       evidence: [
-        'As the owner:',
+        isRead(original) ? 'As the owner:' : 'As the owner, in a run with other IDs:',
         formatSent(original),
         `As ${intruder}:`,
         formatSent(attempt),

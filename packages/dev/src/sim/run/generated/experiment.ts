@@ -13,6 +13,7 @@ import type { RunOptions } from '../options.ts'
 import type { Exercised, SeedResult } from '../results.ts'
 import { ActivityObserver } from './activity.ts'
 import { Player, type PlayerContext, type Sent, type Turn } from './player.ts'
+import { findErrorName, formatStatus } from '../../requests/reply.ts'
 
 /** What a check has found. */
 export interface Finding {
@@ -188,9 +189,7 @@ export class Experiment implements PlayerContext {
 export function formatSent({ step, input, reply, attempts }: Sent): string {
   const user = step.user === undefined ? '' : ` as ${step.user}`
   const repeats = attempts > 1 ? `, sent ${attempts} times` : ''
-  const response =
-    reply.status === 0
-      ? 'no response'
-      : `${reply.status} ${formatValue(reply.body ?? reply.location?.['error'])}`
-  return `  ${step.endpoint.name} ${formatValue(input)}${user}${repeats} → ${response}`.trimEnd()
+  const body =
+    findErrorName(reply) === undefined ? formatValue(reply.body ?? reply.location?.['error']) : ''
+  return `  ${step.endpoint.name} ${formatValue(input)}${user}${repeats} → ${formatStatus(reply)} ${body}`.trimEnd()
 }

@@ -21,7 +21,7 @@ import {
 } from '../../requests/input-generator.ts'
 import { KnownValues } from '../../requests/known-values.ts'
 import { type RecordedStep, SECRET } from '../../requests/recording.ts'
-import { outcomeOf } from '../../requests/reply.ts'
+import { formatStatus, outcomeOf } from '../../requests/reply.ts'
 import { findToken } from '../../requests/session.ts'
 import { fieldOf, mapLeaves } from '../../requests/json-leaves.ts'
 import { type Endpoint, renumberReferences, type Step, STEPS_MAX } from '../../requests/step.ts'
@@ -114,9 +114,13 @@ export class Explorer {
     const length = Math.min(Math.max(endpoints.length * LENGTH.perEndpoint, LENGTH.min), LENGTH.max)
     // A trace may need data that it does not create, so every other seed first generates some.
     const end = this.#played.length + (traced.length > 0 && seed % 2 === 1 ? 0 : length)
+    // Its own operations could use that data up, so half of those seeds leave them out.
+    const candidates = endpoints.filter(
+      (each) => seed % 4 === 0 || !traced.some(({ endpoint }) => endpoint === each),
+    )
     while (this.#played.length < end && !this.#isOver) {
       const isEarly = this.#played.length < end - length / 2
-      const endpoint = this.#random.pickWeighted(endpoints, (each) => this.#weigh(each, isEarly))
+      const endpoint = this.#random.pickWeighted(candidates, (each) => this.#weigh(each, isEarly))
       if (endpoint === undefined) break
       await this.#try(endpoint, signIn.includes(endpoint))
     }
@@ -266,21 +270,26 @@ export class Explorer {
     let hasRepeated = false
     for (const { succeeds, ...step } of recording) {
       let played: Baseline | undefined
-      for (const input of this.#guessSecrets(renumberReferences(step.input, ids))) {
+      const recorded = this.#inputs.fillSecrets(step.endpoint, renumberReferences(step.input, ids))
+      for (const input of this.#guessSecrets(recorded)) {
         if (this.#isOver) return
         played = await this.#play({ ...step, input })
         if (played.reply.kind === 'ok' || !succeeds) break
       }
       if (played === undefined) continue
       ids.set(step.id, played.step.id)
-      if (succeeds && played.reply.kind !== 'ok' && !hasRepeated)
-        this.#experiment.count(
-          'notes',
-          `recorded request ${step.id} (${step.endpoint.name}) now gets status ${played.reply.status}`,
-        )
+      // A request can rightly fail after an earlier one was sent twice.
+      if (succeeds && !hasRepeated) this.#countRecorded(step.id, played)
       if (hasEffect(played) && this.#random.chance(CHANCE.repeatOfRecorded))
         hasRepeated = hasEffect(await this.#play(played.step)) || hasRepeated
     }
+  }
+
+  #countRecorded(id: number, { step, reply }: Baseline): void {
+    const name = `recorded request ${id} (${step.endpoint.name})`
+    this.#experiment.count('recorded', name, Number(reply.kind === 'ok'))
+    if (reply.kind !== 'ok')
+      this.#experiment.count('notes', `${name} now gets status ${formatStatus(reply)}`)
   }
 
   /** Returns the input with each of the latest tokens and codes that the system has produced. */
@@ -320,7 +329,7 @@ export class Explorer {
         if (guess === 0 && input !== undefined)
           this.#experiment.count(
             'notes',
-            `${NOT_REPRODUCED} the input of ${endpoint.name}, which got status ${played.reply.status}`,
+            `${NOT_REPRODUCED} the input of ${endpoint.name}, which got status ${formatStatus(played.reply)}`,
           )
       }
     }

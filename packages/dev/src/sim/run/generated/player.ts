@@ -21,7 +21,7 @@ import { CLIENT } from '../../kernel/process.ts'
 import { Choices } from '../../requests/choices.ts'
 import { KnownValues } from '../../requests/known-values.ts'
 import type { GenerateOptions } from '../../requests/options.ts'
-import { NO_REPLY, type Reply, toReply } from '../../requests/reply.ts'
+import { formatStatus, NO_REPLY, type Reply, toReply } from '../../requests/reply.ts'
 import { Session } from '../../requests/session.ts'
 import { listLeaves } from '../../requests/json-leaves.ts'
 import { formatReference, resolveReferences, type Step } from '../../requests/step.ts'
@@ -248,7 +248,7 @@ export class Player {
         if (isHoldfastError(error)) return NO_REPLY
         throw error
       })
-    this.run.record(endpoint.name, reply === NO_REPLY ? 'no response' : String(reply.status))
+    this.run.record(endpoint.name, formatStatus(reply))
     return reply
   }
 
