@@ -2,7 +2,7 @@
  * Says what a simulation has exercised and what it has missed, so that a pass can be judged.
  */
 import { paint, print } from 'holdfast/internal'
-import type { SimulationResult } from '../../sim/index.ts'
+import { isMostlyMissed, type SimulationResult } from '../../sim/index.ts'
 
 const LISTED_MAX = 8
 
@@ -22,6 +22,7 @@ export function formatExercised(
     errors = {},
     trace = {},
     notes = {},
+    uncompared = {},
   } = exercised
   const warnings = [
     ...formatList('note', Object.keys(notes)),
@@ -51,6 +52,7 @@ export function formatExercised(
     `${paint('dim', 'checked')}  ${formatCounts({ races: 0, effects: 0, compensations: 0, access: 0, ...checks })}`,
     ...formatList('never succeeded', listMissed(operations).map(withStatuses)),
     ...formatList('never reached', listMissed(steps)),
+    ...formatList('not compared', Object.keys(uncompared)),
     ...formatList('server error', Object.values(errors)),
     ...formatList('not tried', coverage ? listMissed(faults ?? {}) : []),
     ...warnings,
@@ -92,10 +94,21 @@ function formatList(label: string, lines: readonly string[]): readonly string[] 
 }
 
 /** Prints the result of a simulation in which no check failed. Checks of data prove nothing if there is none. */
-export function printPassed({ writes }: Pick<SimulationResult, 'writes'>): void {
-  print(
-    writes > 0
-      ? paint('green', 'no violation')
-      : paint('yellow', 'no check failed, but the workload wrote nothing'),
-  )
+export function printPassed({
+  writes,
+  exercised,
+}: Pick<SimulationResult, 'writes' | 'exercised'>): void {
+  const { operations = {}, trace } = exercised ?? {}
+  const isShallow = trace === undefined && isMostlyMissed(operations)
+  if (writes === 0) print(paint('yellow', 'no check failed, but the workload wrote nothing'))
+  else if (listMissed(trace ?? {}).length > 0)
+    print(paint('yellow', 'no check failed, but a part of the trace was not reproduced'))
+  else if (isShallow)
+    print(
+      paint(
+        'yellow',
+        'no check failed, but most operations never succeeded. Add seed data, a setup or a recording',
+      ),
+    )
+  else print(paint('green', 'no violation'))
 }
