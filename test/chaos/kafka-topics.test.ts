@@ -18,12 +18,17 @@ import {
   stringSerializers,
 } from '@platformatic/kafka'
 import { kafka } from 'holdfast/kafka'
-import type { BrokerFactory, RunningSystem } from 'holdfast/node'
+import { type BrokerFactory, type RunningSystem, serve } from 'holdfast/node'
+import { Pool } from 'pg'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 import { cert } from '../support/certificate.ts'
+import { runCli } from '../support/command-line.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
 import { KafkaCluster, runKafkaClass } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
+import { shardedShop } from '../support/kafka-shop/sharded/system.ts'
 import { declareShop, type Step } from '../support/kafka-shop/system.ts'
 
 let cluster: KafkaCluster
@@ -174,7 +179,7 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
   await using shop = await deploy('invalid')
   await producer.send({
     messages: [
-      { topic: 'invalid.in', key: 'a', value: '\0\u0001' },
+      { topic: 'invalid.in', key: 'a', value: '\0\u0001'.padEnd(1_000_000, '\0') },
       { topic: 'invalid.in', key: 'b' },
     ],
   })
@@ -183,6 +188,10 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
   assert.deepEqual(await shop.seen(1), { c: [2] })
   assert.equal(await shop.count("hf.outbox where due_at = 'infinity'"), 2)
   await shop.stop()
+  // They are redriven long after the inbox's retention.
+  await shop.ledger.query(
+    `update hf.outbox set created_at = '2020-01-01', headers = headers || '{"time": "2020-01-01T00:00:00Z"}'`,
+  )
 
   await shop.start('ledger', {
     topic: {
@@ -322,6 +331,80 @@ test('the consumer passes aborted transactions, markers and compacted offsets (k
   assert.deepEqual(await shop.seen(3), { a: [1], b: [3], commit: [1] })
 })
 
+test('an aborted transaction that spans several fetches is skipped between commits of its producer', async () => {
+  await using shop = await deploy('aborted')
+  const transactional = new Producer({
+    ...client(),
+    serializers: stringSerializers,
+    idempotent: true,
+    transactionalId: 'aborted',
+  })
+  for (const [n, end] of (['commit', 'abort', 'commit'] as const).entries()) {
+    const transaction = await transactional.beginTransaction()
+    const value = JSON.stringify({ key: 'a', n }).padEnd(50_000)
+    for (let batch = 0; batch < 3; batch += 1)
+      await transaction.send({ messages: [{ topic: 'aborted.in', key: 'a', value }] })
+    await transaction[end]()
+  }
+  await transactional.close()
+  await shop.start('ledger')
+
+  assert.deepEqual(await shop.seen(6), { a: [0, 0, 0, 2, 2, 2] })
+})
+
+test('retention may delete messages that are older than a subscription that has not started', async () => {
+  await using shop = await deploy('history')
+  await write(shop, 'a', [1, 2, 3])
+  // The first instance stores the positions, but cannot move them.
+  await shop.start('ledger', {
+    consume: () => Promise.reject(new HoldfastError('HF_DB_UNREACHABLE', { detail: 'injected' })),
+  })
+  await shop.stop()
+  await admin.deleteRecords({
+    topics: [{ name: 'history.in', partitions: [{ partition: 0, offset: 2n }] }],
+  })
+  await shop.start('ledger')
+
+  assert.deepEqual(await shop.seen(1), { a: [3] })
+})
+
+test('a sharded consumer drops the messages that it reads again after its buckets have moved', async (context) => {
+  await using shop = await deploy('sharded')
+  const environment = { ...shop.environment, DATABASE_URL_LEDGER__B: await freshPostgresUrl() }
+  const second = new Pool({ connectionString: environment.DATABASE_URL_LEDGER__B }).on(
+    'error',
+    () => {},
+  )
+  const running = await serve(shardedShop, { environment })
+  context.after(async () => Promise.all([running.drain(), second.end()]))
+  const keys = upTo(20).map((n) => `k${n}`)
+  const consumeStep = async (n: number): Promise<void> => {
+    await producer.send({ messages: keys.flatMap((key) => toMessages(shop, key, [n])) })
+    await waitUntil(
+      'the position is at the end',
+      async () =>
+        (await shop.count(`hf.kafka_position where next_offset = ${n * keys.length}`)) === 1,
+    )
+  }
+  await consumeStep(1)
+  assert.ok((await shop.count()) > 0)
+  const moved = await runCli(
+    ['shards', 'move', '0-1023', '--to', 'b', 'test/support/kafka-shop/sharded'],
+    environment,
+  )
+  assert.equal(moved.code, 0, moved.errors + moved.out)
+  await shop.ledger.query('update hf.kafka_position set next_offset = 0, leader_epoch = -1')
+  await consumeStep(2)
+
+  const { rows } = await second.query(
+    'select array_agg(n order by place) as steps from seen group by key',
+  )
+  assert.deepEqual(
+    rows,
+    keys.map(() => ({ steps: [1, 2] })),
+  )
+})
+
 test('a backlog continues after a slow handler and a rebalance (platformatic#228, kafkajs#1053)', async () => {
   await using shop = await deploy('backlog', 2)
   await write(shop, 'a', upTo(500))
@@ -346,7 +429,7 @@ test('a backlog continues after a slow handler and a rebalance (platformatic#228
 })
 
 test('idle partitions do not delay a busy one (kafkajs#806)', async () => {
-  await using shop = await deploy('idle', 6)
+  await using shop = await deploy('idle', 100)
   await shop.start('ledger')
   const latenciesMs = []
   for (const n of upTo(10)) {

@@ -139,3 +139,16 @@ test('the map has the consumed and the published topic', () => {
     ],
   )
 })
+
+test('equal keys of two topics do not block each other, and a message without a key has no order', () => {
+  const { a, b } = contract('other', { a: topic('a', { payload }), b: topic('b', { payload }) })
+  const keyOf = (declared: typeof a | typeof b, key: Buffer | null): string =>
+    writeTopicEnvelope(
+      declared,
+      { key, value: null, headers: new Map() },
+      { target: 'own', position: '0', time },
+    ).key
+
+  assert.notEqual(keyOf(a, Buffer.from('k')), keyOf(b, Buffer.from('k')))
+  assert.equal(keyOf(a, null), '')
+})

@@ -3,8 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { contract, external, service, sql, subscribe, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { z } from 'zod'
 import { declareShop } from '../../support/kafka-shop/system.ts'
 
 test('a test publishes to a topic, and its message ID drops a second copy', async (context) => {
@@ -50,4 +52,53 @@ test("a scenario's messages take effect once under faults, and published events 
   })
 
   assert.deepEqual(violations, [])
+})
+
+test('with tenancy, a handler acts for the tenant that its subscription looks up', async (context) => {
+  const { billing } = declareShop('shop')
+  const own = contract(
+    'ledger',
+    {},
+    { principal: z.object({ id: z.string(), tenant: z.string() }) },
+  )
+  const db = sql({ migrations: new URL('./migrations/', import.meta.url) })
+  const options = { handlers: {}, tenancy: { role: 'ledger_tenant' } }
+  assert.throws(
+    () => service(own, db, { ...options, subscriptions: [subscribe(billing.invoiced, () => {})] }),
+    /have no tenant/,
+  )
+  const ledger = service(own, db, {
+    ...options,
+    subscriptions: [
+      subscribe(
+        billing.invoiced,
+        async ({ tx, event }) => {
+          await tx.query('insert into seen (n) values ($1)', [event.n])
+        },
+        {
+          principal: async ({ event, db: all }) =>
+            (
+              await all.query<{ id: string; tenant: string }>(
+                'select * from account where id = $1',
+                [event.key],
+              )
+            ).rows[0],
+        },
+      ),
+    ],
+  })
+  const running = await startTestSystem(
+    system('shop', { services: [ledger], external: [external(billing)] }),
+  )
+  context.after(async () => running.stop())
+
+  for (const n of [1, 2]) await running.publish(billing.invoiced, { value: { key: `a${n}`, n } })
+  assert.deepEqual(await running.sql('ledger')`select * from seen order by n`, [
+    { tenant: 'acme', n: 1 },
+    { tenant: 'bolt', n: 2 },
+  ])
+  await assert.rejects(
+    running.publish(billing.invoiced, { value: { key: 'unknown', n: 3 } }),
+    /HF_HANDLER_FAILED|has no tenant/,
+  )
 })

@@ -22,6 +22,8 @@ export class Deployment {
     this.name = name
     this.environment = environment
     this.ledger = new Pool({ connectionString: environment['DATABASE_URL_LEDGER'], max: 1 })
+    // The server can stop before an ended connection has closed.
+    this.ledger.on('error', () => {})
   }
 
   static async create(name: string, url: string, replicas = 1): Promise<Deployment> {

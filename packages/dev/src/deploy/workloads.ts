@@ -22,6 +22,7 @@ import {
   type System,
   toEnvName,
   webhookSecretVariable,
+  hasOnlyTopics,
 } from 'holdfast/internal'
 import { type DeploySettings, invalidSettings, type ServiceSettings } from './settings.ts'
 
@@ -68,8 +69,10 @@ const VALIDATED = /^HOLDFAST_(?:.*_MS$|SHARDS_|URL_|ETCD_|TRUSTED_PROXIES$|ACCES
 /** Lists the workloads by name. @throws HF_USAGE, HF_CONFIG_INVALID (effect none) */
 export function listWorkloads(system: System, settings: DeploySettings): readonly Workload[] {
   const internal = new Set(system.services.map(({ name }) => name))
+  const topicOwners = system.external.filter(({ contract }) => hasOnlyTopics(contract))
   const connections = listPermissions(system).filter(({ kind, caller, service }) => {
     const isBrokered = kind === 'event' && settings.broker !== undefined && internal.has(caller)
+    if (topicOwners.some(({ name }) => name === caller)) return false
     return caller !== service && internal.has(service) && !isBrokered
   })
   return system.services

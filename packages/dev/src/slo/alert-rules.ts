@@ -171,6 +171,17 @@ function operationAlerts(system: string): readonly Rule[] {
       },
     },
     {
+      alert: 'HoldfastKafkaStopped',
+      expr: `${aggregate('max', ['system', 'service', 'topic'], select('kafkaStopped', { system }))} > 0`,
+      for: '1m',
+      labels: { severity: 'page' },
+      annotations: {
+        summary: `a partition of {{ $labels.${prometheusLabel('topic')} }} is stopped`,
+        description: 'Run `holdfast kafka status` to see why.',
+        runbook: runbook('a-kafka-partition-is-stopped'),
+      },
+    },
+    {
       alert: 'HoldfastSagasStuck',
       expr: `${aggregate('max', ['system', 'service', 'saga'], stuck)} > 0`,
       // A saga that is stuck on an outage continues by itself when the outage ends.

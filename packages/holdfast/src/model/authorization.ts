@@ -154,7 +154,23 @@ function findSetupProblems(
     problems.push(
       '`authenticate` takes jwt(), apiKey(), sessionCookie(), gatewayHeader() or applicationUser()',
     )
+  if (
+    contract['~contract'].principal === undefined &&
+    subscriptions.some((each) => each.principal !== undefined)
+  )
+    problems.push("a subscription's `principal` needs `contract(name, operations, { principal })`")
   if (tenancy === undefined) return problems
+  for (const { event, principal } of subscriptions) {
+    const name = `${event.contract}.${event.name}`
+    if (
+      event.topic !== undefined &&
+      principal === undefined &&
+      tenancy.withoutTenant?.includes(name) !== true
+    )
+      problems.push(
+        `the messages of '${name}' have no tenant. Derive one with the subscription's option \`principal\`, or add '${name}' to tenancy.withoutTenant`,
+      )
+  }
   if (typeof tenancy.role !== 'string' || !ROLE_NAME.test(tenancy.role))
     problems.push(`tenancy.role must match ${ROLE_NAME.source}`)
   for (const each of Object.values(contract['~contract'].operations)) {

@@ -3,6 +3,7 @@
  */
 import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
 import type { Contract, Event, NamedOperation, ReceivedPayload } from './contract.ts'
+import type { SqlExecutor } from './executor.ts'
 import {
   type BasePrepareContext,
   type Handler,
@@ -12,7 +13,7 @@ import {
 } from './handler.ts'
 import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
 import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
-import type { PrincipalContext } from './principal.ts'
+import type { Principal, PrincipalContext, PrincipalOf } from './principal.ts'
 import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import type { ShardKey, ShardKeyFunction } from './sharding/sharding-options.ts'
 
@@ -54,6 +55,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly concurrency?: number
   /** Present only if it is declared. */
   readonly startFrom?: 'earliest' | 'latest'
+  /** Present if the subscription to a topic derives a principal. */
+  readonly principal?: (context: never) => Principal | undefined | Promise<Principal | undefined>
   /** Present if the subscription declares a lag objective. */
   readonly lag?: LagTarget
   /** The name of the follower that handles the event instead of `handler`. */
@@ -131,6 +134,21 @@ export interface SubscriptionShardKey<C, E, Key> {
   readonly shardBy?: EventShardKey<C, E, Key>
 }
 
+/** The option with which a subscription to a `topic` acts for a user or a tenant. */
+export interface SubscriptionPrincipal<C, E> {
+  /**
+   * Returns the principal that the handler acts for. `db` is read-only and sees the rows of all tenants.
+   * The result must match the contract's schema. With `tenancy` it must have a `tenant`, unless the
+   * subscription is in `withoutTenant`. Otherwise the attempt fails with HF_HANDLER_FAILED (effect none).
+   *
+   * @defaultValue none
+   */
+  readonly principal?: (context: {
+    readonly event: ReceivedPayload<E>
+    readonly db: SqlExecutor
+  }) => PrincipalOf<C> | undefined | Promise<PrincipalOf<C> | undefined>
+}
+
 /** Marks a subscription whose options have `shardBy`. */
 export type WithShardKey<Key> = [Key] extends [never] ? unknown : SubscriptionNeedsShardBy
 
@@ -151,12 +169,14 @@ export function subscribe<
     EventContext<C, E, Tx>,
     void
   >,
-  options?: SubscriptionOptions & SubscriptionShardKey<C, E, Key>,
+  options?: SubscriptionOptions &
+    SubscriptionShardKey<C, E, Key> &
+    SubscriptionPrincipal<NoInfer<C>, E>,
 ): Subscription<C, Tx> & WithShardKey<NoInfer<Key>>
 export function subscribe(
   event: NamedOperation<Event>,
   definition: HandlerDefinition<never, never, void>,
-  options: SubscriptionOptions & Pick<Subscription, 'shardBy'> = {},
+  options: SubscriptionOptions & Pick<Subscription, 'shardBy' | 'principal'> = {},
 ): Subscription {
   const where = `subscription to '${event.contract}.${event.name}'`
   assertKnownOptions(where, options, [
@@ -167,13 +187,18 @@ export function subscribe(
     'objectives',
     'shardBy',
     'startFrom',
+    'principal',
   ])
+  const { principal } = options
+  if (principal !== undefined && (event.topic === undefined || typeof principal !== 'function'))
+    throw invalidDeclaration(where, '`principal` must be a function, and applies only to a topic()')
   // The payload is validated against this event's schema before the handler sees it.
   return {
     event,
     handler: toHandler(definition),
     ...resolveDelivery(where, options),
     ...resolveTopicOptions(where, event, options),
+    ...(principal && { principal }),
     ...(options.shardBy === undefined ? {} : { shardBy: options.shardBy }),
   }
 }

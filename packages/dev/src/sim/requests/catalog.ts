@@ -68,6 +68,13 @@ export async function loadCatalog(system: System, options: CatalogOptions): Prom
     traced: trace?.requests ?? [],
     notes: [
       ...notes,
+      ...system.services.flatMap(({ name, subscriptions }) =>
+        subscriptions.flatMap(({ event: { topic } }) =>
+          topic === undefined
+            ? []
+            : `no message was generated for the topic ${topic.name} of ${name}. Use \`publish\` in a scenario`,
+        ),
+      ),
       ...opaque.map(
         ({ name }) =>
           `no input was generated for ${name}, which has no JSON Schema. Record a request`,

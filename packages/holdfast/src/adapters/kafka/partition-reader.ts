@@ -62,7 +62,7 @@ export class PartitionReader {
       // After a failure, the position is read again.
       known = undefined
       const next = await this.#readOnce(from, signal)
-      known = next && { ...from, ...next, isStopped: false, isLossAccepted: false }
+      known = next && { ...from, ...next, isStopped: false, isLossAccepted: false, maySkipTo: -1n }
     })
   }
 
@@ -142,6 +142,9 @@ export class PartitionReader {
     reason: string,
   ): Promise<Position | undefined> {
     const { topic, context } = this.#options
+    const isHistory =
+      next.topicId === from.topicId && from.offset < next.offset && next.offset <= from.maySkipTo
+    if (isHistory) return this.#move(from, next)
     const isResent = topic.kind === 'events' && topic.ack === 'end-to-end'
     if (!isResent && !from.isLossAccepted) return this.#stopAt(from, 'HF_BROKER_DATA_LOST', reason)
     const detail = `${topic.name}, partition ${from.partition}: ${reason}. It continues at offset ${next.offset}`
@@ -177,7 +180,7 @@ export class PartitionReader {
   ): Promise<never> {
     const { topic, context, positions } = this.#options
     const problem = `partition ${at.partition} is stopped: ${reason}`
-    await positions.recordProblem(at, problem)
+    await positions.recordProblem(at, problem, code === 'HF_BROKER_DATA_LOST')
     throw new HoldfastError(code, {
       edge: topic.edge,
       detail: `${topic.name}, ${problem}`,

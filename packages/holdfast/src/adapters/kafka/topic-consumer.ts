@@ -64,7 +64,12 @@ export class TopicConsumer {
       topic.kind === 'external'
         ? await this.#log.listOffsets(topic.subscription.startFrom ?? 'earliest')
         : Array.from({ length: count }, () => 0n)
-    await positions.initialize(found.id, offsets)
+    const hasHistory = topic.kind === 'external' && topic.subscription.startFrom !== 'latest'
+    await positions.initialize(
+      found.id,
+      offsets,
+      hasHistory ? await this.#log.listOffsets('latest') : offsets,
+    )
     this.#partitions = offsets.length
   }
 

@@ -5,6 +5,7 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { listPublications, listSharedTopics, type Service } from '../../model/index.ts'
+import { createLogger } from '../../telemetry/index.ts'
 import type { Message } from '../envelope/message.ts'
 import type { Broker, BrokerFactory } from './broker.ts'
 
@@ -43,7 +44,12 @@ export function withPublishing(
 /** Creates a service's broker. Without Kafka, which only development and tests allow, it discards what is published. */
 export function createBroker(context: ServiceContext, factory: BrokerFactory): Broker {
   const broker = factory(context)
-  return factory.isKafka === true ? broker : withPublishing(context, broker, async () => {})
+  const topics = listSharedTopics(context.service)
+  if (factory.isKafka === true || topics.length === 0) return broker
+  createLogger(context).warn(
+    `without Kafka, nothing is read from or written to ${topics.join(', ')}. Set HOLDFAST_KAFKA_URL.`,
+  )
+  return withPublishing(context, broker, async () => {})
 }
 
 /** @throws HF_CONFIG_INVALID (effect none) if the service has topics but no Kafka, except in development and tests. */

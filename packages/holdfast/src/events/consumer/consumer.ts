@@ -78,6 +78,7 @@ import { isBinaryMode } from '../envelope/binary-mode.ts'
 import { HandlerSlots } from './handler-slots.ts'
 import { runInKeyOrder } from './key-order.ts'
 import { startProcessSpans, type TracedEvent } from './process-span.ts'
+import { deriveTopicPrincipal } from './topic-principal.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 
@@ -174,10 +175,18 @@ async function parseReceivedEvent(
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
-  const principal =
+  const stated =
     envelope.principal === undefined
       ? undefined
       : await validatePrincipal(serviceContext, envelope, subscription)
+  const principal =
+    subscription.principal === undefined
+      ? stated
+      : await awaitUntilDeadline(
+          delivery,
+          deriveTopicPrincipal(delivery, subscription, event),
+          'the principal was derived',
+        )
   const { shardBy, concurrency } = subscription
   const background = { kind: 'events', account: accountNameOf(principal), concurrency } as const
   return {

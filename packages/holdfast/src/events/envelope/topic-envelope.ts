@@ -63,7 +63,7 @@ export function writeTopicEnvelope(
     ),
     edge: `${event.contract}>${target}`,
     event: `${event.contract}.${event.name}`,
-    key: toOrderingKey(stored.key),
+    key: toOrderingKey(event.name, stored.key),
     payload: { [STORED]: stored },
     time,
     traceparent:
@@ -122,10 +122,11 @@ function toEventId({ topic }: Event, parts: readonly string[]): string {
   return hash('sha256', JSON.stringify([topic?.name, ...parts])).slice(0, 32)
 }
 
-function toOrderingKey(key: StoredBytes): string {
+/** The topics of one contract share an edge, but must not block each other's keys. */
+function toOrderingKey(event: string, key: StoredBytes): string {
   if (key === null) return ''
-  const isUsable = typeof key === 'string' && key !== '' && Buffer.byteLength(key) <= KEY_LENGTH_MAX
-  return isUsable ? key : hash('sha256', JSON.stringify(key))
+  const isUsable = typeof key === 'string' && Buffer.byteLength(event + key) < KEY_LENGTH_MAX
+  return `${event}:${isUsable ? key : hash('sha256', JSON.stringify(key))}`
 }
 
 function store(bytes: Buffer | null): StoredBytes {

@@ -68,5 +68,5 @@ const RESUME = `
     update hf.kafka_topic set accepted_partitions = partitions
     where topic = $1 and accepted_partitions <> partitions returning 1),
   stopped as (
-    update hf.kafka_position set is_loss_accepted = true where topic = $1 and problem is not null returning 1)
+    update hf.kafka_position set is_loss_accepted = true where topic = $1 and is_lost returning 1)
   select * from resized union select * from stopped`

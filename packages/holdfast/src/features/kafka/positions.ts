@@ -26,8 +26,14 @@ export interface Position {
 export interface StoredPosition extends Position {
   readonly isStopped: boolean
   readonly isLossAccepted: boolean
+  /** Messages before this offset are older than a subscription that has not consumed any yet. Otherwise -1. */
+  readonly maySkipTo: bigint
   readonly acceptedPartitions: number
 }
+
+/** Each partition has its own reader, and together they must leave connections for requests. */
+const SHARE = { operation: 'kafka positions', kind: 'events' } as const
+const CONNECTION_WAIT_MS = 10_000
 
 const OF_TOPIC = 'edge = $1 and topic = $2'
 
@@ -55,28 +61,35 @@ export class TopicPositions {
     return row.accepted
   }
 
-  /** Adds the missing positions. `offsets` has the start of each partition for a new subscription (O2). */
-  async initialize(topicId: string, offsets: readonly bigint[]): Promise<void> {
+  /** Adds the missing positions. A new subscription starts at `offsets` (O2), and the partitions now end at `ends`. */
+  async initialize(
+    topicId: string,
+    offsets: readonly bigint[],
+    ends: readonly bigint[],
+  ): Promise<void> {
     await this.recordPartitionCount(offsets.length)
     await this.#query(
-      `insert into hf.kafka_position (edge, topic, partition, topic_id, next_offset)
-       select $1, $2, ordinal - 1, $3,
-         case when exists (select from hf.kafka_position where ${OF_TOPIC}) then 0 else start end
-       from unnest($4::bigint[]) with ordinality as given(start, ordinal) on conflict do nothing`,
-      [topicId, offsets.map(String)],
+      `insert into hf.kafka_position (edge, topic, partition, topic_id, next_offset, may_skip_to)
+       select $1, $2, ordinal - 1, $3, case when is_new then start else 0 end, case when is_new then last else -1 end
+       from unnest($4::bigint[], $5::bigint[]) with ordinality as given(start, last, ordinal),
+         (select not exists (select from hf.kafka_position where ${OF_TOPIC}) as is_new) as subscription
+       where start is not null on conflict do nothing`,
+      [topicId, offsets.map(String), ends.map(String)],
     )
   }
 
   /** Returns `undefined` if the database has been restored to a time before `initialize`. */
   async read(partition: number): Promise<StoredPosition | undefined> {
-    const [row] = await this.#query<Omit<StoredPosition, 'offset'> & { offset: string }>(
+    const [row] = await this.#query<
+      Omit<StoredPosition, 'offset' | 'maySkipTo'> & Record<'offset' | 'maySkipTo', string>
+    >(
       `select partition, topic_id as "topicId", next_offset::text as offset, leader_epoch as epoch,
          problem is not null as "isStopped", is_loss_accepted as "isLossAccepted",
-         accepted_partitions as "acceptedPartitions"
+         may_skip_to::text as "maySkipTo", accepted_partitions as "acceptedPartitions"
        from hf.kafka_position join hf.kafka_topic using (edge, topic) where ${OF_TOPIC} and partition = $3`,
       [partition],
     )
-    return row && { ...row, offset: BigInt(row.offset) }
+    return row && { ...row, offset: BigInt(row.offset), maySkipTo: BigInt(row.maySkipTo) }
   }
 
   /** Records an attempt. Returns the number of earlier ones, or `undefined` if the position has changed. */
@@ -87,14 +100,14 @@ export class TopicPositions {
 
   /** Moves a position and clears its problem. Returns false if it was not at `from`. */
   async move(from: Position, { topicId, offset, epoch }: Position): Promise<boolean> {
-    const changes =
-      'topic_id = $6, next_offset = $7, leader_epoch = $8, attempts = 0, problem = null, is_loss_accepted = false'
+    const changes = `topic_id = $6, next_offset = $7, leader_epoch = $8, attempts = 0,
+      problem = null, is_lost = false, is_loss_accepted = false, may_skip_to = -1`
     return (await this.#update(from, changes, [topicId, String(offset), epoch])) !== undefined
   }
 
   /** Records why a partition cannot continue. */
-  async recordProblem(at: Position, problem: string): Promise<void> {
-    await this.#update(at, 'problem = $6', [problem])
+  async recordProblem(at: Position, problem: string, isLost: boolean): Promise<void> {
+    await this.#update(at, 'problem = $6, is_lost = $7', [problem, isLost])
   }
 
   /** Records the end of a partition, from which its lag is computed. */
@@ -122,6 +135,8 @@ export class TopicPositions {
     text: string,
     params: readonly unknown[],
   ): Promise<readonly Row[]> {
-    return (await this.#database.query<Row>(text, [...this.#key, ...params])).rows
+    const run = async (): Promise<readonly Row[]> =>
+      (await this.#database.query<Row>(text, [...this.#key, ...params])).rows
+    return this.#database.share?.run(SHARE, CONNECTION_WAIT_MS, run) ?? run()
   }
 }

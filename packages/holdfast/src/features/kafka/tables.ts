@@ -25,6 +25,8 @@ create table hf.kafka_position (
   end_offset       bigint not null default 0,
   attempts         int not null default 0,
   problem          text,
+  is_lost          boolean not null default false,
+  may_skip_to      bigint not null default -1,
   is_loss_accepted boolean not null default false,
   primary key (edge, topic, partition)
 ) with (fillfactor = 50);
@@ -35,6 +37,8 @@ comment on column hf.kafka_position.leader_epoch     is 'Epoch of the last consu
 comment on column hf.kafka_position.end_offset       is 'End of the partition when it was last measured';
 comment on column hf.kafka_position.attempts         is 'Number of attempts that were started at next_offset';
 comment on column hf.kafka_position.problem          is 'Why the partition is stopped, if it is';
+comment on column hf.kafka_position.is_lost          is 'True if the problem is that messages are missing';
+comment on column hf.kafka_position.may_skip_to      is 'Until the first move: the end of the partition when the subscription began. Retention may delete what precedes it';
 comment on column hf.kafka_position.is_loss_accepted is 'True if an operator has allowed the consumer to continue after missing messages';
 `
 

@@ -1,0 +1,54 @@
+/**
+ * Derives the principal that the handler of a topic's message acts for. The message cannot state one.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import type { Deadline } from '../../base/time/index.ts'
+import { encodePrincipal, receivePrincipal } from '../../execution/auth/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { copyForAttempt, openExecutor } from '../../execution/index.ts'
+import type { Principal, RowMode, Subscription } from '../../model/index.ts'
+
+/** @throws HF_HANDLER_FAILED (effect none) if the result is invalid, or the error of the subscription's function. */
+export async function deriveTopicPrincipal(
+  {
+    serviceContext,
+    deadline,
+  }: { readonly serviceContext: ServiceContext; readonly deadline: Deadline },
+  subscription: Subscription,
+  event: unknown,
+): Promise<Principal | undefined> {
+  const { contract, tenancy } = serviceContext.service
+  const name = `${subscription.event.contract}.${subscription.event.name}`
+  // The shard key can depend on the principal, and the lookup has to see all tenants.
+  const scope = {
+    ...(serviceContext.shards?.unsharded ?? serviceContext),
+    service: { tenancy: undefined },
+  }
+  const share = { operation: name, kind: 'events' } as const
+  const query = async (
+    text: string,
+    params?: readonly unknown[],
+    rowMode?: RowMode,
+  ): Promise<unknown> =>
+    scope.database.transaction(
+      { timeoutMs: deadline.remainingMs(), readOnly: true, share },
+      async (tx) => openExecutor(scope, tx, undefined, 'read-only').query(text, params, rowMode),
+    )
+  // The function was declared for this topic's payload.
+  const derived = await subscription.principal?.({
+    event: copyForAttempt(event),
+    db: { query },
+  } as never)
+  const invalid = (problem: string): HoldfastError =>
+    new HoldfastError('HF_HANDLER_FAILED', {
+      detail: `the principal of ${name} ${problem}`,
+      fix: "Correct the subscription's `principal`.",
+    })
+  const needsTenant = tenancy !== undefined && tenancy.withoutTenant?.includes(name) !== true
+  if (needsTenant && !derived?.tenant) throw invalid('has no tenant')
+  const schema = contract['~contract'].principal
+  if (derived === undefined || schema === undefined) return undefined
+  const parsed = await receivePrincipal(schema, encodePrincipal(derived))
+  if ('principal' in parsed) return parsed.principal
+  throw invalid(`is invalid: ${parsed.problem}`)
+}
