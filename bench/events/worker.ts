@@ -69,5 +69,5 @@ async function loadSubject(): Promise<StartPipeline> {
   const { startBaseline } = await import('./baseline.ts')
   if (kafkaUrl === undefined) return startBaseline
   const { kafkaTransport } = await import('../kafka/baseline.ts')
-  return (...args) => startBaseline(...args, kafkaTransport(kafkaUrl))
+  return (databases, onConsumed) => startBaseline(databases, onConsumed, kafkaTransport(kafkaUrl))
 }

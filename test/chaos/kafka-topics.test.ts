@@ -219,7 +219,8 @@ test("'latest' is fixed once for all partitions, even if the group loses its off
       topics: [{ topic: 'latest.in', partitions: [0] }],
     })
     return offsets.get('latest.in')?.[0] === 2n
-  }).finally(async () => tool.close())
+  })
+  await tool.close()
   await shop.stop()
   await waitUntil('the group is deleted', async () =>
     admin.deleteGroups({ groups: [groupId] }).then(
@@ -322,7 +323,8 @@ test('the consumer passes aborted transactions, markers and compacted offsets (k
   )
   await shop.start('ledger')
   await shop.seen(3)
-  await transact('abort').finally(async () => transactional.close())
+  await transact('abort')
+  await transactional.close()
 
   await waitUntil(
     'the last marker is passed',
@@ -484,21 +486,22 @@ test('unsafe settings prevent the start, and doctor names them', async () => {
   )
 })
 
+const connect = (
+  user: string,
+  password = `${user}-password`,
+  tls: { ca?: string } = { ca: cert },
+): { broker: BrokerFactory } => ({
+  broker: kafka({
+    url: `kafkas://${user}:${password}@127.0.0.1:${cluster.servers[0]?.securePort}`,
+    replicas: 1,
+    connection: { tls },
+  }),
+})
+
 test('TLS and SCRAM work with the documented ACLs, on topics that were created in advance', async () => {
   await using shop = await deploy('secure')
   const edge = 'holdfast-secure.orders.ledger'
   for (const name of [edge, 'secure.out']) await createTopic(name, 4)
-  const connect = (
-    user: string,
-    password = `${user}-password`,
-    tls: { ca?: string } = { ca: cert },
-  ): { broker: BrokerFactory } => ({
-    broker: kafka({
-      url: `kafkas://${user}:${password}@127.0.0.1:${cluster.servers[0]?.securePort}`,
-      replicas: 1,
-      connection: { tls },
-    }),
-  })
   await assert.rejects(
     shop.start('orders', connect('orders')),
     /misconfigured.*authorization failed/,

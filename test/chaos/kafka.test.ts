@@ -81,7 +81,8 @@ async function findLeaders({ name }: Deployment): Promise<readonly number[]> {
     const partitions = [...topics.values()].flatMap((each) => each.partitions)
     leaders = partitions.map(({ leader }) => leader)
     return partitions.every(({ isr, replicas }) => isr.length === replicas.length)
-  }).finally(async () => admin.close())
+  })
+  await admin.close()
   return leaders
 }
 

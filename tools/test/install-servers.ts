@@ -85,20 +85,21 @@ export function installWithApt(name: string): boolean {
 
 function installKafka(): void {
   const hasMaven = spawnSync('mvn', ['--version']).status === 0 || installWithApt('maven')
-  const install = (directory: string): boolean => {
-    const copy = (from: string, to: string): void =>
-      cpSync(join(import.meta.dirname, from), join(directory, to))
-    copy('kafka-pom.xml', 'pom.xml')
-    copy('kafka-run-class.sh', 'bin/holdfast-kafka-run-class')
-    return run(
-      ['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=libs'],
-      directory,
-    )
-  }
-  if (!hasMaven || !installInto('kafka', install))
+  if (!hasMaven || !installInto('kafka', downloadKafka))
     throw new Error(
       'Could not install Kafka. That takes Java 17 or later, Maven, and access to Maven Central.',
     )
+}
+
+function downloadKafka(directory: string): boolean {
+  const copy = (from: string, to: string): void =>
+    cpSync(join(import.meta.dirname, from), join(directory, to))
+  copy('kafka-pom.xml', 'pom.xml')
+  copy('kafka-run-class.sh', 'bin/holdfast-kafka-run-class')
+  return run(
+    ['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=libs'],
+    directory,
+  )
 }
 
 function installFromCondaForge(server: Server): boolean {

@@ -41,8 +41,8 @@ test("a scenario's messages take effect once under faults, and published events 
         })
     },
     finally: {
-      'each message is booked once': async ({ sql }) => {
-        assert.deepEqual(await sql('ledger')`select n from seen order by place`, [
+      'each message is booked once': async ({ sql: read }) => {
+        assert.deepEqual(await read('ledger')`select n from seen order by place`, [
           { n: 1 },
           { n: 2 },
           { n: 3 },

@@ -13,7 +13,7 @@ import {
 } from './handler.ts'
 import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
 import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
-import type { Principal, PrincipalContext, PrincipalOf } from './principal.ts'
+import type { PrincipalContext, PrincipalOf } from './principal.ts'
 import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import type { ShardKey, ShardKeyFunction } from './sharding/sharding-options.ts'
 
@@ -56,7 +56,7 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   /** Present only if it is declared. */
   readonly startFrom?: 'earliest' | 'latest'
   /** Present if the subscription to a topic derives a principal. */
-  readonly principal?: (context: never) => Principal | undefined | Promise<Principal | undefined>
+  readonly principal?: (context: never) => unknown
   /** Present if the subscription declares a lag objective. */
   readonly lag?: LagTarget
   /** The name of the follower that handles the event instead of `handler`. */

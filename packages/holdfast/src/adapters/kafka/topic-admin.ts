@@ -85,10 +85,12 @@ export async function inspect(
 ): Promise<TopicState | undefined> {
   const world = { timers: nodeTimers, random: nodeRandom }
   const client = createAdmin({ world, address, connection: {}, clientId: 'holdfast-doctor' }, topic)
-  return client
-    .run(async (admin) => {
+  try {
+    return await client.run(async (admin) => {
       const found = await findMetadata(admin, topic.name)
       return found && { partitions: found.partitions, configs: await readConfigs(admin, topic) }
     })
-    .finally(async () => client.close())
+  } finally {
+    await client.close()
+  }
 }

@@ -45,10 +45,10 @@ export async function deriveTopicPrincipal(
       fix: "Correct the subscription's `principal`.",
     })
   const needsTenant = tenancy !== undefined && tenancy.withoutTenant?.includes(name) !== true
-  if (needsTenant && !derived?.tenant) throw invalid('has no tenant')
+  if (needsTenant && !Reflect.get(Object(derived), 'tenant')) throw invalid('has no tenant')
   const schema = contract['~contract'].principal
   if (derived === undefined || schema === undefined) return undefined
-  const parsed = await receivePrincipal(schema, encodePrincipal(derived))
+  const parsed = await receivePrincipal(schema, encodePrincipal(Object(derived)))
   if ('principal' in parsed) return parsed.principal
   throw invalid(`is invalid: ${parsed.problem}`)
 }
