@@ -33,6 +33,7 @@ export type Mistake =
   | 'commits after its timeout'
   | 'ignores event IDs'
   | 'stops a batch at a duplicate'
+  | 'skips a failure in a batch'
   | 'trusts the caller header'
   | 'accepts any caller'
   | 'crashes on invalid input'
@@ -162,6 +163,8 @@ export class HandwrittenService {
   async #receive(events: readonly { id: string; data: unknown }[]): Promise<WireResponse> {
     for (const event of events) {
       const { data } = orders.settled.payload.safeParse(event.data)
+      if (data === undefined && events.length > 1 && this.#mistake === 'skips a failure in a batch')
+        continue
       if (data === undefined) return fail('HF_EVENT_INVALID')
       const isKnown = this.#events.has(event.id)
       if (this.#mistake === 'takes no lock') await sleep(this.world.timers, 1)

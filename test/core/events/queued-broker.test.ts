@@ -8,6 +8,8 @@ import {
   createQueuedBroker,
   type Queues,
   createRelay,
+  listDeadLetters,
+  skip,
 } from '../../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
@@ -312,5 +314,95 @@ test('an event from a clock that is far ahead is parked, and its queue continues
     )
     await until(all.world, async () => (await countOutbox(all.consumer)) === 0)
     assertInOrder(await readSeen(all.consumer))
+  })
+})
+
+const failBadKeys = ({ key }: Step): void => {
+  if (key.startsWith('bad')) throw new Error('poison')
+}
+
+/** Makes the next failure of each parked event its last, if that failure counts. */
+async function countDeadLetters(consumer: Database): Promise<number> {
+  await consumer.query(
+    `update hf.outbox set due_at = clock_timestamp(), attempts = 11 where due_at < 'infinity'`,
+  )
+  return (await listDeadLetters(consumer, { edge: EDGE })).length
+}
+
+test('many parked events become dead letters once another event has succeeded', async () => {
+  await withBroker({ ack: 'broker', consume: failBadKeys }, async (all) => {
+    await all.emit(Array.from({ length: 8 }, (_, n) => ({ key: `bad${n}`, n })))
+    await until(
+      all.world,
+      async () =>
+        (await all.consumer.query('select from hf.outbox where attempts > 1')).rowCount === 8,
+    )
+
+    await all.emit([{ key: 'a', n: 1 }])
+
+    await until(all.world, async () => (await countDeadLetters(all.consumer)) === 8)
+  })
+})
+
+test('I3: an event whose dependency is down is parked sooner while others succeed', async () => {
+  await withBroker({ ack: 'broker', consume: failForKeyB }, async (all) => {
+    await all.emit([{ key: 'a', n: 1 }])
+    await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
+
+    await all.emit([{ key: 'b', n: 1 }])
+
+    await until(all.world, async () => (await countOutbox(all.consumer)) === 1)
+    assert.ok(countRequeues(all) <= 3)
+  })
+})
+
+function countRequeues({ telemetry }: Fixture): number {
+  return telemetry.filter((each) => each.type === 'error' && each.operation === 'broker consumer')
+    .length
+}
+
+test('I7: a message that has held its queue for long is parked instead of requeued', async () => {
+  let world: ManualWorld | undefined
+  const consume = (step: Step): void => {
+    if (world === undefined) return
+    world.advance(9_000)
+    world = undefined
+    failForKeyB(step)
+  }
+  await withBroker({ ack: 'broker', consume }, async (all) => {
+    world = all.world
+
+    await all.emit([1, 2, 3].map((n) => ({ key: 'b', n })))
+
+    await until(all.world, async () => (await readSeen(all.consumer)).length === 3)
+    assert.deepEqual(
+      (await readSeen(all.consumer)).map(({ n }) => n),
+      [1, 2, 3],
+    )
+    assert.equal(countRequeues(all), 0)
+  })
+})
+
+test('I8: a skipped dead letter has no effect when its message is delivered again', async () => {
+  let isFixed = false
+  const consume = (step: Step): void => (isFixed ? undefined : failBadKeys(step))
+  await withBroker({ ack: 'broker', consume, redeliveries: 1 }, async (all) => {
+    const { system, orders: service } = eventSystem()
+    const context = createTestContext(
+      { system, service },
+      { world: all.world, database: all.emitter },
+    )
+    const sender = createQueuedBroker(context, all.broker.queues())
+    const time = new Date(all.world.clock.wallMs()).toISOString()
+    const messages = [1, 2].map((n) => ({ ...createMessage(n, 'bad'), time }))
+    await sender.deliverAll?.('inventory', messages.slice(0, 1), 1_000)
+    await until(all.world, async () => (await countDeadLetters(all.consumer)) === 1)
+    await skip(all.consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
+    isFixed = true
+
+    await sender.deliverAll?.('inventory', messages, 1_000)
+
+    await until(all.world, () => all.broker.storedCount === 0)
+    assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
   })
 })

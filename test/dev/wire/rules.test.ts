@@ -32,6 +32,7 @@ const FAILING_RULES: readonly (readonly [Mistake, ...string[]])[] = [
   ['commits after its timeout', 'expired-deadline'],
   ['ignores event IDs', 'redelivered-event', 'concurrent-event', 'event-batch'],
   ['stops a batch at a duplicate', 'event-batch'],
+  ['skips a failure in a batch', 'event-batch'],
   ['trusts the caller header', 'client-certificate'],
   ['accepts any caller', 'undeclared-caller', 'client-certificate'],
   ['crashes on invalid input', 'invalid-input'],

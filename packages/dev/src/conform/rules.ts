@@ -309,10 +309,17 @@ async function eventBatch(trial: Trial): Promise<void> {
   await trial.succeed(known)
   const events = [await trial.request(), known, await trial.request()]
   const body = `[${events.map((each) => each.body).join(',')}]`
-  const response = await trial.send({
-    ...withHeader(known, header.contentType, BATCH_MEDIA_TYPE),
-    body,
-  })
+  const batch = withHeader(known, header.contentType, BATCH_MEDIA_TYPE)
+  const response = await trial.send({ ...batch, body })
   await expectSuccess(trial.operation, response, what)
   await trial.expectEffects(3, what)
+  const invalid = { ...JSON.parse((await trial.request()).body), data: [true] }
+  if ((await validate(inputSchemaOf(trial.operation), invalid.data)).issues === undefined) return
+  const partial = await trial.send({ ...batch, body: `[${known.body},${JSON.stringify(invalid)}]` })
+  if (isSuccess(partial))
+    throw unexpected(
+      'a batch with an invalid event',
+      partial,
+      'a failure, because a success deletes all of its events',
+    )
 }

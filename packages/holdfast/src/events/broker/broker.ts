@@ -55,6 +55,8 @@ export interface BrokerReceiver {
   stop(): Promise<void>
   /** Lists what keeps the service from receiving, for its health endpoint. */
   problems?(): readonly RelayProblem[]
+  /** Reports each event that takes effect without being parked. The relay does not see those. */
+  onDelivered?(listener: (delivered: Pick<Message, 'edge' | 'event'>) => void): void
   /** Disconnects from the broker. */
   close(): Promise<void>
 }

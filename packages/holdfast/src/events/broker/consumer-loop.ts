@@ -15,13 +15,16 @@
  *   I3. A failure that is unrelated to the event (the database or a dependency is down, or the
  *       service is draining) parks nothing. The message is requeued with increasing backoff, up to
  *       REDELIVERIES_MAX times. After that it is parked, because a dependency may be failing for
- *       this event alone.
+ *       this event alone. If the edge has just delivered other events, it is parked after a second.
  *   I4. A message that was redelivered more often than that is assumed to crash its consumer. It is
  *       parked without another attempt, and the relay then records each attempt before making it
  *       (V5 in `events/relay/edge-sender.ts`).
  *   I5. No error ends the loop, and one queue cannot block another.
  *   I6. The queue determines the producer. A message with an event of another edge or producer is
  *       forged, and is neither delivered nor parked.
+ *   I7. A message holds its queue for at most two delivery timeouts. Its remaining events are then
+ *       parked, and the relay separates the slow ones from the others.
+ *   I8. A redelivery does not bring back an event that an operator has skipped.
  */
 import { type Code, HoldfastError } from '../../base/errors/index.ts'
 import { sleep } from '../../base/world/index.ts'
@@ -44,6 +47,7 @@ import { PARTITIONS, type Partition } from '../../execution/outbox/index.ts'
 import { responseToError } from './http-push.ts'
 import type { Queues, ReceivedMessage } from './queues.ts'
 import { backoffMs, delayMs, isUnavailable, OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
+import { Deadline } from '../../base/time/index.ts'
 
 /** The longest wait for the next message. A lost pull request goes unnoticed for this long. */
 const TAKE_WAIT_MS = 5_000
@@ -60,6 +64,12 @@ const KEEP_ALIVE_INTERVAL_MS = 5_000
  */
 const REDELIVERIES_MAX = OUTAGE_ATTEMPTS_MAX
 
+/** If an edge has delivered an event this recently, the outage may affect only one shard or tenant. */
+const PARTIAL_OUTAGE = { deliveredWithinMs: 30_000, redeliveriesMax: 3 }
+
+/** No delivery of a message starts after this time, which one that times out has always used up. */
+const HOLD_MS_MAX = 0.8 * DELIVERY_TIMEOUT_MS
+
 /**
  * The number of redeliveries after which a message whose sender waits for a reply is assumed to
  * crash its consumer. Such a message is never requeued on purpose, so a redelivery usually means a
@@ -73,6 +83,9 @@ export class ConsumerLoop {
   readonly #queues: Queues
   readonly #inbox: LocalDelivery
   readonly #shutdown = new AbortController()
+  readonly #deliveredAtMs = new Map<string, number>()
+  /** They are called with each event that the loop has delivered. */
+  readonly listeners: Set<(envelope: Envelope) => void> = new Set()
   #loops: readonly Promise<void>[] = []
 
   constructor(serviceContext: ServiceContext, queues: Queues, inbox: LocalDelivery) {
@@ -161,11 +174,15 @@ export class ConsumerLoop {
     received: ReceivedMessage,
     parking: Parking,
   ): Promise<HoldfastError | undefined> {
+    const hold = Deadline.in(this.#serviceContext.world.clock, HOLD_MS_MAX)
     const shouldRequeue = (failure: HoldfastError): boolean =>
-      received.redeliveries < REDELIVERIES_MAX && isUnrelatedToMessage(failure)
-    const envelopes = [received, ...(received.following ?? [])].flatMap((each) =>
+      isUnrelatedToMessage(failure) &&
+      !hold.hasPassed() &&
+      received.redeliveries < this.#redeliveriesMaxOf(queue)
+    const decoded = [received, ...(received.following ?? [])].flatMap((each) =>
       this.#decode(queue, each),
     )
+    const envelopes = received.redeliveries === 0 ? decoded : await parking.withoutSkipped(decoded)
     const blocked = new Set(await parking.findBlockedKeys(envelopes.map(({ key }) => key)))
     const unblocked = envelopes.filter(({ key }) => !blocked.has(key))
     let remaining = envelopes
@@ -179,14 +196,22 @@ export class ConsumerLoop {
       if (failure === undefined) remaining = envelopes.filter(({ key }) => blocked.has(key))
     }
     for (const each of remaining) {
-      const isBlocked = blocked.has(each.key)
-      const failure = isBlocked ? undefined : await deliverOne(each)
-      if (failure === undefined && !isBlocked) continue
+      const isDeferred = blocked.has(each.key) || hold.hasPassed()
+      const failure = isDeferred ? undefined : await deliverOne(each)
+      if (failure === undefined && !isDeferred) continue
       if (failure !== undefined && shouldRequeue(failure)) return failure
       await parking.park(each, failure)
       if (each.key !== '') blocked.add(each.key)
     }
     return undefined
+  }
+
+  #redeliveriesMaxOf({ edge }: Partition): number {
+    const sinceMs =
+      this.#serviceContext.world.clock.monotonicMs() - (this.#deliveredAtMs.get(edge) ?? -Infinity)
+    return sinceMs < PARTIAL_OUTAGE.deliveredWithinMs
+      ? PARTIAL_OUTAGE.redeliveriesMax
+      : REDELIVERIES_MAX
   }
 
   /** Delivers the events, and returns the error if they were not committed. */
@@ -207,7 +232,10 @@ export class ConsumerLoop {
       timeoutMs: DELIVERY_TIMEOUT_MS,
       traceparent: isSingle ? first.traceparent : undefined,
     })
-    return isAcknowledged(response) ? undefined : responseToError(first, name, response)
+    if (!isAcknowledged(response)) return responseToError(first, name, response)
+    this.#deliveredAtMs.set(edge, this.#serviceContext.world.clock.monotonicMs())
+    for (const listener of this.listeners) for (const each of envelopes) listener(each)
+    return undefined
   }
 
   /** Decodes the events in a message. An invalid message is reported and treated as empty. */

@@ -31,6 +31,7 @@ import {
 } from '../../execution/outbox/index.ts'
 import { accountNameOf } from '../../telemetry/index.ts'
 import { decideRetry } from '../relay/retry-policy.ts'
+import { isSkippedSql } from '../dead-letters/dead-letters.ts'
 
 /** The maximum number of parked rows per queue. */
 const PARKED_MAX = 10_000
@@ -82,10 +83,17 @@ export class Parking {
     })
   }
 
-  /**
-   * Parks a message. Without a `failure`, the message is only waiting behind a parked message with
-   * the same key.
-   */
+  /** Removes the events that were parked before, and that an operator has skipped since. */
+  async withoutSkipped(envelopes: readonly Envelope[]): Promise<readonly Envelope[]> {
+    const { rows } = await this.#serviceContext.database.query<{ id: string }>(
+      `select id from unnest($2::text[]) as given (id) where ${isSkippedSql('$1::text', 'given.id')}`,
+      [this.#queue.edge, envelopes.map(({ id }) => id)],
+    )
+    const skipped = new Set(rows.map(({ id }) => id))
+    return envelopes.filter(({ id }) => !skipped.has(id))
+  }
+
+  /** Parks a message. Without a `failure`, the relay makes its first attempt when its key is free. */
   async park(envelope: Envelope, failure: HoldfastError | undefined): Promise<void> {
     const { edge, partition } = this.#queue
     const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope

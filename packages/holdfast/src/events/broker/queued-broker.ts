@@ -65,6 +65,7 @@ class QueuedBroker implements Broker {
       start: async (inbox) => this.#start(inbox, consumerLoop),
       stop: async () => consumerLoop.stop(),
       problems: () => queues.problems?.() ?? [],
+      onDelivered: (listener) => void consumerLoop.listeners.add(listener),
       close: async () => queues.close(),
     }
   }

@@ -377,18 +377,32 @@ const WITH_WAIT = `headers || jsonb_build_object('waitedMs', coalesce((headers -
 /**
  * Returns SQL that records a decision for each row of `source`, including the payload of skipped
  * rows. The tuple names the parameters that hold the action, the operator and the reason. The
- * record moves with the event's bucket, so that erasing a stream still reaches the payload.
+ * record moves with the event's bucket, so that erasing a stream still reaches the payload. The
+ * first skip of an event has a predictable ID, by which a consumer recognizes a redelivery.
  */
 export function buildAuditInsert(
   source: string,
   [action, by, reason]: readonly [string, string, string],
 ): string {
   return `insert into hf.inbox (bucket, id, kind, state, response)
-  select bucket, hf.inbox_id('dead:' || edge, id || '/' || nextval('hf.seq')), hf.inbox_kind('dead'), 'dead',
+  select bucket,
+    case when ${action}::text = 'skip' and row_number() over (partition by edge, id) = 1
+        and not ${isSkippedSql(`${source}.edge`, `${source}.id`)}
+      then ${skipIdSql('edge', 'id')} else hf.inbox_id('dead:' || edge, id || '/' || nextval('hf.seq')) end,
+    hf.inbox_kind('dead'), 'dead',
     jsonb_build_object('edge', edge, 'id', id,
     'action', ${action}::text, 'by', ${by}::text, 'reason', ${reason}::text, 'key', key,
     'event', headers ->> 'event', 'payload', case ${action}::text when 'skip' then payload end)::text
   from ${source}`
+}
+
+/** Returns a condition that holds if an operator has skipped an event. The arguments are SQL expressions. */
+export function isSkippedSql(edge: string, id: string): string {
+  return `exists (select from hf.inbox as decision where decision.id = ${skipIdSql(edge, id)} offset 0)`
+}
+
+function skipIdSql(edge: string, id: string): string {
+  return `hf.inbox_id('dead:' || ${edge}, ${id} || '/skip')`
 }
 
 const IS_SELECTED = `edge = $1 and partition = $2 and seq = any($3::bigint[]) and due_at = 'infinity'`

@@ -100,6 +100,10 @@ export class EdgeSender {
     this.#unreachable = new FailureStreaks(clock)
     this.#backoff = new ConsumerBackoff(clock, random)
     this.breaker = new FlowBreaker(clock)
+    // Otherwise it would seem that all events fail, and no parked one would become a dead letter.
+    broker.receiver?.onDelivered?.(({ edge: name, event }) => {
+      if (name === edge.name) this.breaker.recordSuccess({ headers: { event } })
+    })
     this.#capacity = capacityOf(serviceContext.system, edge)
     // A binary-mode request holds only one event, and a prepare phase needs the whole timeout. A
     // queued broker uses its own format, and handles events in parallel only within one message.

@@ -84,7 +84,7 @@ export class FlowBreaker {
   }
 
   /** Records that a message was delivered. */
-  recordSuccess({ headers }: MessageRef): void {
+  recordSuccess({ headers }: Pick<MessageRef, 'headers'>): void {
     const nowMs = this.#clock.monotonicMs()
     const type = this.#typeState(headers.event)
     if (type.ids.size >= MESSAGES_MIN) type.clearedUntilMs = nowMs + CLEARED_MS
