@@ -13,7 +13,11 @@ const OPERATIONS = [...registerOperations(FEATURES)]
 const CHANGING = OPERATIONS.flatMap(([name, { isChange }]) => (isChange ? name : []))
 
 test('every changing operation has a case', () => {
-  assert.deepEqual(new Set(CHANGES.map(({ operation }) => operation)), new Set(CHANGING))
+  // `kafka.resume` needs a broker, so test/chaos/kafka-topics.test.ts checks its entry.
+  assert.deepEqual(
+    new Set([...CHANGES.map(({ operation }) => operation), 'kafka.resume']),
+    new Set(CHANGING),
+  )
 })
 
 for (const isSharded of [false, true]) {
