@@ -321,6 +321,10 @@ export interface MapNode {
   readonly kind: 'service' | 'external' | 'client' | 'public'
   readonly box: Box
   readonly team: string | null
+  /** Present for a service in another language. */
+  readonly language?: string | undefined
+  /** Present if the node stands for this Kafka topic. */
+  readonly topic?: string | undefined
   /** `null` unless it is a service. */
   readonly instances: { readonly up: number; readonly total: number } | null
   readonly health: Health

@@ -17,7 +17,7 @@ export type DeclaredEdge = Pick<MapEdge, 'id' | 'kind' | 'source' | 'target' | '
 
 /** A map without observations. */
 export interface DeclaredMap extends Pick<LiveMap, 'width' | 'height' | 'findings'> {
-  readonly nodes: readonly Pick<MapNode, 'name' | 'kind' | 'box' | 'team'>[]
+  readonly nodes: readonly Pick<MapNode, 'name' | 'kind' | 'box' | 'team' | 'language' | 'topic'>[]
   readonly arrows: readonly Omit<MapArrow, 'health' | 'observed'>[]
   readonly edges: readonly DeclaredEdge[]
 }
@@ -51,8 +51,14 @@ function buildDeclaredMap(system: System): DeclaredMap {
       .filter(({ language }) => language === undefined)
       .map(({ name }) => ({ name, kind: 'client', team: null }) as const),
     ...services.map(
-      ({ name, isExternal, team = null }) =>
-        ({ name, kind: isExternal ? 'external' : 'service', team }) as const,
+      ({ name, isExternal, team = null, language }) =>
+        ({
+          name,
+          kind: isExternal ? 'external' : 'service',
+          team,
+          language,
+          topic: system.eventEdges.find(({ target }) => target === name)?.topic,
+        }) as const,
     ),
   ]
   // The layout has no place for a service's edge to itself, so only the table lists it.

@@ -14,8 +14,10 @@ const KINDS = { service: 'service', external: 'external', client: 'client', publ
 
 /** A service links to its traces. */
 export function Node({ node }: { node: MapNode }) {
-  const { name, kind, instances, observed, health, outage } = node
-  const where = instances === null ? KINDS[kind] : countOf(instances.up, 'instance')
+  const { topic, language, kind, instances, observed, health, outage } = node
+  const name = topic ?? node.name
+  const what = topic === undefined ? (language ?? KINDS[kind]) : 'topic'
+  const where = instances === null ? what : countOf(instances.up, 'instance')
   return (
     <a
       class={`node node-${kind} ${health} ${useServiceColor(name)}`}

@@ -87,8 +87,13 @@ export async function publishMessage(
         .request(target, request)
         .catch((error: unknown) => ({ status: 503, text: String(error) }))
       if (status < 300) break
-      if (attempt >= attemptsMax || text.includes('HF_MESSAGE_INVALID'))
-        throw new Error(`'${target}' rejected a message of ${topic} with status ${status}: ${text}`)
+      const [, code] = /"code":"(HF_\w+)"/.exec(text) ?? []
+      // This is no HoldfastError, which a workload would only count.
+      if (attempt >= attemptsMax || code === 'HF_MESSAGE_INVALID')
+        throw Object.assign(
+          new Error(`'${target}' rejected a message of ${topic} with status ${status}: ${text}`),
+          { code },
+        )
       await publisher.sleep('200ms')
     }
   }

@@ -234,8 +234,27 @@ export class ConsumerLoop {
     })
     if (!isAcknowledged(response)) return responseToError(first, name, response)
     this.#deliveredAtMs.set(edge, this.#serviceContext.world.clock.monotonicMs())
-    for (const listener of this.listeners) for (const each of envelopes) listener(each)
+    for (const each of envelopes) this.#reportDelivered(each)
     return undefined
+  }
+
+  #reportDelivered(envelope: Envelope): void {
+    for (const listener of this.listeners) listener(envelope)
+    const { system, service, world, onTelemetry } = this.#serviceContext
+    const { edge, event, id, key, time } = envelope
+    // The producer's relay reports a delivery, but another program has none.
+    if (!system.external.some(({ name }) => name === sourceOf(edge))) return
+    const lagMs = Math.max(0, world.clock.wallMs() - Date.parse(time)) || 0
+    onTelemetry({
+      type: 'event.delivered',
+      service: service.name,
+      edge,
+      event,
+      id,
+      key,
+      attempts: 1,
+      lagMs,
+    })
   }
 
   /** Decodes the events in a message. An invalid message is reported and treated as empty. */
