@@ -17,9 +17,11 @@ import {
   ResourceTypes,
   stringSerializers,
 } from '@platformatic/kafka'
+import { contract, external, service, sql, subscribe, system } from 'holdfast'
 import { kafka } from 'holdfast/kafka'
 import { type BrokerFactory, type RunningSystem, serve } from 'holdfast/node'
 import { Pool } from 'pg'
+import { z } from 'zod'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { waitUntil } from '../support/broker-rig.ts'
@@ -459,6 +461,108 @@ test('a database that loses its last commits consumes those messages again, in o
   await write(shop, 'a', [3])
 
   assert.deepEqual(await shop.seen(3), { a: [1, 2, 3] })
+})
+
+test('an idle partition notices a rewound position, and a new messageId repeats nothing', async () => {
+  await using shop = await deploy('rewound')
+  const waitForEnd = async (end: number): Promise<void> =>
+    waitUntil(
+      'the position is at the end',
+      async () =>
+        (await shop.count(
+          `hf.kafka_position where next_offset = ${end} and end_offset = ${end}`,
+        )) === 1,
+    )
+  await write(shop, 'a', [1, 2])
+  await shop.start('ledger')
+  await waitForEnd(2)
+  await shop.stop()
+  await shop.start('ledger', { topic: { messageId: ({ n }) => String(n) } })
+  await write(shop, 'a', [3])
+  await waitForEnd(3)
+  await shop.ledger.query(
+    'update hf.kafka_position set next_offset = 0, end_offset = 0, leader_epoch = -1',
+  )
+  await waitForEnd(3)
+
+  assert.deepEqual(await shop.seen(3), { a: [1, 2, 3] })
+})
+
+test('a topic cannot be consumed under a new name', async () => {
+  await using shop = await deploy('renamed')
+  await shop.start('ledger')
+
+  await assert.rejects(
+    shop.start('ledger', { contractName: 'invoicing' }),
+    /as billing.invoiced. As invoicing.invoiced/,
+  )
+})
+
+test('a record that Kafka rejects fails alone', async () => {
+  await using shop = await deploy('rejected')
+  await createTopic('rejected.out', 1, { 'cleanup.policy': 'compact' })
+  await shop.start('orders,ledger', { isLooped: true })
+  await shop.send(
+    'shipped',
+    ['', ...upTo(16).map(String)].map((key) => ({ key, n: 1 })),
+  )
+
+  await shop.seen(16)
+  await waitUntil('the attempt is counted', () =>
+    shop.telemetry.some(
+      (each) =>
+        each.type === 'event.delivery_failed' &&
+        each.attempts > 0 &&
+        each.error.includes('HF_EVENT_INVALID'),
+    ),
+  )
+})
+
+test('a principal is derived after the earlier messages of its key, and a parked message has its tenant', async (context) => {
+  await using shop = await deploy('tenants')
+  const { billing } = declareShop('tenants')
+  const own = contract(
+    'ledger',
+    {},
+    { principal: z.object({ id: z.string(), tenant: z.string() }) },
+  )
+  const ledger = service(
+    own,
+    sql({ migrations: new URL('../support/kafka-shop/ledger/', import.meta.url) }),
+    {
+      handlers: {},
+      subscriptions: [
+        subscribe(
+          billing.invoiced,
+          async ({ tx, event, principal }) => {
+            if (event.n === 3) throw new Error('poison')
+            await tx.query('insert into seen (key, n) values ($1, $2)', [
+              principal?.tenant,
+              event.n,
+            ])
+          },
+          {
+            principal: async ({ db }) => ({
+              id: 'billing',
+              tenant: `t${(await db.query('select 1 from seen')).rows.length}`,
+            }),
+          },
+        ),
+      ],
+    },
+  )
+  await write(shop, 'a', [1, 2, 3])
+  const running = await serve(
+    system('tenants', { services: [ledger], external: [external(billing)] }),
+    { environment: shop.environment },
+  )
+  context.after(async () => running.drain())
+
+  assert.deepEqual(await shop.seen(2), { t0: [1], t1: [2] })
+  await waitUntil(
+    'it is parked',
+    async () => (await shop.count("hf.outbox where headers ->> 'account' like '%t2'")) === 1,
+  )
 })
 
 test('unsafe settings prevent the start, and doctor names them', async () => {

@@ -98,8 +98,5 @@ test('a deployment needs its address and admits it, but has no workload or queue
     [['HOLDFAST_URL_LEGACY'], ['legacy'], []],
   )
   assert.deepEqual(listBrokerUsers(mixed)[0]?.produces, [])
-  assert.deepEqual(
-    listTopics(mixed, ledgerService, 'p').filter(({ edge }) => edge === 'ledger>legacy'),
-    [],
-  )
+  assert.deepEqual(listTopics(mixed, ledgerService, 'p'), [])
 })

@@ -30,6 +30,7 @@ export interface ShopOptions {
   readonly isLooped?: boolean
   /** True if `ledger` keeps no record of the events from `orders`, like a consumer without an inbox. */
   readonly forgetsEvents?: boolean
+  readonly contractName?: string
   /** Runs in the handler of the topic. */
   readonly consume?: (step: Step) => void | Promise<void>
 }
@@ -47,7 +48,7 @@ export function declareShop(name: string, options: ShopOptions = {}) {
     placed: event({ payload: Step, orderingKey: ({ key }) => key }),
     shipped: event({ payload: Step, orderingKey: ({ key }) => key, publishTo: `${name}.out` }),
   })
-  const billing = contract('billing', {
+  const billing = contract(options.contractName ?? 'billing', {
     invoiced: topic(`${name}.${options.isLooped ? 'out' : 'in'}`, {
       payload: Step,
       ...options.topic,

@@ -1,7 +1,7 @@
 /**
  * Runs requests on a client of `@platformatic/kafka`, with a time limit and with Holdfast's errors.
  *
- * A client is discarded after any failure. Many bug reports of Kafka clients describe one that is
+ * A client is discarded after a failure. Many bug reports of Kafka clients describe one that is
  * stuck with a stale leader, coordinator or connection, and a new client has none of these.
  */
 import {
@@ -46,7 +46,7 @@ export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): P
     this.#create = create
   }
 
-  /** @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED, HF_BODY_TOO_LARGE */
+  /** @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED, HF_BODY_TOO_LARGE, HF_EVENT_INVALID */
   async run<T>(
     request: (client: Client) => Promise<T>,
     timeoutMs: number = REQUEST_MS_MAX,
@@ -61,8 +61,10 @@ export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): P
     try {
       return await Promise.race([interrupted, request(client)])
     } catch (error) {
-      if (this.#client === client) void this.#discard()
-      throw toHoldfastError(this.#topic, error)
+      const failure = toHoldfastError(this.#topic, error)
+      // A rejected record must not interrupt the writes of other keys.
+      if (this.#client === client && !isRejectedRecord(failure)) void this.#discard()
+      throw failure
     } finally {
       cancel()
       this.#pending.delete(reject)
@@ -108,6 +110,11 @@ export function isKafkaError(error: unknown, ...names: readonly string[]): boole
   return error instanceof Error && names.some((name) => findErrorBy(error, 'apiId', name) !== null)
 }
 
+/** True if Kafka works, but does not accept this record. */
+export function isRejectedRecord({ code }: HoldfastError): boolean {
+  return code === 'HF_BODY_TOO_LARGE' || code === 'HF_EVENT_INVALID'
+}
+
 const ACL_FIX = 'Grant the ACLs that docs/operate/kafka.md lists, or create the topic in advance.'
 
 /** The errors that a retry does not resolve. */
@@ -130,6 +137,12 @@ function toHoldfastError(topic: string, cause: unknown): HoldfastError {
       detail,
       cause,
       fix: "Raise the topic's max.message.bytes.",
+    })
+  if (isKafkaError(cause, 'INVALID_RECORD'))
+    return new HoldfastError('HF_EVENT_INVALID', {
+      detail,
+      cause,
+      fix: 'If the topic is compacted, give the event an `orderingKey`.',
     })
   const [, fix] = Object.entries(FIXES).find(([name]) => isKafkaError(cause, name)) ?? []
   return fix === undefined

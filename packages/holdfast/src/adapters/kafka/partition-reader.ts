@@ -42,6 +42,9 @@ const DELIVERY_BYTES = { min: 256, initial: 8_192, max: 131_072 }
 /** A quarter of the timeout of a delivery. */
 const SLOW_DELIVERY_MS = 2_500
 
+/** How long what was stored is assumed to be there. A failover can lose it while a partition is idle. */
+export const STORED_STATE_TTL_MS = 15_000
+
 /** Reads from its construction until `stop`. */
 export class PartitionReader {
   readonly #options: ReaderOptions
@@ -56,7 +59,13 @@ export class PartitionReader {
     this.#log = new PartitionLog(options.settings, options.topic.name)
     this.#loop = new ReadLoop(options.context, options.topic.edge)
     let known: StoredPosition | undefined
+    let expiresMs = 0
     this.#loop.start(async (signal) => {
+      const nowMs = options.context.world.clock.monotonicMs()
+      if (nowMs >= expiresMs) {
+        known = undefined
+        expiresMs = nowMs + STORED_STATE_TTL_MS
+      }
       const from = known ?? (await readPosition())
       this.position = from
       // After a failure, the position is read again.

@@ -74,7 +74,7 @@ export class KafkaQueues implements Queues {
     )
   }
 
-  /** Writes events for other programs. @throws HF_BROKER_UNAVAILABLE, HF_BODY_TOO_LARGE */
+  /** Writes events for other programs. @throws HF_BROKER_UNAVAILABLE, HF_BODY_TOO_LARGE, HF_EVENT_INVALID */
   async publish(topic: string, messages: readonly Message[], timeoutMs: number): Promise<void> {
     const records = messages.map((each) => toPublishedRecord(this.#context.service.name, each))
     await this.#getWriter(topic).write(records, timeoutMs)

@@ -13,7 +13,7 @@ import { PARTITIONS } from '../../execution/outbox/index.ts'
 import { type StoredPosition, TopicPositions } from '../../features/kafka/index.ts'
 import { isKafkaError, KafkaClient } from './client.ts'
 import { PartitionLog } from './partition-log.ts'
-import { PartitionReader, type ReaderOptions } from './partition-reader.ts'
+import { PartitionReader, type ReaderOptions, STORED_STATE_TTL_MS } from './partition-reader.ts'
 import { ReadLoop } from './read-loop.ts'
 import { createAdmin, ensureTopic } from './topic-admin.ts'
 
@@ -37,6 +37,7 @@ export class TopicConsumer {
   readonly #readers = new Map<number, PartitionReader>()
   /** The end offsets that were recorded, by partition. */
   readonly #ends = new Map<number, bigint>()
+  #endsExpireMs = 0
   /** The number of partitions that have a position. */
   #partitions = 0
   /** The number of partitions when the member joined, or 0 if it has to join. */
@@ -159,6 +160,11 @@ export class TopicConsumer {
   }
 
   async #recordEnds(): Promise<void> {
+    const nowMs = this.#options.context.world.clock.monotonicMs()
+    if (nowMs >= this.#endsExpireMs) {
+      this.#ends.clear()
+      this.#endsExpireMs = nowMs + STORED_STATE_TTL_MS
+    }
     for (const [partition, end] of (await this.#log.listOffsets('latest')).entries()) {
       if (!this.#readers.has(partition) || this.#ends.get(partition) === end) continue
       await this.#options.positions.recordEnd(partition, end)

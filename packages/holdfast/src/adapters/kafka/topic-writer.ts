@@ -15,7 +15,7 @@ import { type Admin, murmur2, ProduceAcks, Producer } from '@platformatic/kafka'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { TopicPositions } from '../../features/kafka/index.ts'
-import { KafkaClient, type KafkaSettings } from './client.ts'
+import { isRejectedRecord, KafkaClient, type KafkaSettings } from './client.ts'
 import type { OutgoingRecord } from './records.ts'
 import { createAdmin, ensureTopic, readConfigs } from './topic-admin.ts'
 import { findUnsafeSettings, type Topic } from './topics.ts'
@@ -47,7 +47,7 @@ export class TopicWriter {
     return this.#checked.partitions
   }
 
-  /** @throws HF_BROKER_UNAVAILABLE, HF_BODY_TOO_LARGE */
+  /** @throws HF_BROKER_UNAVAILABLE, HF_BODY_TOO_LARGE, HF_EVENT_INVALID */
   async write(records: readonly OutgoingRecord[], timeoutMs: number): Promise<void> {
     try {
       await this.#producer.run(async (producer) => {
@@ -64,7 +64,7 @@ export class TopicWriter {
         await producer.send({ messages, acks: ProduceAcks.ALL })
       }, timeoutMs)
     } catch (cause) {
-      if (!isHoldfastError(cause) || cause.code === 'HF_BODY_TOO_LARGE') throw cause
+      if (!isHoldfastError(cause) || isRejectedRecord(cause)) throw cause
       this.#checked = undefined
       throw new HoldfastError('HF_BROKER_UNAVAILABLE', {
         edge: this.#topic.edge,

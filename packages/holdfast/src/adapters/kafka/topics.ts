@@ -2,7 +2,13 @@
  * Lists the topics that a service uses, and judges their settings. It does not need the Kafka client.
  */
 import { PARTITIONS } from '../../execution/outbox/index.ts'
-import type { EventEdge, Service, Subscription, System } from '../../model/index.ts'
+import {
+  type EventEdge,
+  isForeign,
+  type Service,
+  type Subscription,
+  type System,
+} from '../../model/index.ts'
 import { inSyncReplicasMin } from './guarantees.ts'
 
 /** A topic as one service uses it. */
@@ -44,7 +50,7 @@ export function replyTopic(prefix: string, edge: string, access: Topic['access']
 
 /** Lists the topics that a service reads or writes. */
 export function listTopics(
-  { eventEdges }: System,
+  { eventEdges, external: others }: System,
   service: Service,
   prefix: string,
 ): readonly Topic[] {
@@ -59,7 +65,8 @@ export function listTopics(
           ? [{ kind: 'external', name: read.name, edge, access: 'read', subscription }]
           : []
       })
-      if (external.length === events.length) return external
+      const sendsOverHttp = others.some((each) => each.name === source && isForeign(each))
+      if (sendsOverHttp || external.length === events.length) return external
       const isProducer = source === service.name
       return [
         ...external,

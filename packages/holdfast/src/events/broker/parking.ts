@@ -17,6 +17,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import { queryWithRelaySettings } from '../../db/index.ts'
 import { decodePrincipal } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { findTopicPrincipal } from '../consumer/topic-principal.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import { inEventContext } from '../envelope/event-context.ts'
 import {
@@ -98,7 +99,14 @@ export class Parking {
     const { edge, partition } = this.#queue
     const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope
     const payloadJson = JSON.stringify(payload)
-    const account = accountNameOf(decodePrincipal(envelope.principal ?? ''))
+    const subscription = this.#serviceContext.service.subscriptions.find(
+      (each) => `${each.event.contract}.${each.event.name}` === event,
+    )
+    const account = accountNameOf(
+      subscription?.principal === undefined
+        ? decodePrincipal(envelope.principal ?? '')
+        : await findTopicPrincipal(this.#serviceContext, subscription, envelope),
+    )
     const headers: OutboxHeaders = {
       event,
       time,

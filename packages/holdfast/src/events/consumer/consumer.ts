@@ -101,6 +101,11 @@ interface DeliveryContext {
 /** A validated event of a delivery, ready for its handler. */
 interface ReceivedEvent extends TracedEvent {
   readonly subscription: Subscription
+  /**
+   * The event is new if none of these is in the inbox. A topic's message has its position besides its
+   * message ID, so releases that disagree about the latter still recognize each other's work.
+   */
+  readonly ids: readonly string[]
   /** The payload as parsed by the subscriber's schema. */
   readonly event: unknown
   readonly context: OperationContext
@@ -144,7 +149,12 @@ export async function receive(
     const receivedEvents = deduplicate(parsed, ({ envelope }) => envelope.id)
     let duplicates = 0
     await runInKeyOrder(receivedEvents, concurrencyOf(delivery, receivedEvents), async (group) => {
-      const count = await consumeAndReport(delivery, group)
+      const [first] = group
+      const ready =
+        first?.subscription.principal === undefined
+          ? group
+          : [await withDerivedPrincipal(delivery, first)]
+      const count = await consumeAndReport(delivery, ready)
       duplicates += count
     })
     return buildAckResponse(duplicates === receivedEvents.length)
@@ -175,24 +185,19 @@ async function parseReceivedEvent(
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
-  const stated =
+  const principal =
     envelope.principal === undefined
       ? undefined
       : await validatePrincipal(serviceContext, envelope, subscription)
-  const principal =
-    subscription.principal === undefined
-      ? stated
-      : await awaitUntilDeadline(
-          delivery,
-          deriveTopicPrincipal(delivery, subscription, event),
-          'the principal was derived',
-        )
   const { shardBy, concurrency } = subscription
   const background = { kind: 'events', account: accountNameOf(principal), concurrency } as const
   return {
     placement:
-      shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event),
+      subscription.principal === undefined
+        ? shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event)
+        : undefined,
     envelope,
+    ids: envelope.id === sent.id ? [sent.id] : [sent.id, envelope.id],
     subscription,
     event,
     parent,
@@ -205,6 +210,32 @@ async function parseReceivedEvent(
       background,
       caller: subscription.event.contract,
     },
+  }
+}
+
+/** Runs when it is the event's turn, because an earlier event with its key can change the result. */
+async function withDerivedPrincipal(
+  delivery: DeliveryContext,
+  received: ReceivedEvent,
+): Promise<ReceivedEvent> {
+  const { serviceContext, deadline } = delivery
+  const { subscription, event, envelope, context } = received
+  const { shardBy, concurrency } = subscription
+  try {
+    const principal = await deriveTopicPrincipal(delivery, subscription, event)
+    const background = { kind: 'events', account: accountNameOf(principal), concurrency } as const
+    const placement =
+      shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event)
+    return { ...received, placement, context: { ...context, principal, background } }
+  } catch (error) {
+    // A duplicate needs no principal, and its first delivery may have deleted the rows of the lookup.
+    const claim = { scope: `event:${envelope.edge}`, id: envelope.id }
+    if (
+      shardBy === undefined &&
+      (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
+    )
+      return received
+    throw error
   }
 }
 
@@ -388,14 +419,18 @@ async function consume(
   const prepared =
     prepare && (await runInContext(first.context, () => runPrepare(delivery, first, claim)))
   if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
-  const ids = receivedEvents.map(({ envelope }) => envelope.id)
+  const ids = receivedEvents.flatMap((each) => each.ids)
+  const selectNew = (claimed: ReadonlySet<string>): readonly ReceivedEvent[] =>
+    receivedEvents.filter((each) => each.ids.every((id) => claimed.has(id)))
   const transact = (): Promise<ReadonlySet<string>> =>
     executeEventHandler(
       serviceContext,
       { scope, ids, timeoutMs: deadline.remainingMs() },
       (tx, newIds) => {
-        const newEvents = receivedEvents.filter(({ envelope }) => newIds.has(envelope.id))
-        return runHandler(serviceContext, tx, newEvents, prepared)
+        const newEvents = selectNew(newIds)
+        return newEvents.length === 0
+          ? Promise.resolve([])
+          : runHandler(serviceContext, tx, newEvents, prepared)
       },
     )
   const bindCall = (): Call => delivery.dependencies.bind(delivery.signal)
@@ -404,7 +439,8 @@ async function consume(
     (next, hooks) => () => hooks.aroundDelivery?.(subject, next) ?? next(),
     transact,
   )
-  return wrapped()
+  if (ids.length === receivedEvents.length) return wrapped()
+  return new Set(selectNew(await wrapped()).map(({ envelope }) => envelope.id))
 }
 
 /** Calls the handler once: with the only event, or with all of them for a batch subscription. */

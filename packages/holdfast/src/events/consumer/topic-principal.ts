@@ -2,11 +2,16 @@
  * Derives the principal that the handler of a topic's message acts for. The message cannot state one.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
+import { Deadline } from '../../base/time/index.ts'
 import { encodePrincipal, receivePrincipal } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import type { Principal, RowMode, Subscription } from '../../model/index.ts'
+import type { Envelope } from '../envelope/envelope.ts'
+import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
+
+/** Parking delays its queue, so it does not wait long for a principal. */
+const PARKING_WAIT_MS = 1_000
 
 /** @throws HF_HANDLER_FAILED (effect none) if the result is invalid, or the error of the subscription's function. */
 export async function deriveTopicPrincipal(
@@ -35,10 +40,11 @@ export async function deriveTopicPrincipal(
       async (tx) => openExecutor(scope, tx, undefined, 'read-only').query(text, params, rowMode),
     )
   // The function was declared for this topic's payload.
-  const derived = await subscription.principal?.({
-    event: copyForAttempt(event),
-    db: { query },
-  } as never)
+  const derived = await within(
+    serviceContext,
+    deadline,
+    subscription.principal?.({ event: copyForAttempt(event), db: { query } } as never),
+  )
   const invalid = (problem: string): HoldfastError =>
     new HoldfastError('HF_HANDLER_FAILED', {
       detail: `the principal of ${name} ${problem}`,
@@ -51,4 +57,38 @@ export async function deriveTopicPrincipal(
   const parsed = await receivePrincipal(schema, encodePrincipal(Object(derived)))
   if ('principal' in parsed) return parsed.principal
   throw invalid(`is invalid: ${parsed.problem}`)
+}
+
+/** Returns the principal under which a topic's message is parked, if one can be derived. It never rejects. */
+export async function findTopicPrincipal(
+  serviceContext: ServiceContext,
+  subscription: Subscription,
+  envelope: Envelope,
+): Promise<Principal | undefined> {
+  if (!isTopicEnvelope(envelope, subscription.event)) return undefined
+  const deadline = Deadline.in(serviceContext.world.clock, PARKING_WAIT_MS)
+  try {
+    const { event } = await within(
+      serviceContext,
+      deadline,
+      decodeTopicEnvelope(envelope, subscription.event),
+    )
+    return await deriveTopicPrincipal({ serviceContext, deadline }, subscription, event)
+  } catch {
+    // The message's own attempts report this error.
+    return undefined
+  }
+}
+
+async function within<T>(
+  { world }: ServiceContext,
+  deadline: Deadline,
+  work: T | Promise<T>,
+): Promise<T> {
+  const { promise: expired, reject } = Promise.withResolvers<never>()
+  const detail = 'the deadline passed before the principal was derived'
+  const cancel = world.timers.after(deadline.remainingMs(), () =>
+    reject(new HoldfastError('HF_DEADLINE_EXPIRED', { detail })),
+  )
+  return Promise.race([expired, work]).finally(cancel)
 }

@@ -55,12 +55,8 @@ export function writeTopicEnvelope(
     value: store(value),
     headers: [...headers].map(([name, bytes]) => [store(Buffer.from(name)), store(bytes)]),
   }
-  const cloudEventId = event.topic?.messageId === undefined ? header('ce_id') : undefined
   const message = {
-    id: toEventId(
-      event,
-      cloudEventId ? ['ce', header('ce_source') ?? '', cloudEventId] : [position],
-    ),
+    id: toEventId(event, [position]),
     edge: `${event.contract}>${target}`,
     event: `${event.contract}.${event.name}`,
     key: toOrderingKey(event.name, stored.key),
@@ -110,7 +106,15 @@ export async function decodeTopicEnvelope(
     throw invalid(
       `${message.value === null ? 'a tombstone: ' : ''}${describeIssues(result.issues)}`,
     )
-  if (messageId === undefined) return { envelope, event: result.value }
+  if (messageId === undefined) {
+    const [source = '', id] = ['ce_source', 'ce_id'].map((name) =>
+      message.headers.get(name)?.toString('latin1'),
+    )
+    return {
+      envelope: id ? { ...envelope, id: toEventId(declared, ['ce', source, id]) } : envelope,
+      event: result.value,
+    }
+  }
   // The function was declared for this schema's output.
   const id: unknown = messageId(result.value as never, message)
   if (typeof id !== 'string' || id === '')
@@ -118,8 +122,8 @@ export async function decodeTopicEnvelope(
   return { envelope: { ...envelope, id: toEventId(declared, ['id', id]) }, event: result.value }
 }
 
-function toEventId({ topic }: Event, parts: readonly string[]): string {
-  return hash('sha256', JSON.stringify([topic?.name, ...parts])).slice(0, 32)
+function toEventId({ name }: NamedOperation<Event>, parts: readonly string[]): string {
+  return hash('sha256', JSON.stringify([name, ...parts])).slice(0, 32)
 }
 
 /** The topics of one contract share an edge, but must not block each other's keys. */

@@ -1,6 +1,7 @@
 /**
  * Attaches the Kafka tables to the core, with their measurement and their operator actions.
  */
+import { HoldfastError } from '../../base/errors/index.ts'
 import { auditStatement } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { type AdminOperations, change, type Feature, list } from '../../host/index.ts'
@@ -36,8 +37,25 @@ export const kafkaFeature: Feature = {
   migrations: KAFKA_MIGRATIONS,
   operations: OPERATIONS,
   attach: (context) => ({
+    afterMigrations: async () => assertNotRenamed(context),
     measure: async (timeoutMs) => ({ topics: await measureTopics(context, timeoutMs) }),
   }),
+}
+
+/** Positions, inbox rows and parked messages belong to a topic's declared name, and a new name would not find them. */
+async function assertNotRenamed({ database, service }: ServiceContext): Promise<void> {
+  const { rows } = await database.query<{ topic: string; event: string }>(
+    'select topic, event from hf.kafka_topic where event is not null',
+  )
+  for (const { event } of service.subscriptions) {
+    const name = `${event.contract}.${event.name}`
+    const known = rows.find((each) => each.topic === event.topic?.name && each.event !== name)
+    if (known === undefined) continue
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `'${service.name}' has consumed the topic ${known.topic} as ${known.event}. As ${name}, it would repeat, skip or reorder messages`,
+      fix: 'Restore the names of the contract and of its property, or see "Renaming" in docs/operate/kafka.md.',
+    })
+  }
 }
 
 /** Omits the topics of removed subscriptions, whose rows remain in case of a rollback. */

@@ -11,6 +11,7 @@
  */
 import { assert } from '../../base/errors/index.ts'
 import type { Database } from '../../db/index.ts'
+import type { Subscription } from '../../model/index.ts'
 
 /** A place in a partition. */
 export interface Position {
@@ -41,21 +42,27 @@ const OF_TOPIC = 'edge = $1 and topic = $2'
 export class TopicPositions {
   readonly #database: Database
   readonly #key: readonly string[]
+  readonly #event: string | null
 
   constructor(
     database: Database,
-    { edge, name }: { readonly edge: string; readonly name: string },
+    {
+      edge,
+      name,
+      subscription,
+    }: { readonly edge: string; readonly name: string; readonly subscription?: Subscription },
   ) {
     this.#database = database
     this.#key = [edge, name]
+    this.#event = subscription ? `${subscription.event.contract}.${subscription.event.name}` : null
   }
 
   /** Records the current number of partitions, and returns the accepted number. */
   async recordPartitionCount(count: number): Promise<number> {
     const [row] = await this.#query<{ accepted: number }>(
-      `insert into hf.kafka_topic (edge, topic, partitions, accepted_partitions) values ($1, $2, $3, $3)
+      `insert into hf.kafka_topic (edge, topic, partitions, accepted_partitions, event) values ($1, $2, $3, $3, $4)
        on conflict (edge, topic) do update set partitions = $3 returning accepted_partitions as accepted`,
-      [count],
+      [count, this.#event],
     )
     assert(row !== undefined, 'an upsert returns its row')
     return row.accepted
@@ -113,7 +120,7 @@ export class TopicPositions {
   /** Records the end of a partition, from which its lag is computed. */
   async recordEnd(partition: number, offset: bigint): Promise<void> {
     await this.#query(
-      `update hf.kafka_position set end_offset = $4 where ${OF_TOPIC} and partition = $3`,
+      `update hf.kafka_position set end_offset = $4 where ${OF_TOPIC} and partition = $3 and end_offset <> $4`,
       [partition, String(offset)],
     )
   }

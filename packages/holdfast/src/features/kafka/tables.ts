@@ -7,11 +7,13 @@ const INITIAL = `
 create table hf.kafka_topic (
   edge                text not null,
   topic               text not null,
+  event               text,
   partitions          int not null,
   accepted_partitions int not null,
   primary key (edge, topic)
 );
 comment on table  hf.kafka_topic                     is 'Kafka topics that the service consumes, or publishes on for other programs';
+comment on column hf.kafka_topic.event               is 'Name under which another program''s topic is consumed, such as billing.invoiced';
 comment on column hf.kafka_topic.partitions          is 'Number of partitions that Kafka last reported';
 comment on column hf.kafka_topic.accepted_partitions is 'Number of partitions on which the order of keys relies. Only an operator changes it';
 
