@@ -33,7 +33,7 @@ const site = {
   write: command({
     input: NewMessage,
     output: z.object({ hlc: z.int() }),
-    refuses: { unknownMessage: z.object({ replyTo: z.string() }) },
+    refuses: { unknownMessage: z.object({ replyTo: z.string() }), duplicateId: z.object({}) },
     idempotencyKey: (message) => message.id,
     http: { route: 'POST /messages' },
   }),

@@ -38,14 +38,21 @@ export async function isShown(tx: SqlExecutor, id: string): Promise<boolean> {
 /**
  * Stores a message. Unless it must wait for its parent (M1), also shows it and the replies that
  * were waiting for it.
+ *
+ * Two sites can accept the same ID, as when a client retries at another one. All keep the earlier copy.
  */
 export async function storeMessage(tx: SqlExecutor, message: Message): Promise<void> {
   const { id, author, body, replyTo, hlc } = message
-  await tx.query(
+  const { rowCount } = await tx.query(
     `insert into messages (id, author, body, reply_to, hlc, shown)
-     values ($1, $2, $3, $4, $5, false)`,
+     values ($1, $2, $3, $4, $5, false)
+     on conflict (id) do update set author = $2, body = $3, reply_to = $4, hlc = $5,
+       shown = messages.shown and messages.reply_to is not distinct from $4
+     where ($5, $2, $3, coalesce($4, ''))
+       < (messages.hlc, messages.author, messages.body, coalesce(messages.reply_to, ''))`,
     [id, author, body, replyTo, hlc],
   )
+  if (rowCount === 0) return
   if (replyTo !== null && !(await isShown(tx, replyTo))) return
   await tx.query(
     `with recursive thread as (

@@ -33,6 +33,7 @@ export function siteService(own: Site, others: readonly Site[]): Service {
         if (replyTo !== null && !(await isShown(tx, replyTo))) {
           return refuse.unknownMessage({ replyTo })
         }
+        if (await isShown(tx, input.id)) return refuse.duplicateId({})
         const message = { ...input, hlc: await nextTimestamp(tx) }
         await storeMessage(tx, message)
         emit.written(message)

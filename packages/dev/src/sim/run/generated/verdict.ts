@@ -62,8 +62,10 @@ export function listSerialMoves(
 
 /** Lists the subsets that leave out some of the requests with equal responses. */
 function listWithoutTwins(sent: readonly Sent[]): readonly (readonly Sent[])[] {
-  const keyOf = ({ step, reply }: Sent): string => JSON.stringify([step.endpoint.name, reply.body])
-  const twins = [...Map.groupBy(sent, keyOf).values()].find(({ length }) => length > 1) ?? []
+  const groups = Map.groupBy(sent, ({ step, reply }) =>
+    JSON.stringify([step.endpoint.name, reply.body]),
+  )
+  const twins = [...groups.values()].find(({ length }) => length > 1) ?? []
   return twins.flatMap((twin) => [
     sent.filter((each) => each === twin || !twins.includes(each)),
     ...(twins.length > 2 ? [sent.filter((each) => each !== twin)] : []),
