@@ -41,8 +41,8 @@ export const frameworkBugs: readonly Bug[] = [
   ),
   frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
     file: 'packages/holdfast/src/events/consumer/consumer.ts',
-    original: 'const count = await consumeAndReport(delivery, group)',
-    replacement: 'const count = 0; void consumeAndReport(delivery, group).catch(() => 0)',
+    original: 'const count = await consumeAndReport(delivery, ready)',
+    replacement: 'const count = 0; void consumeAndReport(delivery, ready).catch(() => 0)',
   }),
   frameworkBug(
     'failed-key-not-blocked',

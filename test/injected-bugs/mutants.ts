@@ -161,8 +161,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/events/consumer/consumer.ts',
-        original: 'const count = await consumeAndReport(delivery, group)',
-        replacement: 'const count = 0; void consumeAndReport(delivery, group).catch(() => 0)',
+        original: 'const count = await consumeAndReport(delivery, ready)',
+        replacement: 'const count = 0; void consumeAndReport(delivery, ready).catch(() => 0)',
       },
     ],
     killedBy: {

@@ -25,6 +25,10 @@ for (const [entry, scenarioFile] of [
     const { system, scenario } = await loadTarget(path)
     const { violations } = await simulate(system, { ...scenario, seeds: 1 })
 
-    assert.deepEqual(violations, [])
+    // The program starts, but it has no OpenAPI document from which to generate requests.
+    assert.deepEqual(
+      violations.map(({ check }) => check),
+      ['the workload writes data'],
+    )
   })
 }

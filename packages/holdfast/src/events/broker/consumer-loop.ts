@@ -27,7 +27,7 @@
  *   I8. A redelivery does not bring back an event that an operator has skipped.
  */
 import { type Code, HoldfastError } from '../../base/errors/index.ts'
-import { sleep } from '../../base/world/index.ts'
+import { parseDateMs, sleep } from '../../base/world/index.ts'
 import { problemReply } from '../../rpc/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { reportError } from '../../telemetry/index.ts'
@@ -244,7 +244,7 @@ export class ConsumerLoop {
     const { edge, event, id, key, time } = envelope
     // The producer's relay reports a delivery, but another program has none.
     if (!system.external.some(({ name }) => name === sourceOf(edge))) return
-    const lagMs = Math.max(0, world.clock.wallMs() - Date.parse(time)) || 0
+    const lagMs = Math.max(0, world.clock.wallMs() - (parseDateMs(time) || Infinity))
     onTelemetry({
       type: 'event.delivered',
       service: service.name,

@@ -387,13 +387,13 @@ export function buildAuditInsert(
   return `insert into hf.inbox (bucket, id, kind, state, response)
   select bucket,
     case when ${action}::text = 'skip' and row_number() over (partition by edge, id) = 1
-        and not ${isSkippedSql(`${source}.edge`, `${source}.id`)}
+        and not ${isSkippedSql('decided.edge', 'decided.id')}
       then ${skipIdSql('edge', 'id')} else hf.inbox_id('dead:' || edge, id || '/' || nextval('hf.seq')) end,
     hf.inbox_kind('dead'), 'dead',
     jsonb_build_object('edge', edge, 'id', id,
     'action', ${action}::text, 'by', ${by}::text, 'reason', ${reason}::text, 'key', key,
     'event', headers ->> 'event', 'payload', case ${action}::text when 'skip' then payload end)::text
-  from ${source}`
+  from (select * from ${source}) as decided`
 }
 
 /** Returns a condition that holds if an operator has skipped an event. The arguments are SQL expressions. */
