@@ -72,13 +72,7 @@ export const authorizationMutants: readonly Mutant[] = [
   {
     number: 'M56',
     description: 'an external producer can state a principal',
-    patches: [
-      patch(
-        'events/consumer/consumer.ts',
-        'system.external.some(({ name }) => name === producer)',
-        'false',
-      ),
-    ],
+    patches: [patch('events/consumer/consumer.ts', 'isThirdParty(system, producer)', 'false')],
     killedBy: {
       file: 'test/core/auth/trust.test.ts',
       test: 'an external producer cannot state a principal, directly or through a broker',
