@@ -28,6 +28,7 @@ export type {
   GenerateOptions,
   CustomServer,
   CustomServerContext,
+  OverrideOptions,
   WorkloadContext,
   CheckContext,
   Outcomes,

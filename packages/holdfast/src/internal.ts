@@ -281,6 +281,8 @@ export {
   type PollResult,
   type Tally,
   type TimedEvent,
+  registerOperations,
+  runOperation,
 } from './host/admin/index.ts'
 export {
   COUNT_MAX,
@@ -374,3 +376,5 @@ export {
   uploadBodyBytesMax,
   uploadTimeoutMs,
 } from './model/index.ts'
+export { listOverrideTargets, serviceOfTarget } from './host/index.ts'
+export { describeLimits, describeSelector, type OperatorOverride } from './policy/index.ts'

@@ -122,6 +122,19 @@ export const CHANGES: readonly Change[] = [
       }
     },
   })),
+  {
+    operation: 'overrides.set',
+    entry: { kind: 'override', subject: 'desk', action: 'rate 900/s for 1h' },
+    request: () => ({
+      command: ['overrides', 'set', 'desk', '--rate', '900', '--for', '1h'],
+      parameters: { target: 'desk', rate: 900, for: '1h' },
+    }),
+  },
+  {
+    operation: 'overrides.clear',
+    entry: { kind: 'override', subject: 'desk', action: 'clear' },
+    request: () => ({ command: ['overrides', 'clear', 'desk'], parameters: { target: 'desk' } }),
+  },
   { operation: 'sagas.pause', entry: { action: 'pause' }, request: onSaga('pause') },
   { operation: 'sagas.resume', entry: { action: 'resume' }, request: onSaga('resume') },
   { operation: 'sagas.cancel', entry: { action: 'cancel' }, request: onSaga('cancel') },

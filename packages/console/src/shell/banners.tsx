@@ -1,5 +1,5 @@
 /**
- * Conditions that affect every page: a lost connection, instances that are down, and injected faults.
+ * Conditions that affect every page: a lost connection, instances that are down, overrides and injected faults.
  */
 import { useStatus } from '../api/status.ts'
 import { ActionButton } from '../components/action-button.tsx'
@@ -30,6 +30,13 @@ export function Banners({ error }: { error: string | undefined }) {
             {down.length} of {countOf(instances.length, 'instance')} cannot be reached.
           </strong>
           Numbers may be incomplete. <a href={pageUrl('instances')}>Show instances</a>
+        </div>
+      )}
+      {counts.overrides > 0 && (
+        <div class="banner fault">
+          <Icon name="pause" />
+          <strong>{countOf(counts.overrides, 'override')} in force.</strong> An operator has paused
+          or limited some work. <a href={pageUrl('overrides')}>Show overrides</a>
         </div>
       )}
       {counts.faults > 0 && (

@@ -23,6 +23,7 @@ import { StreamsPage } from '../pages/streams.tsx'
 import { TracePage } from '../pages/trace.tsx'
 import { TracesPage } from '../pages/traces.tsx'
 import { UnknownOutcomesPage } from '../pages/unknown-outcomes.tsx'
+import { OverridesPage } from '../pages/overrides.tsx'
 
 /** One link in the sidebar. */
 export interface NavigationItem {
@@ -48,6 +49,7 @@ export const PAGES: ReadonlyMap<string, FunctionComponent> = new Map([
   ['streams', StreamsPage],
   ['stream', StreamPage],
   ['consistency', ConsistencyPage],
+  ['overrides', OverridesPage],
   ['jobs', JobsPage],
   ['sagas', SagasPage],
   ['saga', SagaPage],
@@ -70,6 +72,7 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
     { page: 'activity', label: 'Activity', icon: 'pulse', key: 'v' },
   ],
   Operate: [
+    { page: 'overrides', label: 'Overrides', icon: 'pause', key: 'w', count: 'overrides' },
     { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q' },
     { page: 'sagas', label: 'Sagas', icon: 'saga', key: 's', count: 'stuckSagas', detail: 'saga' },
     { page: 'dead-letters', label: 'Dead letters', icon: 'mail', key: 'd', count: 'deadLetters' },

@@ -21,6 +21,10 @@ export interface Routes {
   'GET /api/traces': Route<TraceQuery, Page<TraceSummary>>
   'GET /api/trace': Route<{ traceId: string }, Trace>
   'GET /api/logs': Route<LogQuery, Page<LogLine>>
+  'GET /api/overrides': Route<NoParameters, { overrides: Override[]; targets: OverrideTarget[] }>
+  /** It also takes `for` and the fields of the target's `limits`, as text. */
+  'POST /api/overrides/set': Route<OverrideRef & { pause: boolean } & Change, ChangeResult>
+  'POST /api/overrides/clear': Route<OverrideRef & Change, ChangeResult>
   'GET /api/queues': Route<NoParameters, { queues: JobQueue[] } & Gathered>
   'GET /api/jobs': Route<JobSelection & Paging, Page<JobSummary>>
   /** A change needs either `id` or `all`. */
@@ -265,6 +269,7 @@ export interface Status {
     /** In the last hour. */
     readonly unknownOutcomes: number
     readonly faults: number
+    readonly overrides: number
   }
 }
 
@@ -356,6 +361,9 @@ export type EdgeKind = 'call' | 'event' | 'request'
 
 /** One operation or event between two nodes. */
 export interface MapEdge {
+  /** The name under which it can be overridden, unless no service of the system could enforce that. */
+  readonly overrideTarget: string | null
+  readonly overrides: Override[]
   /**
    * `orders>payments.charge` for a call, `orders>inventory:placed` for an event, and
    * `public>orders.place` for a route. Every `edge` parameter takes this ID.
@@ -957,4 +965,34 @@ export interface TimelineEntry {
   readonly message: string
   readonly actor: string | null
   readonly traceId: string | null
+}
+
+/** Identifies an operator override. */
+export interface OverrideRef {
+  readonly service: string
+  readonly target: string
+  readonly tenant?: string
+  readonly caller?: string
+}
+
+/** An operator override in force. `tenant` and `caller` are empty if it applies to all. */
+export interface Override extends Required<OverrideRef> {
+  readonly id: string
+  /** The target, tenant and caller as text. */
+  readonly subject: string
+  readonly limits: string
+  readonly actor: string
+  readonly reason: string
+  readonly endsAtMs: number
+  readonly instances: { readonly applied: number; readonly total: number }
+}
+
+/** Something that an operator can pause or limit. */
+export interface OverrideTarget {
+  readonly service: string
+  readonly name: string
+  readonly kind: string
+  readonly filters: readonly string[]
+  readonly limits: { readonly field: string; readonly declared: string | null }[]
+  readonly effect: string
 }

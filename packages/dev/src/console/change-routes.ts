@@ -25,8 +25,24 @@ const CANCEL_MESSAGES = {
   compensated: 'The saga has already been compensated.',
 }
 
+const OVERRIDE = ['service', 'target', 'tenant', 'caller', 'reason']
+
 /** The handlers by route. */
 export const CHANGE_ROUTES: Handlers<'POST'> = {
+  'POST /api/overrides/set': {
+    parameters: [...OVERRIDE, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline'],
+    run: async (context, given) => {
+      const { notes } = await change(context, given, 'overrides.set')
+      return { message: ['The override applies within seconds.', ...notes].join(' ') }
+    },
+  },
+  'POST /api/overrides/clear': {
+    parameters: OVERRIDE,
+    run: async (context, given) => {
+      const { notes } = await change(context, given, 'overrides.clear')
+      return { message: ['The override ends within seconds.', ...notes].join(' ') }
+    },
+  },
   'POST /api/jobs/retry': {
     parameters: [...JOBS, 'all', 'reason'],
     run: async (context, given) => {

@@ -2,7 +2,15 @@
  * Writes the draft of a post-mortem in Markdown. It contains only what was recorded, and leaves the
  * summary, the cause and the actions to its authors.
  */
-import { escapeText, formatDuration, formatPercent, plural, type Tally } from 'holdfast/internal'
+import {
+  describeLimits,
+  describeSelector,
+  escapeText,
+  formatDuration,
+  formatPercent,
+  plural,
+  type Tally,
+} from 'holdfast/internal'
 import { describeObjective } from '../slo/index.ts'
 import type { Span, TimelineEntry } from './api.ts'
 import type { Sources } from './context.ts'
@@ -44,6 +52,8 @@ export async function writeIncidentReport(sources: Sources, period: Period): Pro
     '_To be written: what happened, who was affected, and for how long._',
     '## Impact',
     ...describeImpact(sources, period),
+    '## Overrides',
+    await describeOverrides(sources, period, gaps),
     '## Timeline',
     table(['Time', 'Kind', 'What happened'], timeline.map(toRow), 'Nothing was recorded.'),
     '## Example traces',
@@ -57,6 +67,37 @@ export async function writeIncidentReport(sources: Sources, period: Period): Pro
     '- [ ] _To be written._',
   ]
   return `${sections.join('\n\n')}\n`
+}
+
+/** Includes those that were set before the period, which the timeline lacks. */
+async function describeOverrides(
+  { system, fleet }: Sources,
+  { sinceMs, untilMs }: Period,
+  gaps: string[],
+): Promise<string> {
+  const { items, unavailable } = await fleet.gather(system.services, async (service) => {
+    const { overrides, notes } = await fleet.read(service, 'overrides.list', {
+      sinceMs: Math.max(0, sinceMs),
+    })
+    gaps.push(...notes)
+    return overrides.filter(({ startsAtMs }) => startsAtMs <= untilMs)
+  })
+  for (const { service, error } of unavailable)
+    gaps.push(`The overrides of ${service} were not read. ${error}`)
+  const rows = items
+    .toSorted((one, other) => one.startsAtMs - other.startsAtMs)
+    .map((each) => [
+      formatTime(each.startsAtMs),
+      formatTime(each.endsAtMs),
+      describeSelector(each),
+      describeLimits(each),
+      `${each.actor}: ${each.reason}`,
+    ])
+  return table(
+    ['From', 'Until', 'Target', 'Override', 'Author and reason'],
+    rows,
+    'None were found.',
+  )
 }
 
 function toRow({ atMs, kind, message, actor, traceId }: TimelineEntry): string[] {

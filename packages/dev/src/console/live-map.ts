@@ -22,6 +22,7 @@ import {
   toObserved,
 } from './store/tallies.ts'
 import { findFailedTraceId } from './store/traces.ts'
+import { listOverrides, overridesOfEdge } from './overrides.ts'
 
 /** Health follows recent traffic, so that the map reacts to a fault or a fix within seconds. */
 const RECENT_MS = 10_000
@@ -41,6 +42,7 @@ export async function buildLiveMap(context: ConsoleContext, windowMs: number): P
   const { system, storage, fleet, faults, world } = context
   const snapshots = await fleet.snapshots()
   const declared = declaredMapOf(system)
+  const overrides = listOverrides(snapshots)
   const nowMs = world.clock.wallMs()
   const observe = createObserver(storage, nowMs, windowMs)
   const observeRecent = createObserver(storage, nowMs, Math.min(windowMs, RECENT_MS))
@@ -65,6 +67,7 @@ export async function buildLiveMap(context: ConsoleContext, windowMs: number): P
       ...edge,
       ...state,
       ...fault,
+      ...overridesOfEdge(system, edge, overrides),
       observed,
       health,
       healthReason,

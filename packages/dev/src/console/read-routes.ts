@@ -40,6 +40,7 @@ import {
 import { STREAM_ROUTES } from './stream-routes.ts'
 import { buildTimeline, copyAudit } from './timeline.ts'
 import { listUnusedPages } from './unused-pages.ts'
+import { listOverrides, listTargets } from './overrides.ts'
 
 const PAGING = ['cursor', 'limit']
 const TIMELINE_ENTRIES_MAX = 1_000
@@ -61,6 +62,13 @@ export const READ_ROUTES: Handlers<'GET'> = {
   'GET /api/map': {
     parameters: ['windowMs'],
     run: async (context, given) => buildLiveMap(context, readWindowMs(given, MINUTE_MS)),
+  },
+  'GET /api/overrides': {
+    parameters: [],
+    run: async ({ system, fleet }) => ({
+      overrides: listOverrides(await fleet.snapshots()),
+      targets: listTargets(system),
+    }),
   },
   'GET /api/series': {
     parameters: ['edge', 'windowMs'],
@@ -237,6 +245,7 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
       firingAlerts: listSlos(context).filter(({ status }) => status === 'burning').length,
       unknownOutcomes: countUnknownOutcomes(storage, nowAtMs - HOUR_MS),
       faults: faults?.size ?? 0,
+      overrides: listOverrides(snapshots).length,
     },
   }
 }

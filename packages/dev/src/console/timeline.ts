@@ -156,6 +156,7 @@ function describeChange({ kind, subject, action, count, reason }: AuditEntry): s
     'dead-letter': `${plural(count, 'dead letter')} on`,
     job: `${plural(count, 'job')} named`,
   }
+  if (kind === 'override') return `Override of ${subject}: ${action}. ${reason}`.trimEnd()
   const what = counted[kind] ?? `the ${kind}`
   return `Requested '${action}' for ${what} ${subject}${reason === '' ? '.' : `: ${reason}`}`
 }

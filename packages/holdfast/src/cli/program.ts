@@ -15,6 +15,7 @@ import { addSagaCommands } from './sagas/saga-commands.ts'
 import { addKafkaCommands } from './kafka/kafka-commands.ts'
 import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
+import { addOverrideCommands } from './overrides/override-commands.ts'
 
 /** Creates the `holdfast` command with all of its subcommands. */
 export async function createProgram(): Promise<Command> {
@@ -81,6 +82,9 @@ function addOperationalCommands(cli: Command): void {
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./restored.ts')).runRestored(folder, options))
+  addOverrideCommands(
+    cli.command('overrides').description('pause or throttle work during an incident'),
+  )
   addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
   addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))

@@ -14,6 +14,7 @@ import { INBOX_TABLES } from './tables/inbox.ts'
 import { LEASE_TABLES } from './tables/leases.ts'
 import { OUTBOX_TABLES } from './tables/outbox.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
+import { OVERRIDE_TABLES } from './tables/overrides.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -50,4 +51,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
       AUDIT_TABLES,
     ].join(''),
   },
+  { number: 2, name: 'overrides', sql: OVERRIDE_TABLES },
 ]

@@ -32,13 +32,14 @@ import type { HostOptions } from './host-options.ts'
 import { RestoreCheck } from './restore-check.ts'
 import { type Feature, type FeatureInstance, featureTablesFor } from './feature.ts'
 import type { DatabaseHost } from './service-databases.ts'
+import { OverrideWatcher } from './overrides/watcher.ts'
 
 /** The parts of a context that the host provides. */
 export type SharedContext = Pick<
   ServiceContext,
   'shards' | 'shard' | 'externalLeases' | 'parseMultipart'
 > &
-  Required<Pick<ServiceContext, 'use'>>
+  Required<Pick<ServiceContext, 'use' | 'operatorOverrides'>>
 
 /** How often a service looks for the tables of a feature with `startsWhenInstalled`. */
 const WATCH_TABLES_MS = 10_000
@@ -47,6 +48,7 @@ const WATCH_TABLES_MS = 10_000
 export class RunningDatabase implements DatabaseHost {
   readonly context: ServiceContext
   readonly inspector: Inspector
+  readonly overrideWatcher: OverrideWatcher
   readonly #options: HostOptions
   readonly #tables: readonly FeatureTables[]
   readonly #instances: ReadonlyMap<string, FeatureInstance>
@@ -102,6 +104,7 @@ export class RunningDatabase implements DatabaseHost {
       logs: options.logs,
       wake: (edges) => this.#relay?.wake(edges),
     }
+    this.overrideWatcher = new OverrideWatcher(this.context, shared.operatorOverrides)
     if (database.isServer === true) this.#restoreCheck = new RestoreCheck(this.context)
     this.#tables = featureTablesFor(features, {
       service,
@@ -188,6 +191,7 @@ export class RunningDatabase implements DatabaseHost {
     assert(calls !== undefined, 'a database is attached before it is activated')
     const { shards, shard } = this.context
     const workers = this.#installed.flatMap((each) => each.createWorker?.(calls) ?? [])
+    workers.push(this.overrideWatcher)
     if (this.#restoreCheck !== undefined) workers.push(this.#restoreCheck)
     if (shard !== shards?.all[0]?.name) return workers
     const context = shards?.unsharded ?? this.context

@@ -30,6 +30,7 @@ import {
   openSingleDatabase,
   type ServiceDatabases,
 } from './service-databases.ts'
+import { OperatorOverrides } from '../policy/index.ts'
 
 export type { HostOptions } from './host-options.ts'
 
@@ -101,8 +102,14 @@ export interface HostParts extends Pick<ServiceContext, 'externalLeases' | 'pars
 
 function openDatabases(options: HostOptions, parts: HostParts, use: Use): ServiceDatabases {
   const { features, ...adapters } = parts
+  const operatorOverrides = new OperatorOverrides()
   const createHost: CreateDatabaseHost = (connections, shard) =>
-    new RunningDatabase({ ...options, connections }, features, { ...shard, use, ...adapters })
+    new RunningDatabase({ ...options, connections }, features, {
+      ...shard,
+      use,
+      operatorOverrides,
+      ...adapters,
+    })
   const [several] = features.flatMap((each) => each.openDatabases?.(options, createHost) ?? [])
   return several ?? openSingleDatabase(options, createHost)
 }
@@ -142,7 +149,10 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    inspect: async () => databases.inspect(rpcServer),
+    inspect: async () => ({
+      ...(await databases.inspect(rpcServer)),
+      ...inspectOverrides(serviceContext),
+    }),
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
@@ -181,6 +191,14 @@ function createHandlers(
       return rpcServer.formatError?.(request, response) ?? response
     }),
   }
+}
+
+function inspectOverrides({
+  operatorOverrides,
+  world,
+}: ServiceContext): Pick<ServiceSnapshot, 'overrides'> {
+  const active = operatorOverrides?.list(world.clock.monotonicMs()) ?? []
+  return active.length === 0 ? {} : { overrides: active.map(({ stored }) => stored) }
 }
 
 function describeStop(unclosed: readonly string[]): string {

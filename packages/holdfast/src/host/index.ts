@@ -56,3 +56,4 @@ export {
   type KafkaConfig,
   parseKafkaUrl,
 } from './config/kafka-config.ts'
+export { listOverrideTargets, type OverrideTarget, serviceOfTarget } from './overrides/targets.ts'

@@ -9,11 +9,13 @@ import type { Broker, Relay } from '../events/index.ts'
 import { createHealth, type Health, type Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
 import type { Inspector, ServiceSnapshot } from './metrics/index.ts'
+import type { OverrideWatcher } from './overrides/watcher.ts'
 
 /** One database of a running service, with its context, relay and workers. */
 export interface DatabaseHost {
   readonly context: ServiceContext
   readonly inspector: Inspector
+  readonly overrideWatcher: OverrideWatcher
   readonly relayHealth: Relay['health']
   /** Supplies the parts that all databases of the service share. */
   attach(calls: CallFactory, broker: Broker): void

@@ -44,6 +44,8 @@ import { type OutcomeClass, type OutcomeTraits, OUTCOME_TRAITS } from './outcome
 export interface AttemptsPolicy {
   /** The maximum number of attempts, including the first. */
   readonly attemptsMax: number
+  /** True if an operator has lowered `attemptsMax`. Outer callers must not make up for that. */
+  readonly isLowered?: boolean
   /** True for a query, or for a command with an idempotency key. */
   readonly isIdempotent: boolean
   /** The limit on the first of several attempts. @defaultValue `FIRST_ATTEMPT_RATIO` of the time */
@@ -311,7 +313,7 @@ export class AttemptScheduler {
   }
 
   #giveUp(reason: SettleReason): AttemptStep {
-    const couldRetry = this.#policy.attemptsMax > 1
+    const couldRetry = this.#policy.attemptsMax > 1 || this.#policy.isLowered === true
     if (reason === 'attempts-exhausted' || reason === 'budget-exhausted')
       this.#suppressesRetries ||= couldRetry
     if (reason === 'too-late') this.#suppressesRetries ||= this.#sent > 1

@@ -45,3 +45,17 @@ export { RetryBudget } from './retry-budget.ts'
 export { selectSubset } from './subsetting.ts'
 export type { BreakerListener } from './circuit-breaker.ts'
 export type { StaleValue } from './cache.ts'
+export {
+  ActiveOverride,
+  describeLimits,
+  describeSelector,
+  enterOverrides,
+  isOverridden,
+  leaveOverrides,
+  lowestLimit,
+  NO_OVERRIDES,
+  type OperatorOverride,
+  OperatorOverrides,
+  type OverrideLimits,
+  type OverrideSelector,
+} from './overrides.ts'

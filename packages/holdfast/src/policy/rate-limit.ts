@@ -82,6 +82,12 @@ export class RateLimiter {
     return overMs > ROUNDING_MS ? overMs : 0
   }
 
+  /** Returns how many requests for `key` would be allowed now, without counting any. */
+  available(key: string, nowMs: number): number {
+    const usedMs = Math.max(0, (this.#fullAtMs.get(key) ?? nowMs) - nowMs - ROUNDING_MS)
+    return Math.max(0, Math.floor(this.#burst - usedMs / this.#intervalMs))
+  }
+
   /** Decides whether to allow one request for `key`. */
   take(key: string, nowMs: number): RateLimitDecision {
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs)

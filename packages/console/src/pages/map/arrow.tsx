@@ -35,6 +35,7 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
   const { urlWith } = useAddress()
   const edges = edgesOf(map, arrow)
   const [first] = byUrgency(edges)
+  const overrides = edges.flatMap((each) => each.overrides)
   const isUnhealthy = arrow.health === 'failing' || arrow.health === 'degraded'
   return (
     <a
@@ -51,13 +52,24 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
         <StatusIcon status={arrow.health} />
         <strong class="truncate">{first?.name}</strong>
         {edges.length > 1 && <span class="muted">+{edges.length - 1}</span>}
+        {overrides.length > 0 && (
+          <span class="status-icon text-fault">
+            <Icon name="pause" label="overridden" />
+          </span>
+        )}
         {edges.some(({ fault }) => fault !== null) && (
           <span class="status-icon text-fault">
             <Icon name="bolt" label="fault injected" />
           </span>
         )}
       </span>
-      <span class="declared truncate">{describeLimits(edges)}</span>
+      {overrides[0] === undefined ? (
+        <span class="declared truncate">{describeLimits(edges)}</span>
+      ) : (
+        <span class="truncate text-fault">
+          {overrides[0].limits} {overrides[0].tenant && `(${overrides[0].tenant})`}
+        </span>
+      )}
       <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
         {isUnhealthy && <span class="visually-hidden">{arrow.health}: </span>}
         {isUnhealthy ? first?.healthSummary : describeTraffic(arrow)}

@@ -32,6 +32,11 @@ export function EdgePanel({ map, edge }: { map: LiveMap; edge: MapEdge }) {
       <a class="button" href={pageUrl('traces', { edge: id })}>
         Traces
       </a>
+      {edge.overrideTarget !== null && (
+        <a class="button" href={pageUrl('overrides', { target: edge.overrideTarget })}>
+          Override
+        </a>
+      )}
       {failedTraceId !== null && (
         <a class="button primary" href={pageUrl('trace', { id: failedTraceId, edge: id })}>
           Open a failed trace
@@ -44,18 +49,29 @@ export function EdgePanel({ map, edge }: { map: LiveMap; edge: MapEdge }) {
     <Card title={title} actions={actions} class="edge-panel">
       <div class="edge-columns" tabIndex={0}>
         <ObservedColumn edge={edge} windowMs={map.windowMs} />
-        <div>
-          <h3 class="eyebrow">Declared</h3>
-          <p>{edge.declared.summary}</p>
-          <ul class="bullets muted">
-            {edge.declared.details.map((detail) => (
-              <li key={detail}>{detail}</li>
-            ))}
-          </ul>
-        </div>
+        <DeclaredColumn edge={edge} />
         {edge.canInjectFault && <FaultControls key={id} edge={edge} />}
       </div>
     </Card>
+  )
+}
+
+function DeclaredColumn({ edge: { declared, overrides } }: { edge: MapEdge }) {
+  return (
+    <div>
+      <h3 class="eyebrow">Declared</h3>
+      {overrides.map(({ id, subject, limits, actor }) => (
+        <p key={id} class="text-fault">
+          Overridden by {actor}: {subject}, {limits}
+        </p>
+      ))}
+      <p>{declared.summary}</p>
+      <ul class="bullets muted">
+        {declared.details.map((detail) => (
+          <li key={detail}>{detail}</li>
+        ))}
+      </ul>
+    </div>
   )
 }
 

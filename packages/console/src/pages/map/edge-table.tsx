@@ -43,6 +43,7 @@ function EdgeLink({ edge }: { edge: MapEdge }) {
         {edge.source} → {edge.target}
       </span>{' '}
       {edge.name}
+      {edge.overrides.length > 0 && <span class="text-fault"> (overridden)</span>}
       {edge.fault !== null && <span class="text-fault"> ({describeFault(edge.fault)})</span>}
     </a>
   )

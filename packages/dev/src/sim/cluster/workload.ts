@@ -41,6 +41,7 @@ import { lowercaseHeaders } from '../network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from '../kernel/process.ts'
 import type { OperationLimiter } from './operation-limiter.ts'
 import { type PublishedMessage, publishMessage } from './publish.ts'
+import type { OverrideOptions } from './overrides.ts'
 
 /** Calls one operation from the workload. */
 export interface Caller<Op> {
@@ -142,6 +143,13 @@ export interface WorkloadContext {
     attempt: () => Promise<Outcome<Op>>,
     delay?: Duration,
   ): Promise<ResolvedOutcome<Op>>
+  /**
+   * Sets an operator override, such as `w.override('orders>payments', { pause: true, for: '20s' })`,
+   * and resolves when it has expired. Run it beside the requests, with `Promise.all`.
+   *
+   * @throws HF_USAGE if `holdfast overrides set` would reject it
+   */
+  override(target: string, options: OverrideOptions): Promise<void>
   sleep(duration: Duration): Promise<void>
   /** Returns the state of a stub, which the workload may change. */
   readonly state: ReadState
@@ -213,6 +221,7 @@ export function createWorkloadContext(options: {
   readonly only?: readonly number[] | undefined
   /** True if `concurrently` runs one client after another. */
   readonly isSerial?: boolean | undefined
+  readonly override: WorkloadContext['override']
   readonly limiter: OperationLimiter
   readonly pendingTasks: PendingTasks
   /** Receives the count passed to each `concurrently` call. */
@@ -266,6 +275,7 @@ export function createWorkloadContext(options: {
     },
     retryUntilResolved: async (attempt, delay = '200ms') =>
       pendingTasks.track(() => retryUntilResolved(world, attempt, durationMs(delay))),
+    override: async (...given) => pendingTasks.track(() => options.override(...given)),
     sleep: async (duration) => sleep(world.timers, durationMs(duration)),
     random: {
       float: () => world.random.float(),

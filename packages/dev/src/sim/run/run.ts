@@ -80,6 +80,7 @@ import { findStartupRace } from '../checks/verdict/startup-races.ts'
 import { WorkloadRecorder } from '../checks/verdict/workload-recorder.ts'
 import { RebuildCheck } from '../features/projections/rebuild-check.ts'
 import type { RunControls, RunObserver } from './driver.ts'
+import { createOverrider } from '../cluster/overrides.ts'
 
 /**
  * The minimum age of a stuck request, in milliseconds. A long poll can be in flight for 30 seconds.
@@ -498,6 +499,7 @@ export class Run {
         const workloadDone = this.#options.workload?.(
           createWorkloadContext({
             system: this.#system,
+            override: createOverrider(this.#system, this.#cluster.servers, incarnation),
             world,
             state: this.#stubs.state,
             typedNetwork: this.#network.connect(incarnation),

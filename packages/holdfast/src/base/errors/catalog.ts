@@ -218,6 +218,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the caller exceeded its quota',
     fix: "Retry after `Retry-After`, or ask the service's owner for a higher `quota`.",
   },
+  HF_OVERRIDE_ACTIVE: {
+    effect: 'none',
+    status: 503,
+    title: 'an operator has paused or limited this work',
+    fix: 'Retry later. Events, jobs and sagas do that by themselves. `holdfast overrides list` shows who set the override, and until when.',
+  },
+  HF_CALLER_THROTTLED: {
+    effect: 'none',
+    status: 429,
+    title: 'an operator has throttled this caller or tenant',
+    fix: "Retry after `Retry-After`, or ask the service's operator.",
+  },
   HF_UNAUTHENTICATED: {
     effect: 'none',
     status: 401,

@@ -59,7 +59,7 @@ export function localServices(system: System): readonly Service[] {
 
 /**
  * Runs `work` with all shards of a service open, beginning with the first. An unsharded service has
- * one, whose name is empty. With `mayBeDown`, only the first has to be reachable.
+ * one, whose name is empty. With `mayBeDown`, any of several shards can be unreachable.
  *
  * @throws the errors of `withEachDatabase`.
  */
@@ -74,7 +74,7 @@ export async function withShardDatabases<T>(
   const openRest = async (opened: readonly ShardDatabase[]): Promise<T> => {
     const name = names[opened.length]
     if (name === undefined) return work(opened)
-    const options = { shard: name, mayBeDown: mayBeDown && opened.length > 0 }
+    const options = { shard: name, mayBeDown: mayBeDown && names.length > 1 }
     return withDatabase(config, service, options, (database) =>
       openRest([...opened, { name, database }]),
     )

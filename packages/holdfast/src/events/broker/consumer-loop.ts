@@ -48,6 +48,7 @@ import { responseToError } from './http-push.ts'
 import type { Queues, ReceivedMessage } from './queues.ts'
 import { backoffMs, delayMs, isUnavailable, OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
 import { Deadline } from '../../base/time/index.ts'
+import { isOverridden } from '../../policy/index.ts'
 
 /** The longest wait for the next message. A lost pull request goes unnoticed for this long. */
 const TAKE_WAIT_MS = 5_000
@@ -293,7 +294,9 @@ export class ConsumerLoop {
  * Returns true if the failure is unrelated to this message, so that other messages would fail too.
  */
 function isUnrelatedToMessage(failure: HoldfastError): boolean {
-  return isUnavailable(failure) && !PRODUCER_INSTANCE_CODES.has(failure.code)
+  return (
+    isUnavailable(failure) && !isOverridden(failure) && !PRODUCER_INSTANCE_CODES.has(failure.code)
+  )
 }
 
 /**

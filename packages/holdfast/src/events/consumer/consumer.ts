@@ -54,13 +54,14 @@ import {
 import {
   AccessControl,
   type CallFactory,
-  createServiceCallFactory,
-  problemReply,
-  header,
-  readDeadlineMs,
   createPrepareContext,
-  publicClientId,
+  createServiceCallFactory,
   EVENTS_PATH,
+  header,
+  isTurnedAway,
+  problemReply,
+  publicClientId,
+  readDeadlineMs,
 } from '../../rpc/index.ts'
 import { validate } from '../../model/serialization/index.ts'
 import type { Placement, ServiceContext } from '../../execution/context/index.ts'
@@ -81,6 +82,8 @@ import { startProcessSpans, type TracedEvent } from './process-span.ts'
 import { deriveTopicPrincipal } from './topic-principal.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
+import { runWithinOverrides } from './overrides.ts'
+import { isOverridden } from '../../policy/index.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
@@ -283,7 +286,9 @@ async function consumeAndReport(
   let newEvents: ReadonlySet<string>
   try {
     newEvents = await runInContext(shared, () =>
-      runInSlot(delivery, first, () => consume(route(delivery, first), receivedEvents)),
+      runWithinOverrides(delivery, group, () =>
+        runInSlot(delivery, first, () => consume(route(delivery, first), receivedEvents)),
+      ),
     )
   } catch (error) {
     delivery.failed ??= shared
@@ -543,19 +548,22 @@ async function runPrepare(
 function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
   if (!isHoldfastError(cause)) return false
   // A denial ends when the dependency is deployed with the edge.
-  if (cause.code === 'HF_CALLER_DENIED') return true
+  if (cause.code === 'HF_CALLER_DENIED' || isTurnedAway(cause)) return true
   const { status } = catalog[cause.code]
   return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }
 
 function createDependencyError(cause: HoldfastError): HoldfastError {
   const { retryAfterMs, message, effect } = cause
-  return new HoldfastError('HF_DEPENDENCY_UNAVAILABLE', {
-    detail: message,
-    effect,
-    cause,
-    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-  })
+  return new HoldfastError(
+    isOverridden(cause) ? 'HF_OVERRIDE_ACTIVE' : 'HF_DEPENDENCY_UNAVAILABLE',
+    {
+      detail: message,
+      effect,
+      cause,
+      ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+    },
+  )
 }
 
 /** Waits for `work` until the sender's deadline. */
@@ -606,7 +614,7 @@ function buildErrorResponse(
   { operation, trace }: { readonly operation: string; readonly trace: Trace },
 ): WireResponse {
   const failure = toFailure(error)
-  if (catalog[failure.code].status >= 500) {
+  if (catalog[failure.code].status >= 500 && !isOverridden(failure)) {
     reportError(serviceContext, operation, error, { code: failure.code, traceId: trace.traceId })
   }
   const { status, headers, body } = problemReply(failure, trace.traceId, {

@@ -26,6 +26,7 @@
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Clock } from '../../base/world/index.ts'
 import { type Flow, flowOf, type OutboxRow } from '../../execution/outbox/index.ts'
+import { isOverridden } from '../../policy/index.ts'
 
 /**
  * With a higher value, a bad release could dead-letter more messages. With a lower one, a few
@@ -36,7 +37,7 @@ export const MESSAGES_MIN = 5
 const CLEARED_MS = 10_000
 
 /** The pause that each failed retry adds (G4). */
-const PAUSE_MS = { flow: 10, suspectType: 333 }
+const PAUSE_MS = { flow: 10, overriddenFlow: 1_000, suspectType: 333 }
 
 /** The longest `Retry-After` that pauses a suspect type. */
 const RETRY_AFTER_MS_MAX = 30_000
@@ -111,6 +112,7 @@ export class FlowBreaker {
     }
     if (!hasFailed) return
     own.pausedUntilMs = Math.max(own.pausedUntilMs, nowMs) + PAUSE_MS.flow
+    if (isOverridden(failure)) own.pausedUntilMs = nowMs + PAUSE_MS.overriddenFlow
     if (!this.isSuspect(flow.event)) return
     const retryAfterMs = isHoldfastError(failure) ? (failure.retryAfterMs ?? 0) : 0
     type.pausedUntilMs = Math.max(

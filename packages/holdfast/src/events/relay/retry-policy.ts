@@ -35,6 +35,7 @@ import { catalog, type Code, isHoldfastError } from '../../base/errors/index.ts'
 import { DELIVERIES_MAX } from '../../model/index.ts'
 import type { Random } from '../../base/world/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
+import { isOverridden } from '../../policy/index.ts'
 
 /**
  * The cap on a message's attempt count while its consumer is unavailable. It is high enough for the
@@ -71,6 +72,9 @@ export function decideRetry(
 ): RetryDecision {
   const error = formatFailure(failure)
   if (isUnreachable(failure)) return { kind: 'unreachable', error }
+  // The flow breaker paces these retries, so they need no backoff that would outlast the override.
+  if (isOverridden(failure))
+    return { kind: 'retry', error, attempts, delayMs: delayMs(failure, 0, random) }
   // A retry would be rejected for the same reason.
   if (
     isHoldfastError(failure, 'HF_EVENT_EXPIRED') ||

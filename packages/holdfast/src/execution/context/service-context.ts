@@ -14,6 +14,7 @@ import type { MultipartParser } from './multipart.ts'
 import type { ReplicaRouter } from './replicas.ts'
 import type { Role } from './role.ts'
 import type { ShardRouter } from './shards.ts'
+import type { OperatorOverrides } from '../../policy/index.ts'
 
 /** Holds the declarations and runtime dependencies of one running service. */
 export interface ServiceContext {
@@ -48,6 +49,8 @@ export interface ServiceContext {
   readonly role?: Role | undefined
   /** @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
+  /** What operators have paused or limited. All shards share it. @defaultValue none */
+  readonly operatorOverrides?: OperatorOverrides
   /** What the features add to handlers. @defaultValue none */
   readonly hooks?: readonly ServiceHooks[]
   /** Present in a sharded service, whose contexts share it. */

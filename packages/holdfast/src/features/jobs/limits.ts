@@ -27,6 +27,8 @@ export interface Limits {
   readonly runningPerKey: number
   readonly starts: number
   readonly startsPerKey: number
+  /** Returns how many more jobs the operator overrides allow a tenant, or all together. */
+  readonly overrideRoom?: (tenant?: string) => number
 }
 
 /** Returns one shard's part of the limits. @throws HF_CONFIG_INVALID if that would be nothing. */
@@ -112,6 +114,7 @@ export function allot(limits: Limits, lanes: readonly Lane[], usage: Usage): All
         room: Math.min(
           tenantPart(lane.tenant, limits.slots) - (local.get(lane.tenant)?.length ?? 0),
           tenantPart(lane.tenant, limits.running) - countOwn(others),
+          limits.overrideRoom?.(lane.tenant) ?? Infinity,
         ),
       }
       tenants.set(lane.tenant, tenant)
@@ -126,6 +129,7 @@ export function allot(limits: Limits, lanes: readonly Lane[], usage: Usage): All
     limits.slots - usage.local.length,
     limits.running - countOwn(usage.running),
     startsLeft(limits.name, limits.starts),
+    limits.overrideRoom?.() ?? Infinity,
   )
   for (let given = 0; given < free; given += 1) {
     const open = offers.filter(({ tenant, room, share }) => share < room && tenant.room > 0)

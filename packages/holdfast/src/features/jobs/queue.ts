@@ -3,12 +3,13 @@
  * does not delay the others.
  */
 import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Job } from '../../model/index.ts'
+import { type Job, jobOperation } from '../../model/index.ts'
 import { claim, type ClaimedJob, type ClaimRequest } from './claim.ts'
 import { type HeldTenant, isolationMs } from './crashes.ts'
 import { type Lane, Lanes } from './lanes.ts'
 import { isShared, type Limits, limitsOf, tenantPart } from './limits.ts'
 import { listLanes, listTenants } from './poll.ts'
+import type { ActiveOverride } from '../../policy/index.ts'
 
 /** The number of lanes that one claim considers. */
 const CANDIDATES = 64
@@ -28,6 +29,7 @@ export class JobQueue {
   readonly lanes: Lanes = new Lanes()
   readonly #context: ServiceContext
   readonly #limits: Limits
+  readonly #overrideTargets: readonly string[]
   readonly #running = new Set<ClaimedJob>()
   /** The jobs that have ended since the last claim began. */
   #ended: ClaimedJob[] = []
@@ -36,7 +38,14 @@ export class JobQueue {
   constructor(context: ServiceContext, job: Job) {
     this.job = job
     this.#context = context
-    this.#limits = limitsOf(job, context.shards?.all.length ?? 1)
+    this.#limits = {
+      ...limitsOf(job, context.shards?.all.length ?? 1),
+      overrideRoom: (tenant) => this.#overrideRoom(tenant),
+    }
+    this.#overrideTargets = [
+      jobOperation(job),
+      ...(job.saga === undefined ? [] : [`${job.service}:${job.saga}`]),
+    ]
   }
 
   /** True if this worker could start any tenant's job at once. */
@@ -67,7 +76,9 @@ export class JobQueue {
     const { lanes, job } = this
     const { database, world } = this.#context
     const limits = this.#limits
-    if (this.#running.size >= limits.slots) return { jobs: [], retryInMs: Infinity }
+    // The worker's next poll tries again after an override has ended or has room.
+    if (this.#running.size >= limits.slots || this.#overrideRoom() === 0)
+      return { jobs: [], retryInMs: Infinity }
     for (const each of this.#ended.splice(0)) lanes.block(each, -Infinity)
     const nowMs = world.clock.monotonicMs()
     const chosen = lanes.choose(CANDIDATES, nowMs, this.#admission(worker))
@@ -90,14 +101,38 @@ export class JobQueue {
       if (jobs.length === 0 && fromMs !== null) lanes.block(lane, laterMs + LOCKED_MS)
     }
     const jobs = result.taken.flatMap((each) => each.jobs)
-    for (const each of jobs) this.#running.add(each)
+    for (const each of jobs) {
+      this.#running.add(each)
+      for (const override of this.#findOverrides(each.tenant))
+        override.recordStart(laterMs, this.#rateKey)
+    }
     return { jobs, retryInMs: result.shares.length > 0 ? 0 : result.retryInMs }
+  }
+
+  get #rateKey(): string {
+    return `${this.#context.shard}/${this.job.name}`
+  }
+
+  #findOverrides(tenant: string | undefined): readonly ActiveOverride[] {
+    const { operatorOverrides, world } = this.#context
+    return operatorOverrides?.find(world.clock.monotonicMs(), this.#overrideTargets, tenant) ?? []
+  }
+
+  #overrideRoom(tenant?: string): number {
+    const rooms = this.#findOverrides(tenant).map((override) => {
+      const running = [...this.#running].filter((each) =>
+        ['', each.tenant].includes(override.stored.tenant),
+      )
+      return override.room(this.#context.world.clock.monotonicMs(), running.length, this.#rateKey)
+    })
+    return Math.min(...rooms)
   }
 
   /** Rules out the lanes that need no statement to be ruled out. */
   #admission({ heldTenants, mayStartSuspect }: WorkerState): (lane: Lane) => boolean {
     const running = Map.groupBy(this.#running, ({ tenant }) => tenant)
     return ({ tenant, rank }) => {
+      if (this.#overrideRoom(tenant) === 0) return false
       if ((running.get(tenant)?.length ?? 0) >= tenantPart(tenant, this.#limits.slots)) return false
       const held = heldTenants.find((each) => each.name === this.job.name && each.tenant === tenant)
       return isolationMs(rank) > 0

@@ -9,6 +9,7 @@ import type { RetryPolicy } from '../../model/index.ts'
 import { isTurnedAway } from '../../rpc/index.ts'
 import type { Release } from './lease.ts'
 import type { DueTime } from './values.ts'
+import { isOverridden } from '../../policy/index.ts'
 
 /** What the decision depends on. */
 export interface RetryState {
@@ -37,7 +38,7 @@ export function afterError(state: RetryState, thrown: unknown): Release {
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const inMs = retryAfterMs + jitter * Math.min(backoffMs, retry.maxDelayMs)
   // The time that a job has waited without failing must not cost it its retries.
-  const retryingMs = isFailure && failures === 0 ? 0 : state.retryingMs
+  const retryingMs = isOverridden(cause) || (isFailure && failures === 0) ? 0 : state.retryingMs
   return { ...retryAt({ ...state, retryingMs }, { inMs }, error), isFailure }
 }
 

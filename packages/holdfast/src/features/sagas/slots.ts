@@ -29,6 +29,10 @@ export class Slots {
   readonly #shared: Taken = new Set()
   readonly #reserved: Taken = new Set()
 
+  get taken(): number {
+    return this.#shared.size + this.#reserved.size
+  }
+
   get freeShared(): number {
     return SHARED_SLOTS - this.#shared.size
   }

@@ -29,6 +29,7 @@ import { POLL_MS, type ScanBounds } from './scan-bounds.ts'
 import { type Allotment, SHARED_SLOTS, Slots } from './slots.ts'
 import { BATCH_ROWS, claim, type ClaimedSaga, findSuspectKeys, selectNextWake } from './store.ts'
 import { StrandedSagaMonitor } from './stranded.ts'
+import type { ActiveOverride } from '../../policy/index.ts'
 
 const PURGE_MS = 60_000
 const IDLE_PURGE_MS = 600_000
@@ -241,8 +242,26 @@ export class SagaWorker implements BackgroundWorker {
     this.#nextPoll = Deadline.in(world.clock, POLL_MS / 10)
   }
 
-  #canClaim({ isPaused }: Queue): boolean {
-    return !isPaused && !this.#loop.isStopping
+  #canClaim(queue: Queue): boolean {
+    return !queue.isPaused && !this.#loop.isStopping && this.#overrideRoom(queue) > 0
+  }
+
+  #findOverride({ saga }: Queue): ActiveOverride | undefined {
+    const { operatorOverrides, service, world } = this.#serviceContext
+    return operatorOverrides?.find(world.clock.monotonicMs(), [`${service.name}:${saga.name}`])[0]
+  }
+
+  #overrideRoom(queue: Queue): number {
+    const { world, shard } = this.#serviceContext
+    return (
+      this.#findOverride(queue)?.room(world.clock.monotonicMs(), queue.slots.taken, shard) ??
+      Infinity
+    )
+  }
+
+  #shouldYield(queue: Queue): boolean {
+    const { pause = false, concurrency = Infinity } = this.#findOverride(queue)?.stored.limits ?? {}
+    return this.#loop.isStopping || queue.isPaused || pause || queue.slots.taken > concurrency
   }
 
   /** Claims sagas for the free shared slots of a queue. */
@@ -268,7 +287,7 @@ export class SagaWorker implements BackgroundWorker {
 
   /** Returns true if sagas were claimed, or if none can be until another one yields its slot. */
   async #claimShared(queue: Queue, keys: readonly string[]): Promise<boolean> {
-    const limit = queue.slots.freeShared
+    const limit = Math.min(queue.slots.freeShared, this.#overrideRoom(queue))
     const runs = await this.#claim(queue, { keys, limit, lane: 'any', isReserved: false })
     if (runs.length === 0) return queue.isFull
     if (queue.hasKeys)
@@ -324,7 +343,7 @@ export class SagaWorker implements BackgroundWorker {
       // A failover can reissue a token to this same process, so each claim has its own owner (R2).
       owner: `${this.#owner}/${this.#claims}`,
       keys,
-      limit,
+      limit: Math.min(limit, this.#overrideRoom(queue)),
       lane,
       max: max === Infinity ? undefined : max,
       definitions: this.#release.supersedes(saga),
@@ -345,6 +364,7 @@ export class SagaWorker implements BackgroundWorker {
   ): Run {
     const controller = new AbortController()
     const call: Call = this.#calls.bind(controller.signal)
+    this.#findOverride(queue)?.recordStart(claimedBetweenMs[1], this.#serviceContext.shard)
     const freeSlot = queue.slots.take(claimed.key, isReserved)
     const done = runSaga(claimed, {
       serviceContext: contextOf(this.#serviceContext, claimed),
@@ -356,7 +376,7 @@ export class SagaWorker implements BackgroundWorker {
       checkpoints: queue.checkpoints,
       claimedBetweenMs,
       onClaim: recordInterruptions,
-      shouldYield: () => this.#loop.isStopping || queue.isPaused,
+      shouldYield: () => this.#shouldYield(queue),
       isSlotWanted: () => !isReserved && isSlotWanted(queue),
     })
       .then((result) => this.#afterRun(queue, claimed, result))

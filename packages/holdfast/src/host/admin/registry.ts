@@ -21,14 +21,16 @@ import {
   read,
 } from '../operation.ts'
 import { Parameters } from '../parameters.ts'
+import { OVERRIDE_OPERATIONS, type OverrideResults } from '../overrides/operations.ts'
 
 /** The result of each operation of the core. */
-export interface CoreResults extends DeadLetterResults {
+export interface CoreResults extends DeadLetterResults, OverrideResults {
   'audit.list': readonly AuditEntry[]
 }
 
 const CORE_OPERATIONS: AdminOperations<CoreResults> = {
   ...DEAD_LETTER_OPERATIONS,
+  ...OVERRIDE_OPERATIONS,
   'audit.list': read(['sinceMs'], async ({ databases, parameters }) =>
     readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0),
   ),

@@ -87,6 +87,7 @@ const GAUGES = {
   ready: ['holdfast.ready', '{instance}', '1 if the service has started and is not draining'],
   inFlight: ['holdfast.requests.active', '{request}', 'Requests that are being handled'],
   breakers: ['holdfast.breakers', '{breaker}', 'Circuit breakers in each state'],
+  overrides: ['holdfast.overrides', '{override}', 'Operator overrides in force'],
   poolUsed: ['holdfast.db.connections.used', '{connection}', 'Database connections in use'],
   poolMax: ['db.client.connection.max', '{connection}', 'Size of the connection pool'],
   poolWaiting: ['db.client.connection.pending_requests', '{request}', 'Waits for a connection'],

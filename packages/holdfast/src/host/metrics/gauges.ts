@@ -53,6 +53,7 @@ function reportInstance(system: System, snapshot: ServiceSnapshot, report: Repor
   const { pool, heldLeases } = snapshot
   report('ready', Number(snapshot.phase === 'ready'))
   report('inFlight', snapshot.inFlight)
+  report('overrides', snapshot.overrides?.length ?? 0)
   report('databaseUp', Number(snapshot.database !== undefined))
   for (const { name, database } of snapshot.shards ?? [])
     report('shardUp', Number(database !== undefined), { shard: name })

@@ -10,6 +10,7 @@ import type {
   ShardRate,
 } from '../../model/index.ts'
 import type { BreakerCounts } from '../../rpc/index.ts'
+import type { OperatorOverride } from '../../policy/index.ts'
 
 /** What `ServiceHost.inspect` returns. */
 export interface ServiceSnapshot {
@@ -19,6 +20,8 @@ export interface ServiceSnapshot {
   readonly inFlight: number
   /** One entry for each declared call that has a circuit breaker. */
   readonly breakers: readonly BreakerCounts[]
+  /** The operator overrides that this instance enforces. Unset if there are none. */
+  readonly overrides?: readonly OperatorOverride[]
   /** Unset if the connection pool does not report its usage. */
   readonly pool?: PoolUsage
   /** Unset if the service has no read replicas, or is not ready. */

@@ -15,11 +15,12 @@
 import { assert, type RetryHint } from '../../base/errors/index.ts'
 import { firstAttemptLimitMs } from '../../model/index.ts'
 import {
-  attemptTimeoutMs,
   AttemptScheduler,
   type AttemptsPolicy,
-  OUTCOME_TRAITS,
   type AttemptStep as Decision,
+  attemptTimeoutMs,
+  lowestLimit,
+  OUTCOME_TRAITS,
 } from '../../policy/index.ts'
 import type { AbortListener } from '../../base/world/index.ts'
 import {
@@ -46,9 +47,14 @@ export function attemptsStage(runtime: EdgeRuntime): Interceptor {
   const basePolicy = { attemptsMax, isIdempotent, firstAttemptMs, budget: upstream.budget }
   const shortDeadlinePolicy = { ...basePolicy, budget: upstream.shortDeadlineBudget }
   const hedgedPolicy: AttemptsPolicy = hedge === undefined ? basePolicy : { ...basePolicy, hedge }
-  const selectPolicy = ({ client }: CallContext): AttemptsPolicy => {
+  const selectDeclared = ({ client }: CallContext): AttemptsPolicy => {
     if (client?.hasShortDeadline === true) return shortDeadlinePolicy
     return upstream.hasChoice ? hedgedPolicy : basePolicy
+  }
+  const selectPolicy = (call: CallContext): AttemptsPolicy => {
+    const policy = selectDeclared(call)
+    const lowered = lowestLimit(call.overrides, 'attempts')
+    return lowered < attemptsMax ? { ...policy, attemptsMax: lowered, isLowered: true } : policy
   }
   if (hedge === undefined)
     return { withNext: (next) => firstAttemptHooks(next, runtime, selectPolicy) }

@@ -27,6 +27,7 @@ import { internalOptionsOf } from './internal-options.ts'
 import { validateKey, deriveKey } from '../protocol/idempotency-key.ts'
 import { publicIssues } from '../../model/serialization/index.ts'
 import { createInputPreparer, parseFallback, type PreparedInput } from './values.ts'
+import { lowestLimit, NO_OVERRIDES } from '../../policy/index.ts'
 
 /**
  * The fraction of its remaining deadline that a service reserves when it calls another service. It
@@ -51,9 +52,15 @@ export function startCall(
 ): CallContext {
   const { caller, reference } = runtime
   const { clock, random } = caller.world
-  const { deadlineMs, edge } = reference.policy
+  const { edge, deadlineMs: declaredMs } = reference.policy
   const parent = currentContext()
   const beganMs = clock.monotonicMs()
+  const account = accountNameOf(options.principal ?? parent?.principal)
+  const overrides =
+    caller.overrides?.find(beganMs, runtime.overrideTargets, account) ?? NO_OVERRIDES
+  const deadlineMs = runtime.isIdempotent
+    ? Math.min(declaredMs, lowestLimit(overrides, 'deadlineMs'))
+    : declaredMs
   // A wrapped function sends nothing, but its cache separates principals.
   const passesPrincipal =
     caller.isInProcess === true ||
@@ -87,7 +94,8 @@ export function startCall(
         : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
     principal: passesPrincipal ? (options.principal ?? inherited) : undefined,
-    account: accountNameOf(options.principal ?? parent?.principal),
+    account,
+    overrides,
     sagaAttempt: parent?.sagaAttempt,
     positions:
       session === undefined || caller.isExternal(reference.target)

@@ -22,6 +22,9 @@ const CLASS_BY_CODE: Readonly<Partial<Record<Code, OutcomeClass>>> = {
   // Neither side failed, and the callee said when to retry. The circuit breaker ignores these.
   HF_IDEMPOTENCY_KEY_IN_PROGRESS: 'throttled',
   HF_QUOTA_EXCEEDED: 'throttled',
+  // A retry would defeat the override, and a hold or an open circuit would extend it to others.
+  HF_OVERRIDE_ACTIVE: 'client',
+  HF_CALLER_THROTTLED: 'client',
   // An open circuit breaker would also stop the edge's queries, which still work.
   HF_DB_NO_QUORUM: 'throttled',
   // The disk would still be full on the next attempt.

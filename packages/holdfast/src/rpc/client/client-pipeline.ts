@@ -46,6 +46,7 @@ import {
 import { RESPONSE_BYTES_MAX, headersStage, transportStage } from './send.ts'
 import { retryAfterStage } from './retry-after-stage.ts'
 import { composePipeline } from './run-pipeline.ts'
+import { overrideStage } from './override-stage.ts'
 
 /** The stages of an outgoing call, outermost first. */
 export const clientStages: readonly Stage[] = [
@@ -101,6 +102,11 @@ export const clientStages: readonly Stage[] = [
     name: 'attempt span',
     why: 'Runs first in each attempt so that a trace also shows the attempts that the breaker or the bulkhead rejected.',
     create: attemptSpanStage,
+  },
+  {
+    name: 'overrides',
+    why: "Runs per attempt so that retries count against an operator's limit. Runs before the breaker, which its rejections must not open.",
+    create: overrideStage,
   },
   {
     name: 'retry-after',

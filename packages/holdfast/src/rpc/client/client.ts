@@ -129,6 +129,7 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
     declares,
     isExternal,
     credentials,
+    overrides: serviceContext.operatorOverrides,
     inheritsPrincipal: true,
     initialToken: backgroundTokenOf(serviceContext),
   })
@@ -206,6 +207,7 @@ export function createEdgeRuntime(
     reference,
     name,
     isIdempotent: operation.kind === 'query' || operation.keyed,
+    overrideTargets: [`${caller.name}>${target}`, name],
     random: () => random.float(),
     upstream,
     breakers: breaker === undefined ? undefined : new BreakerRegistry(breaker, onBreakerChange),

@@ -3,6 +3,7 @@
  */
 import { type Code, isHoldfastError } from '../../base/errors/index.ts'
 import { hasNoEndpoint } from './attempt-stages.ts'
+import { isOverridden } from '../../policy/index.ts'
 
 /** Errors with which Holdfast, here or in the callee, turns away work that it may accept later. */
 const DELAYING_CODES: ReadonlySet<Code> = new Set([
@@ -27,6 +28,7 @@ const DELAYING_CODES: ReadonlySet<Code> = new Set([
 
 /** True for such an error. It does not count as an attempt of background work. */
 export function isTurnedAway(error: unknown): boolean {
+  if (isOverridden(error)) return true
   if (!isHoldfastError(error) || error.effect !== 'none') return false
   return DELAYING_CODES.has(error.code) || hasNoEndpoint(error)
 }

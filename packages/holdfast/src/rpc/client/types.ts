@@ -5,14 +5,17 @@
 import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../base/errors/index.ts'
 import type { CallOptions, Criticality, EdgeOperation, Principal } from '../../model/index.ts'
 import type { TelemetryListener, PublicClient, Span, Trace, Tracer } from '../../telemetry/index.ts'
-import type {
-  BreakerPermit,
-  CircuitBreaker,
-  RandomSource,
-  Endpoint,
-  Hedge,
-  OutcomeClass,
-  LatencyEwma,
+import {
+  type ActiveOverride,
+  type BreakerPermit,
+  type CircuitBreaker,
+  type Endpoint,
+  type Hedge,
+  type LatencyEwma,
+  NO_OVERRIDES,
+  type OperatorOverrides,
+  type OutcomeClass,
+  type RandomSource,
 } from '../../policy/index.ts'
 import type {
   Abort,
@@ -65,6 +68,8 @@ export interface Caller {
   readonly isInProcess?: boolean
   /** The credentials for each external service, by service name. @defaultValue none */
   readonly credentials?: Credentials | undefined
+  /** @defaultValue none, because only a service has operators */
+  readonly overrides?: OperatorOverrides | undefined
 }
 
 /**
@@ -80,6 +85,8 @@ export interface EdgeRuntime {
    * True if the contract makes retries safe, as for a query or a command with an idempotency key.
    */
   readonly isIdempotent: boolean
+  /** The names of the edge and of the operation, either of which an override can have. */
+  readonly overrideTargets: readonly string[]
   readonly random: RandomSource
   /**
    * The state that all operations of the edge share: the retry budget, the bulkhead and the
@@ -125,6 +132,8 @@ export interface CallInit {
   readonly sagaAttempt?: SagaAttempt | undefined
   /** Unset if the callee is not a Holdfast service. */
   readonly positions?: CallPositions | undefined
+  /** Those that were in force when the call started. */
+  readonly overrides?: readonly ActiveOverride[]
 }
 
 /** A request with the signal that aborts it when its attempt times out. */
@@ -170,6 +179,7 @@ export class CallContext implements CallInit {
   readonly account: string | undefined
   readonly sagaAttempt: SagaAttempt | undefined
   readonly positions: CallPositions | undefined
+  readonly overrides: readonly ActiveOverride[]
   /**
    * The most recent clock reading for this call. Stages reuse it, and read the clock again after a
    * wait.
@@ -229,6 +239,7 @@ export class CallContext implements CallInit {
     this.account = init.account
     this.sagaAttempt = init.sagaAttempt
     this.positions = init.positions
+    this.overrides = init.overrides ?? NO_OVERRIDES
     this.nowMs = init.beganMs
     this.attemptBeganMs = init.beganMs
     this.attemptUntilMs = init.untilMs
@@ -246,7 +257,7 @@ export class CallContext implements CallInit {
   #toInit(): CallInit {
     const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
       this
-    const { principal, account, sagaAttempt, span, positions } = this
+    const { principal, account, sagaAttempt, span, positions, overrides } = this
     const inherited = {
       criticality,
       userPriority,
@@ -255,6 +266,7 @@ export class CallContext implements CallInit {
       account,
       sagaAttempt,
       positions,
+      overrides,
     }
     return { input, options, abort, trace, span, beganMs, untilMs, ...inherited }
   }

@@ -89,6 +89,8 @@ export function toPrepareError(
 
 /** Maps a dependency's error code to the code that this service reports. */
 function mapDependencyCode(code: Code): Code {
+  // Background work anywhere above must wait for an override to end, instead of giving up.
+  if (code === 'HF_OVERRIDE_ACTIVE' || code === 'HF_CALLER_THROTTLED') return 'HF_OVERRIDE_ACTIVE'
   const { status } = catalog[code]
   if (status === 500 || status === 400) return 'HF_HANDLER_FAILED'
   if (code.startsWith('HF_CALL_') || code === 'HF_DEADLINE_EXPIRED') return code

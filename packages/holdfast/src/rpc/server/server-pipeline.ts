@@ -44,6 +44,7 @@ import {
 } from './stages.ts'
 import { retryAfterJitter, JITTER_RATIO, responseHeaders } from './response-headers.ts'
 import { SLICE_MS } from './handler-scheduler.ts'
+import { overrides, webhookOverrides } from './override-stages.ts'
 
 /** The server stages, outermost first. */
 export const serverStages: readonly Stage[] = [
@@ -154,6 +155,11 @@ export const serverStages: readonly Stage[] = [
     create: authenticate,
   },
   {
+    name: 'overrides',
+    why: 'runs as soon as the tenant is known, and before the body is read, so a throttled caller costs little',
+    create: overrides,
+  },
+  {
     name: 'deferred quota',
     why: 'runs as soon as the principal of a new credential is known, which the quota stage could not count',
     create: deferredQuota,
@@ -184,6 +190,11 @@ export const serverStages: readonly Stage[] = [
     name: 'authorize',
     why: 'runs after the input stage, because rules read the input, and before the key is used, so a denied request gets no stored response',
     create: authorize,
+  },
+  {
+    name: 'webhook overrides',
+    why: "runs after the authorize stage, which derives a webhook's tenant from its input",
+    create: webhookOverrides,
   },
   {
     name: 'key',

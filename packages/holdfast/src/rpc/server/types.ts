@@ -15,7 +15,7 @@ import {
   type Trace,
 } from '../../telemetry/index.ts'
 import { type Criticality, DEADLINE_MS_MAX, type Principal } from '../../model/index.ts'
-import { criticalities } from '../../policy/index.ts'
+import { type ActiveOverride, criticalities } from '../../policy/index.ts'
 import type { IncomingRequest, TimedSignal, WireResponse } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { PositionSession } from '../../db/positions/index.ts'
@@ -106,6 +106,8 @@ export interface RequestContext {
    * if there is a quota.
    */
   quotaRemaining: number | undefined
+  /** Set by one of the two `overrides` stages, if the service has any. */
+  overrides: readonly ActiveOverride[] | undefined
   /** The load monitor's record of the request. Set by the `in-flight slot` stage. */
   admitted: AdmittedRequest | undefined
   /** When the `body` stage began and ceased to wait for a public client's body, if it had to. */
@@ -224,6 +226,7 @@ export function createRequestContext(
     timed: undefined,
     continuation: undefined,
     quotaRemaining: undefined,
+    overrides: undefined,
     admitted: undefined,
     upload: undefined,
     files: undefined,

@@ -38,6 +38,7 @@ import {
   type WorkloadContext,
 } from '../../cluster/workload.ts'
 import { BackgroundWork } from './background-work.ts'
+import { createOverrider } from '../../cluster/overrides.ts'
 
 /** What an interactive run consists of. */
 export interface InteractiveOptions extends Pick<
@@ -257,6 +258,7 @@ export class InteractiveRun {
     const { world } = incarnation
     const context = createWorkloadContext({
       system: this.#system,
+      override: createOverrider(this.#system, this.#cluster.servers, incarnation),
       world,
       state: this.state,
       typedNetwork: world.network,

@@ -63,6 +63,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'migration_progress',
   'move_marker',
   'move_part',
+  'override',
   'owner',
   'projection',
   'restore',

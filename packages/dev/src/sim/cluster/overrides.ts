@@ -1,0 +1,61 @@
+/**
+ * Lets a workload set operator overrides, with the same operation as `holdfast overrides set`.
+ */
+import { type Duration, isHoldfastError, type System } from 'holdfast'
+import {
+  assert,
+  durationMs,
+  openDatabase,
+  registerOperations,
+  runOperation,
+  serviceOfTarget,
+  sleep,
+} from 'holdfast/internal'
+
+import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
+import type { Incarnation } from '../kernel/process.ts'
+
+/** The options of `holdfast overrides set`, which `docs/operate/overrides.md` describes. */
+export interface OverrideOptions {
+  /** The time until it expires. Instances take up to 4 seconds to notice it. */
+  readonly for: Duration
+  readonly pause?: boolean
+  readonly concurrency?: number
+  /** Per second and instance. */
+  readonly rate?: number
+  readonly attempts?: number
+  readonly deadline?: Duration
+  readonly tenant?: string
+  readonly caller?: string
+}
+
+const RETRY = { delayMs: 500, attemptsMax: 500 }
+
+/** Returns a function that sets an override despite faults, and resolves when it has expired. */
+export function createOverrider(
+  system: System,
+  servers: ReadonlyMap<string, DatabaseServer>,
+  client: Incarnation,
+): (target: string, options: OverrideOptions) => Promise<void> {
+  const { world } = client
+  return async (target, options) => {
+    const service = serviceOfTarget(system, target)
+    const databases = [...servers.values()]
+      .filter(({ name }) => name.split('/')[0] === service.name)
+      .map((server) => openDatabase(createConnectionPool(server, client), world))
+    const [database] = databases
+    const operation = registerOperations([]).get('overrides.set')
+    assert(database !== undefined && operation !== undefined, 'a service has a database')
+    const parameters = { ...options, target, actor: 'workload', reason: 'simulation' }
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        await runOperation(operation, { system, service, world, database, databases }, parameters)
+        return await sleep(world.timers, durationMs(options.for))
+      } catch (error) {
+        if (!isHoldfastError(error) || error.code === 'HF_USAGE' || attempt === RETRY.attemptsMax)
+          throw error
+        await sleep(world.timers, RETRY.delayMs)
+      }
+    }
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The `holdfast overrides` commands.
+ */
+import { escapeText } from '../../base/errors/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
+import { listOverrideTargets, type OverrideTarget, serviceOfTarget } from '../../host/index.ts'
+import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
+import { authorOf, type AuthorOptions } from '../operations/author.ts'
+import { runOnEachService, runOnService } from '../operations/connect.ts'
+import { paint, print, printJson } from '../output.ts'
+import { loadSystem } from '../project/load-system.ts'
+
+interface Options extends AuthorOptions {
+  readonly json?: boolean
+}
+
+/** Prints the overrides in force. */
+export async function runList(folder: string, { json }: Options): Promise<void> {
+  const found = await runOnEachService(await loadSystem(folder), 'overrides.list')
+  const overrides = found.flatMap(({ result }) => result.overrides)
+  const notes = found.flatMap(({ result }) => result.notes)
+  if (json) return printJson({ overrides, notes })
+  for (const each of overrides) printOverride(each)
+  if (overrides.length === 0) print('no overrides')
+  for (const note of notes) print(note)
+}
+
+/** Prints what can be overridden. It needs no database. */
+export async function runTargets(folder: string, { json }: Options): Promise<void> {
+  const system = await loadSystem(folder)
+  const targets = system.services.flatMap((service) => listOverrideTargets(service))
+  if (json) return printJson({ targets })
+  const width = Math.max(...targets.map(({ name }) => name.length)) + 2
+  for (const each of targets)
+    print(
+      `${paint('cyan', `'${each.name}'`.padEnd(width))}  ${each.kind.padEnd(12)}  ${each.refusal ?? describeOptions(each)}`,
+    )
+}
+
+function describeOptions({ declared, filters }: OverrideTarget): string {
+  const limits = Object.entries(declared).flatMap(([name, max]) => {
+    if (max === undefined || (max === 1 && name !== 'rate')) return []
+    if (name === 'deadlineMs') return `deadline (below ${max}ms)`
+    return max === Infinity ? name : `${name} (below ${max})`
+  })
+  return ['pause', ...limits, ...filters].map((each) => `--${each}`).join(' ')
+}
+
+/** Sets or clears an override. The operation validates the remaining options. */
+export async function runChange(
+  action: 'set' | 'clear',
+  target: string,
+  folder: string,
+  options: Options,
+): Promise<void> {
+  const { json, by: _by, ...given } = options
+  const system = await loadSystem(folder)
+  const parameters = { ...given, target, ...authorOf(options) }
+  const result = await runOnService(
+    system,
+    serviceOfTarget(system, target),
+    `overrides.${action}`,
+    parameters,
+  )
+  if (json) return printJson(result)
+  if (action === 'set') printOverride(result.override)
+  else print(`${paint('cyan', escapeText(describeSelector(result.override)))}  cleared`)
+  for (const note of [...result.notes, 'Instances apply the change within about 4 seconds.'])
+    print(escapeText(note))
+}
+
+function printOverride(override: OperatorOverride): void {
+  const until = formatTimestamp(override.endsAtMs)
+  print(
+    `${paint('cyan', escapeText(describeSelector(override)))}  ${describeLimits(override)}  until ${until}`,
+  )
+  print(escapeText(`    ${override.actor}: ${override.reason}`))
+}

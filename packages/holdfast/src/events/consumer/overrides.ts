@@ -1,0 +1,48 @@
+/**
+ * Enforces operator overrides on subscriptions. An event that may not run yet is rejected, so that
+ * it waits in an outbox like any other, in order, and does not hold up other subscriptions or tenants.
+ */
+import type { Deadline } from '../../base/time/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import type { ActiveOverride } from '../../policy/index.ts'
+import type { OperationContext } from '../../telemetry/index.ts'
+import { HandlerSlots } from './handler-slots.ts'
+
+const slotsByOverride = new WeakMap<ActiveOverride, HandlerSlots>()
+
+/**
+ * Runs one invocation of a handler within the overrides of its events.
+ *
+ * @throws HF_OVERRIDE_ACTIVE, HF_OVERLOADED (effect none)
+ */
+export function runWithinOverrides<T>(
+  {
+    serviceContext,
+    deadline,
+  }: { readonly serviceContext: ServiceContext; readonly deadline: Deadline },
+  events: readonly { readonly context: OperationContext }[],
+  work: () => Promise<T>,
+): Promise<T> {
+  const { operatorOverrides: all, world } = serviceContext
+  if (all === undefined || all.isEmpty) return work()
+  const nowMs = world.clock.monotonicMs()
+  const matches = events.flatMap(({ context }) =>
+    all.find(nowMs, [context.operation ?? ''], context.background?.account),
+  )
+  const byOverride = Map.groupBy(matches, (each) => each)
+  for (const [override, { length }] of byOverride)
+    if (override.startsLeft(nowMs) < length) return Promise.reject(override.toError())
+  for (const each of matches) each.recordStart(nowMs)
+
+  // Slots are taken in a fixed order, and those of a tenant first, so that its waiters hold no others.
+  const ordered = [...byOverride.keys()].toSorted((a, b) =>
+    a.stored.tenant < b.stored.tenant ? -1 : 1,
+  )
+  return ordered.reduce((next, override) => {
+    const { concurrency } = override.stored.limits
+    if (concurrency === undefined) return next
+    const slots = slotsByOverride.get(override) ?? new HandlerSlots(concurrency, world.timers)
+    slotsByOverride.set(override, slots)
+    return () => slots.run(undefined, deadline.remainingMs() / 2, next)
+  }, work)()
+}

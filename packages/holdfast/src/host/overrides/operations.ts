@@ -1,0 +1,286 @@
+/**
+ * The operator actions that set, clear and list overrides.
+ */
+import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { type Duration, durationMs } from '../../base/time/index.ts'
+import { auditStatement, type Database } from '../../db/index.ts'
+import {
+  clientKey,
+  describeLimits,
+  describeSelector,
+  type OperatorOverride,
+  type OverrideLimits,
+  type OverrideSelector,
+  parseAddressRange,
+} from '../../policy/index.ts'
+import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
+import type { Parameters } from '../parameters.ts'
+import {
+  appendStatement,
+  mergeChanges,
+  OVERRIDE_MS_MAX,
+  OVERRIDE_TIMEOUT,
+  readOverrideLog,
+  selectInForce,
+  selectorKey,
+  selectSince,
+} from './store.ts'
+import { listOverrideTargets, type OverrideTarget } from './targets.ts'
+
+/** The override that was set or cleared, and what the operator should know. */
+export interface OverrideChange {
+  readonly override: OperatorOverride
+  readonly notes: readonly string[]
+}
+
+/** The result of each operation. */
+export interface OverrideResults {
+  /** Those in force, or with `sinceMs` all that were in force since then. */
+  'overrides.list': {
+    readonly overrides: readonly OperatorOverride[]
+    readonly notes: readonly string[]
+  }
+  'overrides.set': OverrideChange
+  'overrides.clear': OverrideChange
+}
+
+/** Bounds what each instance reads and checks. */
+const CHANGES_PER_DAY_MAX = 1_000
+
+const SELECTOR = ['target', 'tenant', 'caller']
+
+/** The operations by name. */
+export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
+  'overrides.list': read(['sinceMs'], async (call) => {
+    const sinceMs = call.parameters.number('sinceMs', 0, 1e14)
+    const { changes, nowMs, databases } = await readState(call, sinceMs)
+    const overrides =
+      sinceMs === undefined ? selectInForce(changes, nowMs) : selectSince(changes, sinceMs)
+    return { overrides, notes: describeMissed(call, databases) }
+  }),
+  'overrides.set': change(
+    [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline'],
+    set,
+  ),
+  'overrides.clear': change(SELECTOR, clear),
+}
+
+async function set(call: OperationCall): Promise<OverrideChange> {
+  const { parameters, operator } = call
+  const selector = readSelector(parameters)
+  const target = findTarget(call, selector)
+  const limits = readLimits(parameters, target)
+  const forMs = readDuration(parameters, 'for') ?? 0
+  if (forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
+    throw usage("an override must expire: 'for' must be from 1s to 24h")
+  if ((operator.reason ?? '').trim() === '' || operator.actor.trim() === '')
+    throw usage('an override needs a reason and an author')
+
+  const state = await readState(call)
+  if (state.changes.length >= CHANGES_PER_DAY_MAX)
+    throw usage(
+      `the overrides of this service have changed ${CHANGES_PER_DAY_MAX} times within a day. They can still be cleared`,
+    )
+  const previous = findInForce(state, selector)
+  const action = `${describeLimits({ ...selector, limits })} for ${parameters.text('for')}`
+  const { override, notes } = await append(call, state, { selector, limits, forMs, action })
+  const replaced =
+    previous === undefined
+      ? []
+      : [`It replaces '${describeLimits(previous)}' by ${previous.actor}.`]
+  return { override, notes: [target.effect, ...replaced, ...notes] }
+}
+
+/** The target need not be declared, because another release may have set the override. */
+async function clear(call: OperationCall): Promise<OverrideChange> {
+  const selector = readSelector(call.parameters)
+  const state = await readState(call)
+  const override = findInForce(state, selector)
+  // A shard that is down may be the only one that has the override.
+  if (override === undefined && state.databases.length === call.databases.length) {
+    const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
+    throw usage(
+      `${describeSelector(selector)} has no override. In force: ${others.join('; ') || 'none'}`,
+    )
+  }
+  const cleared = await append(call, state, { selector, limits: {}, forMs: 0, action: 'clear' })
+  return { ...cleared, override: override ?? cleared.override }
+}
+
+/** What the databases that could be read have. */
+interface State {
+  readonly databases: readonly Database[]
+  readonly changes: readonly OperatorOverride[]
+  readonly nowMs: number
+}
+
+async function readState({ databases }: OperationCall, sinceMs?: number): Promise<State> {
+  const logs = await onReachable(databases, async (database) => ({
+    database,
+    ...(await readOverrideLog(database, sinceMs)),
+  }))
+  return {
+    databases: logs.map(({ database }) => database),
+    changes: mergeChanges(logs),
+    nowMs: Math.max(...logs.map(({ nowMs }) => nowMs)),
+  }
+}
+
+function findInForce(
+  { changes, nowMs }: State,
+  selector: OverrideSelector,
+): OperatorOverride | undefined {
+  return selectInForce(changes, nowMs).find((each) => selectorKey(each) === selectorKey(selector))
+}
+
+async function append(
+  call: OperationCall,
+  { databases, changes, nowMs }: State,
+  {
+    selector,
+    limits,
+    forMs,
+    action,
+  }: { selector: OverrideSelector; limits: OverrideLimits; forMs: number; action: string },
+): Promise<OverrideChange> {
+  const { entryId: id, actor, reason = '' } = call.operator
+  assert(id !== undefined, 'the registry gives each action an ID')
+  // The change must come last even if a clock has moved backward.
+  const previous = changes.findLast((each) => selectorKey(each) === selectorKey(selector))
+  const startsAtMs = Math.max(nowMs, (previous?.startsAtMs ?? 0) + 1)
+  const override = {
+    id,
+    ...selector,
+    limits,
+    actor,
+    reason,
+    startsAtMs,
+    endsAtMs: startsAtMs + forMs,
+  }
+  const audit = auditStatement(call.operator, {
+    kind: 'override',
+    name: describeSelector(selector),
+    action,
+  })
+  const written = await onReachable(databases, (database) =>
+    database.transaction(OVERRIDE_TIMEOUT, (tx) => tx.queryAll([appendStatement(override), audit])),
+  ).finally(() => {
+    for (const each of call.running?.all ?? []) each.overrideWatcher.wake()
+  })
+  return { override, notes: describeMissed(call, written) }
+}
+
+/** Returns the results of the databases on which `work` succeeded. It fails only if there are none. */
+async function onReachable<T>(
+  databases: readonly Database[],
+  work: (database: Database) => Promise<T>,
+): Promise<T[]> {
+  const all = databases.map(work)
+  const results = (await Promise.allSettled(all)).flatMap((each) =>
+    each.status === 'fulfilled' ? [each.value] : [],
+  )
+  return results.length > 0 ? results : Promise.all(all)
+}
+
+function describeMissed(
+  { databases, service }: OperationCall,
+  reached: readonly unknown[],
+): string[] {
+  if (reached.length === databases.length) return []
+  return [
+    `Only ${reached.length} of the ${databases.length} shards of ${service.name} responded. Instances combine the overrides of all shards that they can reach.`,
+  ]
+}
+
+function readSelector(parameters: Parameters): OverrideSelector {
+  const [tenant = '', caller = ''] = ['tenant', 'caller'].map((name) => {
+    const value = parameters.optionalText(name)
+    // An unset shell variable must not widen the override to everyone.
+    if (value?.trim() === '') throw usage(`the ${name} is empty. To select all, leave it out`)
+    return value
+  })
+
+  return {
+    target: parameters.text('target'),
+    tenant,
+    caller: isAddress(caller) ? clientKey(caller) : caller,
+  }
+}
+
+function isAddress(text: string): boolean {
+  return !text.includes('/') && parseAddressRange(text) !== undefined
+}
+
+function findTarget(
+  { system, service, parameters }: OperationCall,
+  selector: OverrideSelector,
+): OverrideTarget {
+  const targets = listOverrideTargets(service)
+  const target = targets.find(({ name }) => name === selector.target)
+  if (target === undefined) {
+    // The map names a subscription after its edge.
+    const [, producer, consumer, event] = /^(\w+)>(\w+):(\w+)$/.exec(selector.target) ?? []
+    const names =
+      event === undefined ? targets.map(({ name }) => name) : [`${consumer}<${producer}.${event}`]
+    throw usage(`unknown target '${selector.target}'. Use one of: ${names.join(', ')}`)
+  }
+  if (target.refusal !== undefined)
+    throw usage(`${target.name} cannot be overridden: ${target.refusal}`)
+  for (const filter of ['tenant', 'caller'] as const)
+    if (selector[filter] !== '' && !target.filters.includes(filter))
+      throw usage(`${target.name} cannot be overridden for one ${filter}`)
+  const caller = parameters.optionalText('caller') ?? 'public'
+  const callers = ['public', ...[...system.services, ...system.clients].map(({ name }) => name)]
+  if (callers.includes(caller) || isAddress(caller)) return target
+  throw usage(`unknown caller '${caller}'. Use an IP address, or one of: ${callers.join(', ')}`)
+}
+
+function readLimits(
+  parameters: Parameters,
+  { name, kind, declared }: OverrideTarget,
+): OverrideLimits {
+  const limits = {
+    concurrency: parameters.number('concurrency', 1, 100_000),
+    rate: parameters.number('rate', 0.001, 1_000_000),
+    attempts: parameters.number('attempts', 1, 100),
+    deadlineMs: readDuration(parameters, 'deadline'),
+  }
+  const pause = parameters.flag('pause') === true
+  if (pause === Object.values(limits).some((value) => value !== undefined))
+    throw usage(
+      'an override either pauses, or sets any of concurrency, rate, attempts and deadline',
+    )
+  for (const key of ['concurrency', 'rate', 'attempts', 'deadlineMs'] as const) {
+    const [value, max] = [limits[key], declared[key]]
+    if (value === undefined) continue
+    const text = describeLimits({ target: name, limits: { [key]: value } })
+    if (key !== 'rate' && !Number.isInteger(value)) throw usage(`${text} is not a whole number`)
+    if (max === undefined && kind === 'calls')
+      throw usage(
+        `${name} has a command without an idempotency key, whose effect a shorter deadline could repeat`,
+      )
+    if (max === undefined) throw usage(`${text} applies only to calls, and not to ${name}`)
+    if (value >= max)
+      throw usage(
+        `${text} is not below the ${max} that ${name} declares. An override can only tighten`,
+      )
+  }
+  return pause ? { pause } : limits
+}
+
+function readDuration(parameters: Parameters, name: string): number | undefined {
+  const text = parameters.optionalText(name)
+  try {
+    // `durationMs` checks the format.
+    return text === undefined ? undefined : Math.round(durationMs(text as Duration)) || 1
+  } catch {
+    throw usage(`'${name}' must be a duration with a unit, such as 500ms or 30m`)
+  }
+}
+
+function usage(detail: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', {
+    detail,
+    fix: 'Nothing was changed. `holdfast overrides targets` lists what can be overridden.',
+  })
+}

@@ -1,0 +1,111 @@
+/**
+ * Stores operator overrides as a log of changes.
+ *
+ * A change is written to every shard that can be reached, and readers merge what all shards have. For
+ * each selector, the latest change wins. Overrides therefore work while any one shard is up, and a
+ * shard that missed a change cannot undo it.
+ *
+ * Source: the last-writer-wins register (Shapiro et al., "A comprehensive study of Convergent and
+ * Commutative Replicated Data Types", 2011).
+ */
+import { assert } from '../../base/errors/index.ts'
+import { AUDIT_RETENTION, type Database, type Statement } from '../../db/index.ts'
+import type { OperatorOverride, OverrideSelector } from '../../policy/index.ts'
+
+/** The longest override. It is far shorter than the seven days for which an event can wait. */
+export const OVERRIDE_MS_MAX = 86_400_000
+
+/** Older changes have no effect. The extra hour covers differences between the clocks of shards. */
+const RELEVANT = `interval '25 hours'`
+
+/** A shard that hangs must not keep an operator from changing the others. */
+export const OVERRIDE_TIMEOUT = { timeoutMs: 5_000 }
+
+const epochMs = (time: string): string => `round(extract(epoch from ${time}) * 1000)::float8`
+
+/** A SQL expression that differs after a change, after an expiry, and after a failover has lost a change. */
+export const FINGERPRINT_SQL: string = `(select concat(sum(extract(epoch from starts_at)), '/', count(*) filter (where ends_at > now())) from hf.override)`
+
+const SELECT = `
+  select ${epochMs('now()')} as "nowMs", ${FINGERPRINT_SQL} as fingerprint, coalesce(json_agg(change), '[]') as changes
+  from (select id, target, tenant, caller, limits, actor, reason,
+               ${epochMs('starts_at')} as "startsAtMs", ${epochMs('ends_at')} as "endsAtMs"
+        from hf.override where starts_at > least(now(), to_timestamp($1::float8 / 1000)) - ${RELEVANT}) as change`
+
+const INSERT = `
+  with expired as (delete from hf.override where id in (
+    select id from hf.override where ends_at < now() - ${AUDIT_RETENTION} for update skip locked))
+  insert into hf.override (id, target, tenant, caller, limits, actor, reason, starts_at, ends_at)
+  values ($1, $2, $3, $4, $5::text::jsonb, $6, $7, to_timestamp($8::float8 / 1000), to_timestamp($9::float8 / 1000))`
+
+/** The changes in one database. */
+export interface OverrideLog {
+  /** By the database's clock. */
+  readonly nowMs: number
+  readonly fingerprint: string
+  readonly changes: readonly OperatorOverride[]
+}
+
+/** Reads the changes that can have an effect now, or could have had one since `sinceMs`. */
+export async function readOverrideLog(database: Database, sinceMs?: number): Promise<OverrideLog> {
+  const [log] = (await database.query<OverrideLog>(SELECT, [sinceMs ?? null], OVERRIDE_TIMEOUT))
+    .rows
+  assert(log !== undefined, 'an aggregate returns one row')
+  return log
+}
+
+/** Returns the statement that appends a change. One that ends when it starts clears the override. */
+export function appendStatement(change: OperatorOverride): Statement {
+  const { id, target, tenant, caller, limits, actor, reason, startsAtMs, endsAtMs } = change
+  return {
+    text: INSERT,
+    params: [
+      id,
+      target,
+      tenant,
+      caller,
+      JSON.stringify(limits),
+      actor,
+      reason,
+      startsAtMs,
+      endsAtMs,
+    ],
+  }
+}
+
+/** Returns a key that is equal for equal selectors. */
+export function selectorKey({ target, tenant, caller }: OverrideSelector): string {
+  return JSON.stringify([target, tenant, caller])
+}
+
+/** Returns the distinct changes of all logs, oldest first. */
+export function mergeChanges(logs: readonly OverrideLog[]): readonly OperatorOverride[] {
+  const byId = new Map(logs.flatMap(({ changes }) => changes).map((each) => [each.id, each]))
+  return [...byId.values()].toSorted(
+    (a, b) => a.startsAtMs - b.startsAtMs || (a.id < b.id ? -1 : 1),
+  )
+}
+
+/** Returns the overrides that are in force, given the result of `mergeChanges`. */
+export function selectInForce(
+  changes: readonly OperatorOverride[],
+  nowMs: number,
+): readonly OperatorOverride[] {
+  const latest = new Map(changes.map((each) => [selectorKey(each), each]))
+  return [...latest.values()].filter(
+    ({ startsAtMs, endsAtMs }) => endsAtMs > Math.max(startsAtMs, nowMs),
+  )
+}
+
+/** Returns the overrides that were in force at any time since `sinceMs`, each with its actual end. */
+export function selectSince(
+  changes: readonly OperatorOverride[],
+  sinceMs: number,
+): readonly OperatorOverride[] {
+  return [...Map.groupBy(changes, selectorKey).values()].flatMap((group) =>
+    group.flatMap((each, index) => {
+      const endsAtMs = Math.min(each.endsAtMs, group[index + 1]?.startsAtMs ?? Infinity)
+      return endsAtMs > Math.max(each.startsAtMs, sinceMs) ? { ...each, endsAtMs } : []
+    }),
+  )
+}

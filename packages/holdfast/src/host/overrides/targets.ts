@@ -1,0 +1,132 @@
+/**
+ * Lists what an operator can override in a service, and what the declarations allow for each.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import {
+  type EdgeOperation,
+  edgeOperations,
+  jobOperation,
+  type Service,
+  type System,
+} from '../../model/index.ts'
+import type { OverrideLimits } from '../../policy/index.ts'
+
+/** Something that can be overridden. */
+export interface OverrideTarget {
+  readonly service: string
+  /** Its name in logs and traces. */
+  readonly name: string
+  readonly kind: 'requests' | 'calls' | 'subscription' | 'job' | 'saga'
+  /** The declared value of each limit that can be lowered, or `Infinity` if there is none. */
+  readonly declared: Omit<OverrideLimits, 'pause'>
+  readonly filters: readonly ('tenant' | 'caller')[]
+  /** What the operator should expect. */
+  readonly effect: string
+  /** Why it cannot be overridden at all. */
+  readonly refusal?: string | undefined
+}
+
+type Target = Omit<OverrideTarget, 'service'>
+
+const UNLIMITED = { concurrency: Infinity, rate: Infinity }
+
+/** Returns the targets of a service. */
+export function listOverrideTargets(service: Service): readonly OverrideTarget[] {
+  const filters: Target['filters'] =
+    service.contract['~contract'].principal === undefined ? [] : ['tenant']
+  return [
+    ...requestTargets(service, filters),
+    ...callTargets(service, filters),
+    ...subscriptionTargets(service, filters),
+    ...workerTargets(service),
+  ].map((each) => Object.assign({ service: service.name }, each))
+}
+
+/** Returns the service that enforces the overrides of a target. @throws HF_USAGE if there is none. */
+export function serviceOfTarget({ services }: System, target: string): Service {
+  const service = services.find(({ name }) => name === target.split(/[.<>#:]/, 1)[0])
+  if (service !== undefined) return service
+  throw new HoldfastError('HF_USAGE', {
+    detail: `the target '${target}' does not begin with a service: ${services.map(({ name }) => name).join(', ')}`,
+    fix: 'Run `holdfast overrides targets`. Quote a target in the shell, because it can contain < or >.',
+  })
+}
+
+function requestTargets(
+  { name: service, contract }: Service,
+  filters: Target['filters'],
+): Target[] {
+  const operations = Object.values(contract['~contract'].operations).filter(
+    ({ kind }) => kind !== 'event',
+  )
+  return [service, ...operations.map(({ name }) => `${service}.${name}`)].map((name) => ({
+    name,
+    kind: 'requests',
+    declared: UNLIMITED,
+    filters: [...filters, 'caller'],
+    effect:
+      "Requests over the limit are rejected and have no effect. The service's events, jobs and sagas continue.",
+  }))
+}
+
+function callTargets({ name: service, uses }: Service, filters: Target['filters']): Target[] {
+  const all = uses.flatMap(edgeOperations)
+  return [
+    ...Map.groupBy(all, ({ target }) => `${service}>${target}`),
+    ...Map.groupBy(all, ({ target, operation }) => `${service}>${target}.${operation.name}`),
+  ].map(([name, calls]) => {
+    const highest = (select: (policy: EdgeOperation['policy']) => number): number =>
+      Math.max(...calls.map(({ policy }) => select(policy)))
+    // A timeout leaves the outcome unknown, and whoever repeats such a command could repeat its effect.
+    const isIdempotent = calls.every(
+      ({ operation }) => operation.kind === 'query' || operation.keyed,
+    )
+    const declared = {
+      rate: Infinity,
+      concurrency: highest(({ edge }) => edge.bulkhead.inFlightMax),
+      attempts: highest(({ attemptsMax }) => attemptsMax),
+      deadlineMs: isIdempotent ? highest(({ deadlineMs }) => deadlineMs) : undefined,
+    }
+    const effect =
+      "Calls over the limit fail at once or use their fallback. Events, jobs and sagas wait and retry, but a saga's timeout keeps running."
+    return { name, kind: 'calls', declared, filters, effect }
+  })
+}
+
+function subscriptionTargets(service: Service, filters: Target['filters']): Target[] {
+  return service.subscriptions.map(({ event, concurrency = Infinity }) => {
+    return {
+      name: `${service.name}<${event.contract}.${event.name}`,
+      kind: 'subscription',
+      declared: { ...UNLIMITED, concurrency },
+      filters,
+      effect: `Events wait, and so do later events with the same key. If the backlog reaches its limit, ${event.contract} can no longer emit them.`,
+      refusal:
+        event.backlog.overflow === 'drop'
+          ? "its backlog has `overflow: 'drop'`, so delaying its events could lose them"
+          : undefined,
+    }
+  })
+}
+
+function workerTargets({ name: service, jobs, sagas, tenancy }: Service): Target[] {
+  return [
+    ...jobs.map((job): Target => ({
+      name: jobOperation(job),
+      kind: 'job',
+      declared: {
+        concurrency: Math.min(job.concurrency.perInstance, job.concurrency.max ?? Infinity),
+        rate: (1_000 * (job.rate?.max ?? Infinity)) / (job.rate?.perMs ?? 1),
+      },
+      filters: tenancy === undefined ? [] : ['tenant'],
+      effect: 'Running jobs continue. The others wait in the queue.',
+    })),
+    ...sagas.map((saga): Target => ({
+      name: `${service}:${saga.name}`,
+      kind: 'saga',
+      declared: { ...UNLIMITED, concurrency: saga.concurrency.max ?? Infinity },
+      filters: [],
+      effect: 'Running steps finish. The sagas then wait, but their timeouts keep running.',
+    })),
+  ]
+}

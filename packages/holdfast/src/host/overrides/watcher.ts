@@ -1,0 +1,89 @@
+/**
+ * Keeps an instance's copy of the operator overrides up to date.
+ *
+ * The watcher is idle nearly always, so it shares the probe of `idle-backoff.ts` and needs no
+ * statement of its own. If a database cannot be read, what it had last still applies.
+ */
+import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import {
+  ActiveOverride,
+  describeLimits,
+  describeSelector,
+  type OperatorOverrides,
+} from '../../policy/index.ts'
+import { createLogger } from '../../telemetry/index.ts'
+import {
+  FINGERPRINT_SQL,
+  mergeChanges,
+  type OverrideLog,
+  readOverrideLog,
+  selectInForce,
+} from './store.ts'
+
+const POLL_MS = 3_000
+
+/** Only its own process can change an embedded database, and that wakes the watcher. */
+const EMBEDDED_POLL_MS = 600_000
+
+/** The latest log of each database of an instance. */
+const logsByInstance = new WeakMap<OperatorOverrides, Map<OverrideWatcher, OverrideLog>>()
+
+/** Watches one database. */
+export class OverrideWatcher implements BackgroundWorker {
+  readonly startsInEveryRole = true
+  readonly #context: ServiceContext
+  readonly #overrides: OperatorOverrides
+  readonly #logs: Map<OverrideWatcher, OverrideLog>
+  readonly #loop: BackgroundLoop
+  readonly #pollMs: number
+
+  constructor(context: ServiceContext, overrides: OperatorOverrides) {
+    this.#context = context
+    this.#overrides = overrides
+    this.#logs = logsByInstance.get(overrides) ?? new Map()
+    logsByInstance.set(overrides, this.#logs)
+    this.#pollMs = context.database.exclusive ? EMBEDDED_POLL_MS : POLL_MS
+    this.#loop = new BackgroundLoop(context, {
+      name: 'overrides',
+      step: () => this.#read().then(() => this.#pollMs),
+      idle: {
+        dueAt: (bind) =>
+          `case when ${FINGERPRINT_SQL} <> ${bind(this.#logs.get(this)?.fingerprint)} then now() end`,
+      },
+      abandonMs: 1_000,
+    })
+  }
+
+  /** An instance reads the overrides before it does any work. */
+  verify(): Promise<void> {
+    return this.#read()
+  }
+
+  start(): void {
+    this.#loop.start(this.#pollMs)
+  }
+
+  /** Reads the overrides now, because this process has changed them. */
+  wake(): void {
+    this.#loop.wake()
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop()
+  }
+
+  async #read(): Promise<void> {
+    const log = await readOverrideLog(this.#context.database)
+    const nowMs = this.#context.world.clock.monotonicMs()
+    const known = new Set(this.#overrides.list(-Infinity).map(({ stored }) => stored.id))
+    const inForce = selectInForce(mergeChanges([...this.#logs.set(this, log).values()]), log.nowMs)
+    this.#overrides.replace(
+      inForce.map((each) => new ActiveOverride(each, nowMs + each.endsAtMs - log.nowMs)),
+    )
+    for (const each of inForce.filter(({ id }) => !known.has(id)))
+      createLogger(this.#context).warn(
+        `an override applies to ${describeSelector(each)}: ${describeLimits(each)}`,
+      )
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * The operator overrides that one instance of a service enforces (ADR 0097). It does no I/O.
+ *
+ * Invariants:
+ *   V1. An override is checked in addition to the declared limits, so it cannot loosen one.
+ *   V2. It expires by the monotonic clock, even if no database can be reached.
+ *   V3. Work that an override rejects uses up none of any override's rate.
+ */
+import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { RateLimiter } from './rate-limit.ts'
+
+/** What an override restricts. Each limit applies to each instance separately. */
+export interface OverrideLimits {
+  /** Nothing starts. For calls, this forces the circuit breaker open. */
+  readonly pause?: boolean | undefined
+  /** The most that run at a time. */
+  readonly concurrency?: number | undefined
+  /** The most that start per second. One second's worth can start at once. */
+  readonly rate?: number | undefined
+  /** The most attempts of one call. */
+  readonly attempts?: number | undefined
+  /** The deadline of one call. */
+  readonly deadlineMs?: number | undefined
+}
+
+/** What an override applies to. There is at most one override for each selector at a time. */
+export interface OverrideSelector {
+  /** Such as `orders>payments`. `docs/operate/overrides.md` lists the forms. */
+  readonly target: string
+  /** A tenant, or the ID of a user who has none. It is empty for all. */
+  readonly tenant: string
+  /** The name or address of a caller. It is empty for all. */
+  readonly caller: string
+}
+
+/** A temporary restriction that an operator has set. Times are in ms since the Unix epoch. */
+export interface OperatorOverride extends OverrideSelector {
+  readonly id: string
+  readonly limits: OverrideLimits
+  readonly actor: string
+  readonly reason: string
+  readonly startsAtMs: number
+  /** When it expires, or when it was replaced or cleared. */
+  readonly endsAtMs: number
+}
+
+/** The shortest delay that `Retry-After` can express. Work resumes soon after an override ends. */
+const RETRY_AFTER_MS = 1_000
+
+/** An override, and what this instance has counted against it. */
+export class ActiveOverride {
+  readonly stored: OperatorOverride
+  /** On the monotonic clock. */
+  readonly untilMs: number
+  /** The requests or attempts that have entered and not left. */
+  inFlight = 0
+  readonly #rate: RateLimiter | undefined
+
+  constructor(stored: OperatorOverride, untilMs: number) {
+    const { rate } = stored.limits
+    this.stored = stored
+    this.untilMs = untilMs
+    if (rate !== undefined)
+      this.#rate = new RateLimiter({ perSecond: rate, burst: Math.ceil(rate) })
+  }
+
+  /** Returns how many more may start beside `running`. Each worker has its own rate, so that none starves another. */
+  room(nowMs: number, running: number, worker = ''): number {
+    const { concurrency = Infinity } = this.stored.limits
+    return Math.max(0, Math.min(concurrency - running, this.startsLeft(nowMs, worker)))
+  }
+
+  /** Like `room`, without regard to the concurrency. */
+  startsLeft(nowMs: number, worker = ''): number {
+    return this.stored.limits.pause ? 0 : (this.#rate?.available(worker, nowMs) ?? Infinity)
+  }
+
+  /** Counts one start against the rate. */
+  recordStart(nowMs: number, worker = ''): void {
+    this.#rate?.take(worker, nowMs)
+  }
+
+  /** Returns the error for rejected work. Public clients can see it, so it has no author or reason. */
+  toError(
+    code: 'HF_OVERRIDE_ACTIVE' | 'HF_CALLER_THROTTLED' = 'HF_OVERRIDE_ACTIVE',
+  ): HoldfastError {
+    const { target, tenant, limits } = this.stored
+    const detail = `an operator has ${limits.pause ? 'paused' : 'limited'} ${target}${tenant && ' for this tenant'}`
+    return new HoldfastError(code, { detail, retryAfterMs: RETRY_AFTER_MS })
+  }
+}
+
+/** The result of a search that found nothing. */
+export const NO_OVERRIDES: readonly ActiveOverride[] = []
+
+/** The overrides of one service instance. */
+export class OperatorOverrides {
+  #all = NO_OVERRIDES
+
+  /** Lets the path of a request skip all work in the usual case. */
+  get isEmpty(): boolean {
+    return this.#all.length === 0
+  }
+
+  /** Replaces all overrides. Those that remain keep their counts and their expiry. */
+  replace(overrides: readonly ActiveOverride[]): void {
+    const known = new Map(this.#all.map((each) => [each.stored.id, each]))
+    this.#all = overrides.map((each) => known.get(each.stored.id) ?? each)
+  }
+
+  /** Returns those that are in force. */
+  list(nowMs: number): readonly ActiveOverride[] {
+    return this.#all.filter(({ untilMs }) => nowMs < untilMs)
+  }
+
+  /** Returns those that apply to work with any of these names, for a tenant and a caller's names. */
+  find(
+    nowMs: number,
+    targets: readonly string[],
+    account?: string,
+    callers?: readonly (string | undefined)[],
+  ): readonly ActiveOverride[] {
+    if (this.isEmpty) return NO_OVERRIDES
+    return this.#all.filter(
+      ({ untilMs, stored: { target, tenant, caller } }) =>
+        nowMs < untilMs &&
+        (tenant === '' || tenant === account) &&
+        (caller === '' || callers?.includes(caller) === true) &&
+        targets.includes(target),
+    )
+  }
+}
+
+/** Returns the override that has no room. Otherwise it counts the work, and `leaveOverrides` must follow. */
+export function enterOverrides(
+  overrides: readonly ActiveOverride[],
+  nowMs: number,
+): ActiveOverride | undefined {
+  for (const each of overrides) if (each.room(nowMs, each.inFlight) === 0) return each
+  for (const each of overrides) {
+    each.recordStart(nowMs)
+    each.inFlight += 1
+  }
+  return undefined
+}
+
+/** Ends work that `enterOverrides` has admitted. */
+export function leaveOverrides(overrides: readonly ActiveOverride[]): void {
+  for (const each of overrides) each.inFlight -= 1
+}
+
+/** Returns the lowest value of a limit, or `Infinity`. */
+export function lowestLimit(
+  overrides: readonly ActiveOverride[],
+  name: 'attempts' | 'deadlineMs',
+): number {
+  let lowest = Infinity
+  for (const { stored } of overrides) lowest = Math.min(lowest, stored.limits[name] ?? Infinity)
+  return lowest
+}
+
+/** True if an override, here or in a callee, caused the error. It must not use up any retry limit. */
+export function isOverridden(error: unknown): boolean {
+  return (
+    isHoldfastError(error, 'HF_OVERRIDE_ACTIVE') || isHoldfastError(error, 'HF_CALLER_THROTTLED')
+  )
+}
+
+/** Describes what an override applies to, such as `orders for tenant acme`. */
+export function describeSelector({ target, tenant, caller }: OverrideSelector): string {
+  return `${target}${tenant && ` for tenant ${tenant}`}${caller && ` for caller ${caller}`}`
+}
+
+/** Describes the limits of an override, such as `rate 5/s, attempts 1`. */
+export function describeLimits({
+  target,
+  limits,
+}: Pick<OperatorOverride, 'target' | 'limits'>): string {
+  const { pause, concurrency, rate, attempts, deadlineMs } = limits
+  if (pause) return target.includes('>') ? 'circuit forced open' : 'paused'
+  const parts = [
+    concurrency && `concurrency ${concurrency}`,
+    rate && `rate ${rate}/s`,
+    attempts && `attempts ${attempts}`,
+    deadlineMs && `deadline ${deadlineMs} ms`,
+  ]
+  return parts.filter(Boolean).join(', ')
+}

@@ -1,0 +1,1 @@
+create table done (kind text not null, id int not null);

@@ -1,0 +1,122 @@
+/**
+ * A system with one target of each kind. Its event, job and saga all call `middle`, which calls `back`.
+ * They give up at their first failure, so any override that counted as one would lose an effect.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import {
+  command,
+  contract,
+  edge,
+  event,
+  type HandlerExecutor,
+  job,
+  query,
+  saga,
+  service,
+  sql,
+  subscribe,
+  system,
+} from 'holdfast'
+import { z } from 'zod'
+
+/** One execution of some work. */
+export interface Run {
+  readonly kind: string
+  readonly id: number
+  readonly startMs: number
+  endMs: number
+}
+
+/** What has run. A test empties it first. */
+export const runs: Run[] = []
+
+async function work(kind: string, id: number, ms = 50): Promise<void> {
+  const run = { kind, id, startMs: Date.now(), endMs: Infinity }
+  runs.push(run)
+  await sleep(ms)
+  run.endMs = Date.now()
+}
+
+const principal = z.object({ id: z.string() })
+const Item = z.object({ id: z.int() })
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+const record = (tx: HandlerExecutor, kind: string, id: number): void =>
+  tx.defer('insert into done values ($1, $2)', [kind, id])
+
+export const front = contract(
+  'front',
+  {
+    submit: command({ input: Item, idempotencyKey: ({ id }) => `${id}` }),
+    submitted: event({ payload: Item, orderingKey: ({ id }) => `${id % 4}` }),
+    viewed: event({ payload: Item, backlog: { overflow: 'drop' } }),
+  },
+  { principal },
+)
+const middle = contract(
+  'middle',
+  { check: query({ input: Item }), poke: command({ input: Item }) },
+  { principal },
+)
+const back = contract('back', { check: query({ input: Item }) }, { principal })
+const toMiddle = edge(middle, { deadline: '5s', only: 'all' })
+const toBack = edge(back, { deadline: '3s', only: 'all' })
+
+const print = job(front, database, {
+  name: 'print',
+  input: Item,
+  retry: { maxAttempts: 1, maxDuration: '5s' },
+  async run({ input, call, complete }) {
+    await work('job', input.id)
+    await call(toMiddle.check, input)
+    return complete(({ tx }) => record(tx, 'job', input.id))
+  },
+})
+
+const ship = saga(front, database, {
+  name: 'ship',
+  state: Item,
+  id: ({ id }) => `${id}`,
+  retry: { maxAttempts: 1 },
+  steps: (steps) =>
+    steps
+      .local('pack', ({ state }) => work('saga', state.id))
+      .call('check', toMiddle.check, { input: ({ state }) => state })
+      .local('record', ({ tx, state }) => record(tx, 'saga', state.id)),
+})
+
+export const depot = system('depot', {
+  services: [
+    service(front, database, {
+      uses: [toMiddle],
+      jobs: [print],
+      sagas: [ship],
+      handlers: {
+        async submit({ input, emit, jobs, sagas }) {
+          emit.submitted(input)
+          await jobs.enqueue(print, input)
+          await sagas.start(ship, input)
+        },
+      },
+    }),
+    service(middle, database, {
+      uses: [toBack],
+      subscriptions: [
+        subscribe(front.viewed, () => {}),
+        subscribe(front.submitted, {
+          async prepare({ event: item, call }) {
+            await work('event', item.id)
+            await call(toBack.check, item)
+          },
+          run: ({ tx, event: { id } }) => record(tx, 'event', id),
+        }),
+      ],
+      handlers: {
+        poke: () => {},
+        check: { prepare: ({ input, call }) => call(toBack.check, input), run: () => {} },
+      },
+    }),
+    service(back, database, {
+      handlers: { check: { prepare: ({ input }) => work('request', input.id), run: () => {} } },
+    }),
+  ],
+})
