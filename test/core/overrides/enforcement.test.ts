@@ -119,7 +119,7 @@ test('pausing one caller does not affect another', async () => {
   assert.equal(runsOf('request').length, IDS.length, 'only the events reach back')
 })
 
-for (const broker of [undefined, 'queued'] as const) {
+for (const broker of [undefined, 'reliable'] as const) {
   test(`the events of a paused user wait in order, and others pass them (${broker ?? 'HTTP'})`, async () => {
     const runsOf = await runUnder([EVENT], { pause: true, tenant: 'ann' }, broker && { broker })
     assert.deepEqual(idsOf(runsOf('event')), [1, 3, 5, 7])

@@ -96,8 +96,8 @@ test('an override reaches running and new instances, and a shard that missed its
     '--reason',
     'flood',
   )
-  assert.equal(set.code, 0, set.stderr)
-  await eventually('the running instance has it', async () => (await statusOf(origin)) === 429)
+  assert.equal(set.code, 0, set.errors)
+  await eventually(async () => assert.equal(await statusOf(origin), 429))
   assert.equal(await firstStatusOfNewInstance(), 429)
 
   const withoutFirstShard = new Office({
@@ -105,11 +105,11 @@ test('an override reaches running and new instances, and a shard that missed its
     environment: { ...environment, DATABASE_URL_DESK: 'postgres://nobody@127.0.0.1:1/down' },
   })
   const cleared = await withoutFirstShard.cli('overrides', 'clear', ...selector)
-  assert.match(cleared.stdout + cleared.stderr, /Only 1 of the 2 shards/)
+  assert.match(cleared.out + cleared.errors, /Only 1 of the 2 shards/)
   assert.equal(
     (await queryOnce(environment['DATABASE_URL_DESK'] ?? '', 'select from hf.override')).length,
     1,
   )
-  await eventually('it has ended', async () => (await statusOf(origin)) < 300)
+  await eventually(async () => assert.ok((await statusOf(origin)) < 300))
   assert.ok((await firstStatusOfNewInstance()) < 300)
 })

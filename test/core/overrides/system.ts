@@ -54,10 +54,10 @@ export const front = contract(
 )
 const middle = contract(
   'middle',
-  { check: query({ input: Item }), poke: command({ input: Item }) },
+  { check: query({ input: Item, output: z.boolean() }), poke: command({ input: Item }) },
   { principal },
 )
-const back = contract('back', { check: query({ input: Item }) }, { principal })
+const back = contract('back', { check: query({ input: Item, output: z.boolean() }) }, { principal })
 const toMiddle = edge(middle, { deadline: '5s', only: 'all' })
 const toBack = edge(back, { deadline: '3s', only: 'all' })
 
@@ -112,11 +112,11 @@ export const depot = system('depot', {
       ],
       handlers: {
         poke: () => {},
-        check: { prepare: ({ input, call }) => call(toBack.check, input), run: () => {} },
+        check: { prepare: ({ input, call }) => call(toBack.check, input), run: () => true },
       },
     }),
     service(back, database, {
-      handlers: { check: { prepare: ({ input }) => work('request', input.id), run: () => {} } },
+      handlers: { check: { prepare: ({ input }) => work('request', input.id), run: () => true } },
     }),
   ],
 })

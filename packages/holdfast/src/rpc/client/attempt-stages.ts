@@ -20,6 +20,7 @@ import {
   type Interceptor,
 } from './types.ts'
 import type { Waiter } from './upstream.ts'
+import { isDeadlineLowered } from './override-stage.ts'
 
 /** A success counts as slow if it took more than this fraction of the attempt's timeout. */
 export const SLOW_CALL_RATIO = 0.9
@@ -67,7 +68,8 @@ export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
         countsSlowCalls &&
         counted === 'success' &&
         durationMs > allowedMs * SLOW_CALL_RATIO &&
-        client?.hasShortDeadline !== true
+        client?.hasShortDeadline !== true &&
+        !isDeadlineLowered(runtime, call)
       const verdict = isSlow ? 'slow' : counted
       const circuit = breakers.get(call.validated)
       // No account can cause a failure to connect.

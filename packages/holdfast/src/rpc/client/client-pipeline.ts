@@ -46,7 +46,7 @@ import {
 import { RESPONSE_BYTES_MAX, headersStage, transportStage } from './send.ts'
 import { retryAfterStage } from './retry-after-stage.ts'
 import { composePipeline } from './run-pipeline.ts'
-import { overrideStage } from './override-stage.ts'
+import { loweredDeadlineStage, overrideStage } from './override-stage.ts'
 
 /** The stages of an outgoing call, outermost first. */
 export const clientStages: readonly Stage[] = [
@@ -135,6 +135,11 @@ export const clientStages: readonly Stage[] = [
     why: 'Runs inside the breaker and endpoint stages, which must not count a failure that one client caused with its input or its deadline.',
     fixed: { clientQuietMs: CLIENT_QUIET_MS, clientsMax: CLIENTS_MAX },
     create: attribution,
+  },
+  {
+    name: 'lowered deadline',
+    why: "Runs inside the breaker and endpoint stages, which must not count a timeout that an operator's override caused.",
+    create: loweredDeadlineStage,
   },
   {
     name: 'attempt deadline',

@@ -1,10 +1,16 @@
 /**
- * The client stage that enforces operator overrides on each attempt. `startCall` finds them, and
+ * The client stages that enforce operator overrides on each attempt. `startCall` finds them, and
  * applies a shorter deadline. The `attempts` stage applies a lower number of attempts.
  */
 import { catalog } from '../../base/errors/index.ts'
 import { enterOverrides, leaveOverrides, lowestLimit } from '../../policy/index.ts'
-import { createFailure, type EdgeRuntime, failureFromError, type Interceptor } from './types.ts'
+import {
+  type CallContext,
+  createFailure,
+  type EdgeRuntime,
+  failureFromError,
+  type Interceptor,
+} from './types.ts'
 
 /** Rejects an attempt for which an override has no room. */
 export function overrideStage(runtime: EdgeRuntime): Interceptor | undefined {
@@ -14,20 +20,32 @@ export function overrideStage(runtime: EdgeRuntime): Interceptor | undefined {
       const full = enterOverrides(call.overrides, call.nowMs)
       return full && failureFromError(runtime, call, full.toError(), { class: 'local' })
     },
+    onResponse: (call) => void leaveOverrides(call.overrides),
+  }
+}
+
+/** True if an operator has lowered the deadline of a call. */
+export function isDeadlineLowered(
+  { isIdempotent, reference }: EdgeRuntime,
+  { overrides }: CallContext,
+): boolean {
+  return isIdempotent && lowestLimit(overrides, 'deadlineMs') < reference.policy.deadlineMs
+}
+
+/** Attributes a timeout to the override, because the call might have succeeded in its declared time. */
+export function loweredDeadlineStage(runtime: EdgeRuntime): Interceptor | undefined {
+  if (runtime.caller.overrides === undefined) return undefined
+  return {
     onResponse: (call, result) => {
-      leaveOverrides(call.overrides)
-      if (result === undefined || !('error' in result) || !runtime.isIdempotent) return undefined
-      const { error } = result
-      const deadlineMs = lowestLimit(call.overrides, 'deadlineMs')
-      if (deadlineMs >= runtime.reference.policy.deadlineMs || catalog[error.code].status !== 504)
+      if (result === undefined || !('error' in result) || !isDeadlineLowered(runtime, call))
         return undefined
-      // The call might have succeeded in its declared time, so it must not make a job or saga give up.
-      const detail = `the call timed out, and an operator has lowered its deadline to ${deadlineMs} ms`
+      const { error: cause } = result
+      if (catalog[cause.code].status !== 504) return undefined
       return createFailure(runtime, call, 'HF_OVERRIDE_ACTIVE', {
-        detail,
-        effect: error.effect,
-        cause: error,
-        class: result.class,
+        detail: `the call timed out, and an operator has lowered its deadline to ${lowestLimit(call.overrides, 'deadlineMs')} ms`,
+        effect: cause.effect,
+        cause,
+        class: result.class === 'local' ? 'local' : 'short-timeout',
       })
     },
   }
