@@ -37,10 +37,7 @@ async function runUnder(
           ['front', 'saga'],
           ['middle', 'event'],
         ] as const) {
-          const rows = await sql<{ id: number }>(
-            service,
-            `select id from done where kind = '${kind}' order by id`,
-          )
+          const rows = await sql(service, `select id from done where kind = '${kind}' order by id`)
           assert.deepEqual(
             rows.map(({ id }) => id),
             IDS,

@@ -83,7 +83,11 @@ test('an override reaches running and new instances, and a shard that missed its
       environment: { ...environment, PORT: '0' },
       ...QUIET,
     })
-    return statusOf(running.origin).finally(() => running.drain())
+    try {
+      return await statusOf(running.origin)
+    } finally {
+      await running.drain()
+    }
   }
   const selector = ['desk.open', '--caller', '127.0.0.1']
   const set = await office.cli(

@@ -201,8 +201,7 @@ const REQUEST_DEADLINE_DEFAULT = '10s'
 /** The maximum size of the response to a raw request. */
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 
-/** Creates the context that is passed to the workload. */
-export function createWorkloadContext(options: {
+interface WorkloadOptions {
   readonly system: System
   readonly world: World
   readonly state: ReadState
@@ -226,7 +225,10 @@ export function createWorkloadContext(options: {
   readonly pendingTasks: PendingTasks
   /** Receives the count passed to each `concurrently` call. */
   readonly onClientCount: (clients: number) => void
-}): WorkloadContext {
+}
+
+/** Creates the context that is passed to the workload. */
+export function createWorkloadContext(options: WorkloadOptions): WorkloadContext {
   const { world, resolve, onTelemetry, limiter, pendingTasks, onClientCount } = options
   const only = options.only && new Set(options.only)
   // Each client has its own circuit breakers and retry budgets, as independent users would.

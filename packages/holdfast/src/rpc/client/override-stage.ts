@@ -20,7 +20,9 @@ export function overrideStage(runtime: EdgeRuntime): Interceptor | undefined {
       const full = enterOverrides(call.overrides, call.nowMs)
       return full && failureFromError(runtime, call, full.toError(), { class: 'local' })
     },
-    onResponse: (call) => void leaveOverrides(call.overrides),
+    onResponse: (call) => {
+      leaveOverrides(call.overrides)
+    },
   }
 }
 
