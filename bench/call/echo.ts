@@ -23,6 +23,7 @@ import {
 import type { Network } from '../../packages/holdfast/src/base/world/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
+import { OperatorOverrides } from '../../packages/holdfast/src/policy/index.ts'
 
 /** The contract of the echo service. */
 export const echo = contract('echo', {
@@ -48,6 +49,7 @@ export async function startEchoServer(certs?: string): Promise<number> {
     }),
     world,
     database: noopDatabase,
+    operatorOverrides: new OperatorOverrides(),
     resolve: () => '',
     onTelemetry: () => {},
     wake: () => {},

@@ -9,6 +9,7 @@ import { noMigrations, noopDatabase } from '../method/services.ts'
 import { echo } from './echo.ts'
 import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
+import { OperatorOverrides } from '../../packages/holdfast/src/policy/index.ts'
 
 const toEcho = edge(echo, {
   only: 'all',
@@ -37,6 +38,7 @@ export async function startObservedServer(collector: string): Promise<number> {
     system: both,
     world,
     database: noopDatabase,
+    operatorOverrides: new OperatorOverrides(),
     resolve: () => '',
     wake: () => {},
   })

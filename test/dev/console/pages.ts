@@ -36,6 +36,7 @@ export async function listViews(market: RunningMarket): Promise<Readonly<Record<
     'shards',
     'instances',
     'audit',
+    'overrides',
   ]
   return {
     ...Object.fromEntries(lists.map((page) => [page, page])),

@@ -47,6 +47,7 @@ Operations are read, write and cas, or get, put and append.`
 
 /** Adds the development commands to the command line. */
 export function addCommands(cli: Command): void {
+  cli.commandsGroup('Develop:')
   cli
     .command('dev')
     .description('run all services of a system, with embedded databases unless DATABASE_URL is set')
@@ -87,9 +88,12 @@ export function addCommands(cli: Command): void {
     .action(async (user, folder, options) =>
       (await import('./token.ts')).token(user, folder, options),
     )
-  addConsoleCommands(cli)
+  cli.commandsGroup('Test:')
   addTestingCommands(cli)
+  cli.commandsGroup('Analyze and generate:')
   addAnalysisCommands(cli)
+  cli.commandsGroup('Operate:')
+  addConsoleCommands(cli)
 }
 
 function addDatabaseCommands(cli: Command): void {

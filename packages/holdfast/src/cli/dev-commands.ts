@@ -19,6 +19,7 @@ const DEV_COMMANDS = [
   'token',
   'sim',
   'replay',
+  'conform',
   'check',
   'map',
   'explain',
@@ -33,10 +34,11 @@ export async function addDevCommands(cli: Command): Promise<void> {
     const { addCommands }: { addCommands: (cli: Command) => void } = await import(ENTRY_POINT)
     return addCommands(cli)
   }
+  cli.addHelpText('after', '\nThe package holdfast-dev adds dev, sim, console and other commands.')
   for (const name of DEV_COMMANDS) {
     cli
-      .command(name)
-      .description('requires the holdfast-dev package')
+      .command(name, { hidden: true })
+
       .allowUnknownOption()
       .allowExcessArguments()
       .action(() => {

@@ -22,6 +22,7 @@ export async function createProgram(): Promise<Command> {
   const cli = new Command('holdfast')
     .description('Run, simulate and operate a system of Holdfast services.')
     .version(version())
+
   await addDevCommands(cli)
   addOperationalCommands(cli)
   for (const each of withSubcommands(cli)) {
@@ -52,6 +53,7 @@ function rejectRepeatedOptions(command: Command): void {
 }
 
 function addOperationalCommands(cli: Command): void {
+  cli.commandsGroup('Operate:')
   cli
     .command('migrate')
     .description('apply the migrations of every service, and print what was applied')

@@ -123,7 +123,8 @@ async function startWithTools(
     HOLDFAST_DIR: process.env['HOLDFAST_DIR'],
     ...(given.environment ?? process.env),
   }
-  const config = readConfig(variables, system)
+  // The admin port is checked when it opens, by which time the console has added its token.
+  const config = readConfig({ ...variables, HOLDFAST_ADMIN_PORT: undefined }, system)
   await using tools = new AsyncDisposableStack()
   const logs = openLogFiles(config.directory, readRelease(variables))
   tools.defer(() => logs.close())

@@ -31,7 +31,7 @@ export async function runTargets(folder: string, { json }: Options): Promise<voi
   const targets = system.services.flatMap((service) => listOverrideTargets(service))
   if (json) return printJson({ targets })
   const width = Math.max(...targets.map(({ name }) => name.length)) + 2
-  for (const each of targets)
+  for (const each of targets.toSorted((one, other) => (one.name < other.name ? -1 : 1)))
     print(
       `${paint('cyan', `'${each.name}'`.padEnd(width))}  ${each.kind.padEnd(12)}  ${each.refusal ?? describeOptions(each)}`,
     )
