@@ -79,6 +79,7 @@ export {
   type FeatureTables,
   IS_ADDED_LATER_SQL,
   listInstalledFeatures,
+  verifyFrameworkVersion,
 } from './migrations/framework-migrations.ts'
 export { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from './statement-tags.ts'
 export {

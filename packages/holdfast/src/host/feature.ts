@@ -23,9 +23,9 @@ export interface Feature {
   /** The features whose tables it needs too. They precede it in the list. */
   readonly requires?: readonly Feature[]
   /**
-   * Numbered from 1. Never edit a released migration; add a new one. It must stay compatible with the
-   * previous release, and must not lock the tables of the core or of other features, which that release
-   * is writing. Every table needs a primary key, by which a partial restore is recognized.
+   * Numbered from 1. They follow the rules in CONTRIBUTING.md ("Changing Holdfast's tables"), and must
+   * not lock the tables of the core or of other features, which the previous release is writing.
+   * Every table needs a primary key, by which a partial restore is recognized.
    */
   readonly migrations: readonly Migration[]
   /**

@@ -374,6 +374,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the migrations are invalid',
     fix: 'Name the files NNNN_name.sql with unique numbers. Keep all applied files, and number new files after them.',
   },
+  HF_MIGRATION_INCOMPATIBLE: {
+    effect: 'none',
+    status: 500,
+    title: 'this version of Holdfast cannot use the database',
+    fix: 'Upgrade Holdfast by one minor version at a time, and deploy each to all instances before the next.',
+  },
   HF_EVENT_INVALID: {
     effect: 'none',
     status: 400,

@@ -31,7 +31,10 @@ export async function withOperations<T>(
     runDirectly({ system, service, config, shards }, work)
   try {
     // A move to a shard that has failed must still be visible, and possible to revert.
-    return await withShardDatabases(system, service, operate, { mayBeDown: true })
+    return await withShardDatabases(system, service, operate, {
+      mayBeDown: true,
+      checksVersion: true,
+    })
   } catch (error) {
     // This error occurs only while a database is opened, so `work` has not begun.
     if (!isHoldfastError(error, 'HF_DB_IN_USE')) throw error

@@ -12,16 +12,20 @@ import {
   type Database,
   explainStandbyWait,
   openDurableDatabase,
+  verifyFrameworkVersion,
   verifySearchPath,
 } from '../../db/index.ts'
 import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { featureTablesOf } from './features.ts'
 
 interface OpenOptions {
   readonly creates?: boolean
   readonly dryRun?: boolean
   /** If true, `work` also runs while the database is unreachable. */
   readonly mayBeDown?: boolean
+  /** If true, tables that this version of Holdfast would have to migrate, or cannot use, are refused. */
+  readonly checksVersion?: boolean
 }
 
 /**
@@ -67,14 +71,17 @@ export async function withShardDatabases<T>(
   system: System,
   service: Service,
   work: (shards: readonly ShardDatabase[]) => Promise<T>,
-  { mayBeDown = false }: Pick<OpenOptions, 'mayBeDown'> = {},
+  {
+    mayBeDown = false,
+    checksVersion = false,
+  }: Pick<OpenOptions, 'mayBeDown' | 'checksVersion'> = {},
 ): Promise<T> {
   const config: Config = readConfig(process.env, system)
   const names = config.shards.get(service.name)?.map(({ name }) => name) ?? ['']
   const openRest = async (opened: readonly ShardDatabase[]): Promise<T> => {
     const name = names[opened.length]
     if (name === undefined) return work(opened)
-    const options = { shard: name, mayBeDown: mayBeDown && opened.length > 0 }
+    const options = { shard: name, mayBeDown: mayBeDown && opened.length > 0, checksVersion }
     return withDatabase(config, service, options, (database) =>
       openRest([...opened, { name, database }]),
     )
@@ -89,6 +96,7 @@ async function withDatabase<T>(
     creates = false,
     dryRun = false,
     mayBeDown = false,
+    checksVersion = false,
     shard,
   }: OpenOptions & { readonly shard: string | undefined },
   work: (database: Database) => Promise<T>,
@@ -104,6 +112,7 @@ async function withDatabase<T>(
         shard ? `the database of shard '${shard}'` : 'this database',
         shard,
       )
+    if (checksVersion) await verifyFrameworkVersion(database, featureTablesOf(service, config))
     await claimSchema(database, service.name, { dryRun })
   }
   try {

@@ -1,5 +1,6 @@
 /**
- * Migrates Holdfast's own tables: those of the core, and those of the features that a service uses.
+ * Compares a database with Holdfast's own migrations: those of the core, and those of the features
+ * that a service uses. `framework-upgrade.ts` applies them.
  *
  * The core and each feature number their migrations separately, in a scope of `hf.migration`.
  *
@@ -7,24 +8,20 @@
  *   F1. A feature's tables are created when a release first uses it, and are never dropped. From
  *       then on every release migrates them, because a release that no longer uses the feature
  *       still checks what it has left behind.
- *   F2. All pending migrations commit together, so the core's tables are older than a feature's only
+ *   F2. A new database gets all tables together, so the core's are older than a feature's only
  *       if a release without that feature has migrated the database.
  *   F3. The tables of a feature that this release does not know belong to a newer release.
+ *   F4. A migration that breaks older versions has a name that ends in `_needs_N`. A version that
+ *       lacks migration N of that scope refuses the database.
+ *   F5. Such a migration is refused while N is pending too, because a version without N may be running.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Executor } from '../connection.ts'
 import type { Transaction } from '../database.ts'
-import { qualify } from '../framework-schema.ts'
 import { incompleteRestoreError } from '../restore.ts'
 import { CORE_MIGRATIONS, PRERELEASE_MIGRATION_NAMES } from '../schema.ts'
-import { compareHistory, fileNameOfRecord } from './migration-history.ts'
-import { runScript } from './migration-script.ts'
-import {
-  type AppliedMigrations,
-  readApplied,
-  readAppliedIfAny,
-  recordApplied,
-} from './migration-table.ts'
+import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
+import { type AppliedMigrations, readApplied, readAppliedIfAny } from './migration-table.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 
 /** The migrations of one feature, and whether the service needs its tables. */
@@ -34,10 +31,18 @@ export interface FeatureTables {
   readonly isUsed: boolean
 }
 
+/** One of Holdfast's migrations that a database lacks. */
+export interface PendingMigration {
+  readonly scope: string
+  readonly migration: Migration
+  /** True if earlier migrations of the scope are applied, so that its tables may be in use. */
+  readonly hasTables: boolean
+}
+
 /** How Holdfast's migrations compare with a database. `applied` and `newer` are file names. */
 interface FrameworkStatus {
   readonly applied: readonly string[]
-  readonly pending: readonly { readonly scope: string; readonly migration: Migration }[]
+  readonly pending: readonly PendingMigration[]
   readonly newer: readonly string[]
 }
 
@@ -59,7 +64,16 @@ export async function listInstalledFeatures(executor: Executor): Promise<Readonl
   return new Set(scopes.map((scope) => scope.slice(FEATURE_PREFIX.length)))
 }
 
-/** Compares the records with this release. @throws HF_MIGRATION_INVALID, HF_MIGRATION_CHANGED */
+/** Returns the migration that a version must have to work after this one, or 0 for none (F4). */
+export function neededNumberOf({ name }: Pick<Migration, 'name'>): number {
+  return Number(/_needs_(\d+)$/.exec(name)?.[1] ?? 0)
+}
+
+/**
+ * Compares the records with this release.
+ *
+ * @throws HF_MIGRATION_INVALID, HF_MIGRATION_CHANGED, HF_MIGRATION_INCOMPATIBLE
+ */
 export function compareFramework(
   records: AppliedMigrations,
   features: readonly FeatureTables[],
@@ -71,6 +85,7 @@ export function compareFramework(
     const scope = featureScope(each)
     if (each.isUsed || records.has(scope)) wanted.set(scope, each.migrations)
   }
+  for (const [scope, known] of wanted) assertCompatible(scope, records.get(scope) ?? [], known)
   const scopes = [...new Set([...wanted.keys(), ...featureScopesIn(records)])].map((scope) => {
     const applied = records.get(scope) ?? []
     return { scope, applied, ...compareHistory(applied, wanted.get(scope) ?? []) }
@@ -78,28 +93,58 @@ export function compareFramework(
   return {
     applied: scopes.flatMap(({ applied }) => applied.map(fileNameOfRecord)),
     pending: scopes.flatMap(({ scope, pending }) =>
-      pending.map((migration) => ({ scope, migration })),
+      pending.map((migration) => ({ scope, migration, hasTables: records.has(scope) })),
     ),
     newer: scopes.flatMap(({ newer }) => newer.map(fileNameOfRecord)),
   }
 }
 
-/**
- * Applies the pending migrations in a transaction that holds the migration lock. Returns their file
- * names, and those that a newer release has applied.
- */
-export async function migrateFramework(
+/** Compares the database with this release, in a transaction that holds the migration lock. */
+export async function readStatus(
   tx: Transaction,
   features: readonly FeatureTables[],
-): Promise<Pick<FrameworkStatus, 'applied' | 'newer'>> {
+): Promise<FrameworkStatus> {
   const records = await readApplied(tx)
-  const { pending, newer } = compareFramework(records, features)
   if (!records.has(CORE_SCOPE)) await assertNoFrameworkTables(tx)
-  for (const { scope, migration } of pending) {
-    await runScript(tx, migration, qualify(migration.sql, tx.schema))
-    await recordApplied(tx, scope, migration)
+  return compareFramework(records, features)
+}
+
+/**
+ * Checks that a command can use the existing tables without migrating them.
+ *
+ * @throws the errors of `compareFramework`.
+ */
+export async function verifyFrameworkVersion(
+  executor: Executor,
+  features: readonly FeatureTables[],
+): Promise<void> {
+  const { pending } = compareFramework(await readAppliedIfAny(executor), features)
+  const missing = pending.find(({ hasTables }) => hasTables)
+  if (missing === undefined) return
+  throw new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
+    detail: `the database lacks the migration ${missing.scope}/${fileNameOf(missing.migration)}`,
+    fix: 'Run the command from the release that is deployed, or run `holdfast migrate` first.',
+  })
+}
+
+/** F4 and F5. Migrations are numbered from 1 without gaps. */
+function assertCompatible(
+  scope: string,
+  applied: readonly MigrationRecord[],
+  known: readonly Migration[],
+): void {
+  const breaking = applied.find((each) => neededNumberOf(each) > known.length)
+  if (breaking !== undefined) {
+    throw new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
+      detail: `a newer version has applied ${scope}/${fileNameOf(breaking)}, which removed something that this version uses`,
+      fix: 'Use the version of Holdfast that migrated this database, or the minor version before it.',
+    })
   }
-  return { applied: pending.map(({ migration }) => fileNameOf(migration)), newer }
+  const premature = known.find((each) => neededNumberOf(each) > applied.length)
+  if (premature === undefined || applied.length === 0) return
+  throw new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
+    detail: `${scope}/${fileNameOf(premature)} would break the version that last migrated this database`,
+  })
 }
 
 function featureScopesIn(records: AppliedMigrations): readonly string[] {

@@ -6,7 +6,7 @@
  * finished index.
  */
 import type { Transaction } from '../database.ts'
-import { LIMIT_LOCK_WAIT } from './migration-script.ts'
+import type { LockPolicy } from './migration-script.ts'
 import { splitScript } from './sql-script.ts'
 
 interface IndexRow {
@@ -41,6 +41,7 @@ export async function settleIndexBuild(
   tx: Transaction,
   statement: string,
   before: readonly string[],
+  lockPolicy: LockPolicy,
 ): Promise<boolean> {
   const findOwn = async (): Promise<readonly IndexRow[]> => {
     const { rows, isNamed } = await candidatesOf(tx, statement)
@@ -51,7 +52,7 @@ export async function settleIndexBuild(
   if (tables.size === 0) return found.length > 0
   // An index is also invalid while it is being built. A build holds this lock until it ends.
   await tx.script(
-    `${LIMIT_LOCK_WAIT}; lock table only ${[...tables].join(', only ')} in share update exclusive mode`,
+    `${lockPolicy(statement)}; lock table only ${[...tables].join(', only ')} in share update exclusive mode`,
   )
   const settled = await findOwn()
   const invalid = settled.filter(({ isValid }) => !isValid).map(({ name }) => name)

@@ -36,7 +36,8 @@ import {
   type WithLock,
 } from './migration-steps.ts'
 import { MIGRATION_TABLE } from '../schema.ts'
-import { compareFramework, type FeatureTables, migrateFramework } from './framework-migrations.ts'
+import { compareFramework, type FeatureTables } from './framework-migrations.ts'
+import { FrameworkUpgrade } from './framework-upgrade.ts'
 import { readApplied, readAppliedIfAny, recordApplied } from './migration-table.ts'
 
 /** Says whether a migration belongs to Holdfast's tables or to the service's. */
@@ -97,11 +98,12 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
   to_regnamespace(split_part('hf.migration', '.', 1)) is not null as "hasSchema"`
 
 /**
- * Applies the pending migrations, starting with Holdfast's own (`framework-migrations.ts`).
+ * Applies the pending migrations, starting with Holdfast's own (`framework-upgrade.ts`).
  *
  * @throws HF_MIGRATION_INVALID if the files conflict with each other or with the applied
  *   migrations.
  * @throws HF_MIGRATION_CHANGED if the contents of an applied file have changed.
+ * @throws HF_MIGRATION_INCOMPATIBLE if Holdfast's tables are too old or too new for this version.
  * @throws HF_MIGRATION_FAILED with the file, line and SQLSTATE. Earlier migrations stay applied.
  */
 export async function migrate(
@@ -114,7 +116,7 @@ export async function migrate(
   const steps = new StepRunner(database, withLock)
   const available = sortMigrations(migrations)
   const existing = filesUpTo(available, baseline)
-  const framework = await withLock(async (tx) => migrateFramework(tx, features))
+  const framework = await new FrameworkUpgrade(database, withLock, timeoutMs).run(features)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
     applied: toSteps('hf', framework.applied),
     adopted: [],

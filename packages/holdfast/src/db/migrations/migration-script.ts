@@ -8,10 +8,15 @@ import { migrationFailedError } from './migration-errors.ts'
 import type { Step } from './migration-plan.ts'
 
 /**
- * Limits the wait of a migration for a table lock. Other queries on the table queue behind it while
- * it waits.
+ * Returns the script that limits how long `sql` waits for a table lock. Other queries on the table
+ * queue behind it while it waits.
  */
-export const LIMIT_LOCK_WAIT = 'set local lock_timeout = 5000'
+export type LockPolicy = (sql: string) => string
+
+/** The `LockPolicy` of a service's migrations. */
+export function limitLockWait(): string {
+  return 'set local lock_timeout = 5000'
+}
 
 /** `reset all` does not reset the session user or the role. */
 const RESET = 'reset session authorization; reset role; reset all'
@@ -25,11 +30,12 @@ export async function runScript(
   tx: Transaction,
   migration: Migration,
   part: string | Step,
+  lockPolicy: LockPolicy = limitLockWait,
 ): Promise<void> {
   const [sql, step] = typeof part === 'string' ? [part, undefined] : [part.sql, part]
   const transactionId = 'select pg_current_xact_id()::text as id'
   const before = await tx.query<{ id: string }>(transactionId)
-  await tx.script(LIMIT_LOCK_WAIT)
+  await tx.script(lockPolicy(sql))
   try {
     await tx.script(sql)
   } catch (error) {

@@ -22,7 +22,7 @@ import { listIndexes, settleIndexBuild } from './index-builds.ts'
 import { checksumOf, fileNameOf, type Migration } from './migration.ts'
 import { isRefusedInTransaction, migrationFailedError, sqlStateOf } from './migration-errors.ts'
 import { firstStatements, nextStep, type Step } from './migration-plan.ts'
-import { runScript } from './migration-script.ts'
+import { limitLockWait, type LockPolicy, runScript } from './migration-script.ts'
 
 /** Runs `work` in a transaction that holds the migration lock. */
 export type WithLock = <T>(work: (tx: Transaction) => Promise<T>) => Promise<T>
@@ -67,11 +67,13 @@ export async function isPartlyApplied(tx: Transaction, migration: Migration): Pr
 export class StepRunner {
   readonly #database: Database
   readonly #withLock: WithLock
+  readonly #lockPolicy: LockPolicy
   #abandonedClaim: string | undefined
 
-  constructor(database: Database, withLock: WithLock) {
+  constructor(database: Database, withLock: WithLock, lockPolicy: LockPolicy = limitLockWait) {
     this.#database = database
     this.#withLock = withLock
+    this.#lockPolicy = lockPolicy
   }
 
   /**
@@ -85,19 +87,20 @@ export class StepRunner {
       throw editedError(migration, done)
     if (claim !== null && claim !== this.#abandonedClaim && !this.#database.exclusive)
       return async () => this.#waitFor(claim, migration)
-    const isBuilt = statement !== null && (await settleIndexBuild(tx, statement, indexes))
+    const isBuilt =
+      statement !== null && (await settleIndexBuild(tx, statement, indexes, this.#lockPolicy))
     const step = nextStep(migration, done)
     if (step === undefined) {
       await forgetProgress(tx, migration)
       return undefined
     }
     const isRetry = statement === step.sql
-    if ((isRetry && isBuilt) || (await runInTransaction(tx, migration, step))) {
+    if ((isRetry && isBuilt) || (await runInTransaction(tx, migration, step, this.#lockPolicy))) {
       await saveProgress(tx, migration, step.doneAfter)
       return async () => {}
     }
     const before = await listIndexes(tx, step.sql)
-    await settleIndexBuild(tx, step.sql, before)
+    await settleIndexBuild(tx, step.sql, before, this.#lockPolicy)
     const claimed = { migration, step, isRetry, indexes: await listIndexes(tx, step.sql) }
     await saveProgress(tx, migration, done)
     const params = [fileNameOf(migration), step.sql, claimed.indexes]
@@ -123,7 +126,7 @@ export class StepRunner {
     const recording = this.#withLock(async (tx) => {
       const progress = await readProgress(tx, migration)
       if (progress?.claim !== claim) return false
-      if (failure !== undefined) await settleIndexBuild(tx, step.sql, indexes)
+      if (failure !== undefined) await settleIndexBuild(tx, step.sql, indexes, this.#lockPolicy)
       await saveProgress(tx, migration, failure === undefined ? step.doneAfter : progress.done)
       return true
     })
@@ -158,11 +161,12 @@ async function runInTransaction(
   tx: Transaction,
   migration: Migration,
   step: Step,
+  lockPolicy: LockPolicy,
 ): Promise<boolean> {
   if (step.mode === 'standalone') return false
   try {
     return await tx.savepoint(async () => {
-      await runScript(tx, migration, step)
+      await runScript(tx, migration, step, lockPolicy)
       return { keep: true, value: true }
     })
   } catch (error) {

@@ -12,6 +12,7 @@
  *       event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
  *   E3. To the source's relay, the seal looks like a cancellation (Z2 in `execution/outbox/cancellation.ts`).
  *       So an event that is still cancelable on the target was never sent.
+ *   E4. The rows keep the columns that a newer version of Holdfast has added.
  */
 import type { Statement, Transaction } from '../../../db/index.ts'
 import type { Service, Sharding } from '../../../model/index.ts'
@@ -22,9 +23,6 @@ const HOLDING_TABLES: Readonly<Record<string, string>> = {
   'hf.outbox': 'hf.move_outbox',
   'hf.cancelable_event': 'hf.move_cancelable_event',
 }
-
-const OUTBOX_COLUMNS =
-  'edge, partition, id, key, payload, headers, attempts, last_error, created_at, bucket'
 
 /** An overdue event could be below a watermark (W1 in `execution/outbox/low-watermark.ts`). */
 const DUE_AT = `case when isfinite(due_at) and last_error is null
@@ -66,9 +64,10 @@ export function releaseEvents(buckets: readonly number[]): readonly Statement[] 
   return [
     `with held as (delete from hf.move_cancelable_event where ${IN_BUCKETS} returning *)
      insert into hf.cancelable_event select * from held`,
-    `with held as (delete from hf.move_outbox where ${IN_BUCKETS} returning *)
-     insert into hf.outbox (${OUTBOX_COLUMNS}, due_at)
-     select ${OUTBOX_COLUMNS}, ${DUE_AT} from held order by seq`,
+    `with held as (delete from hf.move_outbox as whole_row where ${IN_BUCKETS} returning whole_row, seq, ${DUE_AT} as due_at),
+     numbered as (select whole_row, due_at, hf.next_seq() as new_seq from held order by seq)
+     insert into hf.outbox select released.* from numbered, jsonb_populate_record(whole_row,
+       jsonb_build_object('seq', new_seq, 'due_at', numbered.due_at, 'state_seq', null)) as released`,
   ].map((text) => ({ text, params: [buckets] }))
 }
 
