@@ -46,3 +46,17 @@ test('E1: events keep their order even if an earlier one was updated last', asyn
   assert.equal(ids.length, 3)
   assert.deepEqual(await rig.column('b', inOrder), ids)
 })
+
+test('E4: events keep a column that a newer version of Holdfast has added', async () => {
+  await using rig = await openOnServers(2)
+  await rig.call('remind', { owner: rig.ownerIn(1) })
+  const upgrade = `alter table hf.outbox add note text; alter table hf.move_outbox add note text;
+    update hf.outbox set note = 'kept', payload = 'null'; insert into hf.migration values ('hf', 9999, 'note', '')`
+  await rig.script('a', upgrade)
+  await assert.rejects(rig.move(REQUEST), /different migrations/)
+  await rig.script('b', upgrade)
+
+  await rig.move(REQUEST)
+
+  assert.deepEqual(await rig.column('b', 'select note from hf.outbox'), ['kept'])
+})

@@ -1,0 +1,96 @@
+/**
+ * A rolling upgrade from this build of Holdfast to that of `next-build.ts`, and a rollback (Q4).
+ * With `TEST_PREVIOUS_CHECKOUT`, it begins with the build in that folder instead.
+ *
+ * Two tenants use all features of the combined system throughout. The events, sagas and jobs of a third
+ * stay unfinished until after the rollback, so each build continues what the other has stored.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
+import { assertBackgroundWorkRanOnce, assertNothingLostOrLeaked } from '../combined/checks.ts'
+import { createTenants, runTenants } from '../combined/tenants.ts'
+import { database } from '../combined/wallets.ts'
+import { holdOpen, waitingFor } from '../core/upgrades/next-version.ts'
+import { runCli } from '../support/command-line.ts'
+import { freePorts } from '../support/free-ports.ts'
+import { createDriver, eventually, Instance, PORTS, startDatabases } from './combined-deployment.ts'
+
+const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
+const NEXT_BUILD = { execArgv: ['--import', new URL('next-build.ts', import.meta.url).href] }
+
+const UNFINISHED = ['outbox', 'saga where expires_at is null', 'job where expires_at is null']
+
+test('no work is lost or repeated in a rolling upgrade and a rollback', async (t) => {
+  await using stack = new AsyncDisposableStack()
+  const { environment, read } = await startDatabases(stack)
+  const port = await freePorts(2 * PORTS)
+  const one = stack.use(new Instance(port, environment))
+  const two = stack.use(new Instance(port + PORTS, environment))
+  await Promise.all([one.start(2, PREVIOUS_BUILD), two.start(2, PREVIOUS_BUILD)])
+
+  const tenants = createTenants(createDriver([one, two], t.signal))
+  const everyone = [...tenants.honest, tenants.hostile]
+  const cli = async (...args: string[]): Promise<void> => {
+    const { code, out, errors } = await runCli([...args, 'test/combined'], environment)
+    assert.equal(code, 0, out + errors)
+  }
+  const expectProgress = async (when: string): Promise<void> => {
+    // The round that is running may have begun earlier.
+    const goals = tenants.honest.map((tenant) => ({ tenant, rounds: tenant.rounds + 2 }))
+    await eventually(() =>
+      assert.ok(
+        goals.every(({ tenant, rounds }) => tenant.rounds >= rounds),
+        `progress ${when}`,
+      ),
+    )
+  }
+  const expectWorkOfBothBuilds = async (): Promise<void> => {
+    for (const rows of UNFINISHED) {
+      const found = await read('wallets', `select distinct build from hf.${rows}`)
+      assert.deepEqual(
+        new Set(found.map(({ build }) => build)),
+        new Set(['previous', 'next']),
+        rows,
+      )
+    }
+  }
+
+  let isFinished = false
+  const deploy = async (): Promise<void> => {
+    await expectProgress('before the upgrade')
+    await one.stop('SIGTERM')
+    const backup = stack.use(await holdOpen(environment.DATABASE_URL_WALLETS, 'table hf.inbox'))
+    const endBackup = async (): Promise<void> => {
+      await eventually(async () =>
+        assert.ok((await read('wallets', waitingFor('PgSleep'))).length > 0),
+      )
+      await expectProgress('while a backup delays the migration of one shard')
+      await backup[Symbol.asyncDispose]()
+    }
+    await Promise.all([one.start(2, NEXT_BUILD), endBackup()])
+    await expectProgress('with both builds')
+    await two.stop('SIGKILL')
+    await two.start(2, NEXT_BUILD)
+    await expectProgress('after the upgrade')
+
+    await one.stop('SIGKILL')
+    await one.start(2, PREVIOUS_BUILD)
+    await expectProgress('during the rollback')
+    await two.stop('SIGTERM')
+    await two.start(2, PREVIOUS_BUILD)
+    const buckets = new Set(everyone.map(({ name }) => bucketOf(database.sharding, name)))
+    await cli('shards', 'move', [...buckets].join(), '--to', 'b', '--max-pause', '60s')
+    await expectProgress('after the rollback and a move')
+    await expectWorkOfBothBuilds()
+    isFinished = true
+  }
+  await Promise.all([runTenants(tenants, 10, () => isFinished), deploy()])
+
+  await eventually(async () => {
+    if ((await read('wallets', `select from hf.outbox where due_at = 'infinity'`)).length > 0)
+      await cli('dead-letters', 'redrive', '--yes')
+    await assertNothingLostOrLeaked(read, everyone, { maySagasBeCanceled: false })
+  })
+  await assertBackgroundWorkRanOnce(read)
+})

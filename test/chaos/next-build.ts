@@ -1,0 +1,60 @@
+/**
+ * With `node --import`, turns the sources into a later build of Holdfast that follows the compatibility
+ * policy. Its migration adds a column to the busy tables and builds an index. Its code writes that column,
+ * and adds a field to what it stores and sends.
+ */
+import type { Patch } from '../injected-bugs/bug.ts'
+import { injectBug } from '../injected-bugs/inject.ts'
+
+/** One step for each table, as the locks would otherwise add up. A holding table changes with its original. */
+const MIGRATION = [
+  '-- holdfast:no-transaction',
+  `begin; ${addColumn('outbox')} ${addColumn('move_outbox')} commit;`,
+  ...['inbox', 'lease', 'saga', 'saga_step', 'job', 'stream_event', 'schedule'].map(addColumn),
+  'create index concurrently inbox_build on hf.inbox (build);',
+].join('\n')
+
+function addColumn(table: string): string {
+  return `alter table if exists hf.${table} add build text not null default 'previous';`
+}
+
+/** `$&` in the replacement stands for the original. */
+function patch(file: string, original: string, replacement: string): Patch {
+  return {
+    file: `packages/holdfast/src/${file}`,
+    original,
+    replacement: replacement.split('$&').join(original),
+  }
+}
+
+const FIELD = `|| '{"build":"next"}'`
+
+injectBug({
+  patches: [
+    patch(
+      'db/migrations/framework-migrations.ts',
+      "const CORE_SCOPE = 'hf'",
+      `$&; CORE_MIGRATIONS.push({ number: CORE_MIGRATIONS.length + 1, name: 'build', sql: ${JSON.stringify(MIGRATION)} })`,
+    ),
+    patch(
+      'execution/outbox/writer.ts',
+      'payload, headers, due_at)`',
+      'payload, headers, due_at, build)`',
+    ),
+    patch('execution/outbox/writer.ts', '${COLUMNS} from', "${COLUMNS}, 'next' from"),
+    patch('execution/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
+    patch('features/jobs/enqueue.ts', 'insert into hf.job as job (', '$&build, '),
+    patch(
+      'features/jobs/enqueue.ts',
+      '$1::text, $2::text, $3::int, $4::text::jsonb',
+      `'next', $& ${FIELD}`,
+    ),
+    patch('features/sagas/client.ts', 'insert into hf.saga as saga (', '$&build, '),
+    patch('features/sagas/client.ts', '$1, $2, $3, $4, $5, $6::jsonb', `'next', $& ${FIELD}`),
+    patch(
+      'events/envelope/envelope.ts',
+      'holdfastedge: message.edge,',
+      "$& holdfastbuild: 'next',",
+    ),
+  ],
+})

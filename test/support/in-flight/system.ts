@@ -1,0 +1,97 @@
+/**
+ * A system in which an order starts an event, a saga and a job, which all wait while `ledger` is down.
+ * `test/golden/stored-work` contains its rows, so its declarations must stay compatible with them.
+ */
+import {
+  command,
+  contract,
+  edge,
+  event,
+  job,
+  saga,
+  service,
+  sql,
+  subscribe,
+  system,
+} from 'holdfast'
+import type { HandlerExecutor, System } from 'holdfast'
+import { z } from 'zod'
+
+const Order = z.object({ id: z.string() })
+
+const orders = contract('orders', {
+  place: command({ input: Order, idempotencyKey: ({ id }) => id, http: { route: 'POST /orders' } }),
+  placed: event({ payload: Order, orderingKey: ({ id }) => id }),
+})
+
+const ledger = contract('ledger', {
+  charge: command({ input: Order, idempotencyKey: 'from-caller' }),
+  invoice: command({ input: Order, idempotencyKey: 'from-caller' }),
+})
+
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+const toLedger = edge(ledger, { deadline: '10s', only: ['charge', 'invoice'] })
+
+function record(tx: HandlerExecutor, id: string, what: string): void {
+  tx.defer('insert into effect values ($1)', [`${id} ${what}`])
+}
+
+const checkout = saga(orders, database, {
+  name: 'checkout',
+  state: Order,
+  id: ({ id }) => id,
+  retry: { maxDelay: '1s' },
+  steps: (steps) =>
+    steps
+      .local('reserve', ({ tx, id }) => record(tx, id, 'reserved'))
+      .pivot('charge', toLedger.charge, { input: ({ state }) => state })
+      .local('ship', ({ tx, id }) => record(tx, id, 'shipped')),
+})
+
+const invoice = job(orders, database, {
+  name: 'invoice',
+  input: Order,
+  checkpoint: z.boolean(),
+  async run({ input, checkpoint, transaction, call, complete, retryAfter }) {
+    if (checkpoint !== true) {
+      await transaction(({ tx, saveCheckpoint }) => {
+        record(tx, input.id, 'drafted')
+        return saveCheckpoint(true)
+      })
+    }
+    try {
+      await call(toLedger.invoice, input)
+    } catch {
+      return retryAfter('1s')
+    }
+    return complete(({ tx }) => record(tx, input.id, 'filed'))
+  },
+})
+
+export const inFlight: System = system('shop', {
+  services: [
+    service(orders, database, {
+      uses: [toLedger],
+      sagas: [checkout],
+      jobs: [invoice],
+      authorize: { place: 'anyone' },
+      handlers: {
+        async place({ tx, input, emit, sagas, jobs }) {
+          record(tx, input.id, 'placed')
+          emit.placed(input)
+          await sagas.start(checkout, input)
+          await jobs.enqueue(invoice, input)
+        },
+      },
+    }),
+    service(ledger, database, {
+      subscriptions: [
+        subscribe(orders.placed, ({ tx, event: { id } }) => record(tx, id, 'booked')),
+      ],
+      handlers: {
+        charge: ({ tx, input }) => record(tx, input.id, 'charged'),
+        invoice: ({ tx, input }) => record(tx, input.id, 'invoiced'),
+      },
+    }),
+  ],
+})
