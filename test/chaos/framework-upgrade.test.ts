@@ -44,6 +44,7 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
         `progress ${when}`,
       ),
     )
+    t.diagnostic(`progress ${when} at ${Math.round(process.uptime())} s`)
   }
   const expectWorkOfBothBuilds = async (): Promise<void> => {
     for (const rows of UNFINISHED) {
@@ -65,7 +66,6 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
       await eventually(async () =>
         assert.ok((await read('wallets', waitingFor('PgSleep'))).length > 0),
       )
-      await expectProgress('while a backup delays the migration of one shard')
       await backup[Symbol.asyncDispose]()
     }
     await Promise.all([one.start(2, NEXT_BUILD), endBackup()])

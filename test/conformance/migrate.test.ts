@@ -71,6 +71,7 @@ testOnEachEngine(
       'hf.migration',
       'hf.migration_progress',
       'hf.outbox',
+      'hf.override',
       'hf.quota',
       'hf.restore',
       'hf.shard_bucket',

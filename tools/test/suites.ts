@@ -186,7 +186,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/chaos/live-browser.test.ts',
   'test/chaos/nats.test.ts',
   'test/chaos/recipes-of-databases.test.ts',
-  'test/chaos/recipes-of-security.test.ts',
+  'test/chaos/recipes-of-services.test.ts',
   'test/chaos/shards-command.test.ts',
   'test/chaos/sim-from-trace.test.ts',
   'test/chaos/sim-interrupt.test.ts',

@@ -69,7 +69,7 @@ export async function findUnknownTables(
     ),
     ...found.unknownFrameworkTables.map(
       (table) =>
-        `this version of Holdfast does not know its table ${table}, so its rows would be left behind. ${USE_DEPLOYED_RELEASE}, or move the table to another schema if it is yours`,
+        `this version of Holdfast does not know its table ${table}, so its rows would be left behind. Run the command with the version that created the table, even if the service was rolled back, or move the table to another schema if it is yours`,
     ),
     ...(found.hasLargeObjects ? [largeObjects] : []),
   ]
