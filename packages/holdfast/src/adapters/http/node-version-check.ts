@@ -9,7 +9,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
  */
 const NODE_MAJOR_MIN = 22
 
-const { node, bun, deno } = process.versions
+const { node, bun, deno, pnp } = process.versions
 
 // Bun and Deno also report a Node version.
 if (bun !== undefined || deno !== undefined) {
@@ -24,5 +24,12 @@ if (Number.parseInt(node, 10) < NODE_MAJOR_MIN) {
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `Holdfast needs Node 24 or later, but the current version is ${node}`,
     fix: 'Install it from https://nodejs.org, or run: npm install --save-dev node@24',
+  })
+}
+
+if (pnp !== undefined) {
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: "Holdfast does not support Plug'n'Play",
+    fix: 'Set `nodeLinker: node-modules` in .yarnrc.yml, and run `yarn install`.',
   })
 }

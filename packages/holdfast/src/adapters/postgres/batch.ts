@@ -7,7 +7,8 @@
  * Source: PostgreSQL 18, section 54.2.4 (pipelining).
  */
 import pg, { type Connection, type FieldDef, type Submittable } from 'pg'
-import { serialize } from 'pg-protocol'
+// Under Plug'n'Play, the package's entry point fails to link before `node-version-check.ts` can run.
+import { serialize } from 'pg-protocol/dist/serializer.js'
 import type { Rows } from '../../model/index.ts'
 
 type Parser = (text: string) => unknown
