@@ -219,32 +219,9 @@ test('invalid settings are reported by name, without their values', () => {
   assert.throws(() => manifestsOf(system('my shop', { services: [] })), /DNS label/)
 })
 
-test('the Dockerfile copies vendored tarballs, and a project that it cannot install is rejected', () => {
-  const files = new Map<string, string>()
-  const generate = (packages?: object): string | undefined => {
-    if (packages) files.set('package-lock.json', JSON.stringify({ packages }))
-    return generateDockerfile((path) => files.get(path), 'main.ts').files['Dockerfile']
-  }
-  assert.throws(generate, /the entry point main.ts does not exist/)
-  files.set('main.ts', '')
-  assert.throws(generate, /package-lock.json is missing/)
-  const text = generate({
-    a: { resolved: 'file:vendor/a.tgz' },
-    b: { resolved: 'file:vendor/b.tgz', dev: true },
-  })
-  assert.deepEqual(text?.match(/^COPY \[.*/gm), ['COPY ["vendor/a.tgz","vendor/a.tgz"]'])
-  assert.match(text ?? '', /--omit=dev --omit=optional$/m)
-  assert.match(generate({ native: { optional: true, os: ['linux'] } }) ?? '', /--omit=dev$/m)
-  assert.throws(() => generate({ a: { resolved: 'file:../a.tgz' } }), /outside the project/)
-  assert.throws(() => generate({ a: { resolved: 'packages/a', link: true } }), /linked folder/)
-  assert.throws(
-    () => generate({ 'node_modules/holdfast': { dev: true } }),
-    /development dependency/,
-  )
-})
-
 function ignoreFileAfter(existing?: string): string {
-  const read = (path: string): string | undefined => (path === '.dockerignore' ? existing : '{}')
+  const read = (path: string): string | undefined =>
+    path === '.dockerignore' ? existing : '{ "packageManager": "npm@11.0.0" }'
   return generateDockerfile(read, 'main.ts').files['.dockerignore'] ?? ''
 }
 

@@ -318,7 +318,7 @@ function addAnalysisCommands(cli: Command): void {
 }
 
 const DEPLOY_SETTINGS = `
-Settings are read from holdfast.deploy.json, next to system.ts, if it exists.
+Settings are read from holdfast.deploy.json, next to system.ts or else package.json.
 Guides: containers.md and kubernetes.md in node_modules/holdfast-dev/docs`
 
 function addDeploymentCommands(cli: Command): void {

@@ -88,9 +88,15 @@ function compare(file: string, text: string): OutputFile {
   return { path, text, state: current === text ? 'up to date' : 'out of date' }
 }
 
-/** Reads the deployment settings next to `system.ts`. @throws HF_USAGE (effect none) */
+/**
+ * Reads the deployment settings next to `system.ts`, or else next to `package.json`, because the
+ * folder of a compiled system is build output.
+ *
+ * @throws HF_USAGE (effect none)
+ */
 export function readSettings(folder: string, system: System): DeploySettings {
-  const path = join(folder, SETTINGS_FILE)
+  const nearest = join(folder, SETTINGS_FILE)
+  const path = existsSync(nearest) ? nearest : join(findProjectRoot(resolve(folder)), SETTINGS_FILE)
   const text = readText(path) ?? '{}'
   const value = accessFile(path, (): unknown => JSON.parse(text))
   return parseSettings(value, system)
@@ -114,6 +120,6 @@ function findProjectRoot(folder: string): string {
     if (existsSync(join(each, 'package.json'))) return each
   throw new HoldfastError('HF_USAGE', {
     detail: `there is no package.json in ${folder} or above it`,
-    fix: 'Run the command in an npm project.',
+    fix: 'Run the command in a Node.js project.',
   })
 }

@@ -1,13 +1,15 @@
 /**
- * Generates the Dockerfile of an npm project. One image runs every service and every migration, and
- * contains nothing about its environment.
+ * Generates the Dockerfile of an npm or pnpm project. One image runs every service and every
+ * migration, and contains nothing about its environment.
  */
-import { posix } from 'node:path'
 import { HoldfastError } from 'holdfast/internal'
 import { type GeneratedFiles, headerFor } from './generated-files.ts'
+import { planInstallation, type ReadFile } from './installation.ts'
 import { PORTS, USER_ID } from './workloads.ts'
 
 const BASE_IMAGE = 'node:24-slim'
+
+const RUN_WITH_NPMRC = 'RUN --mount=type=secret,id=npmrc,target=/root/.npmrc'
 
 const IGNORED = [
   '# Secrets and local state',
@@ -30,6 +32,7 @@ const IGNORED = [
   '**/node_modules',
   '**/*.test.*',
   '**/*.sim.*',
+  '**/*.tsbuildinfo',
   '.github',
   '.dockerignore',
   'Dockerfile',
@@ -41,51 +44,49 @@ const IGNORED = [
 
 const OWN_PATTERNS = '# Add your own patterns below this line. The command keeps them.'
 
-/** The fields of an entry in `package-lock.json` that matter here. */
-interface LockedPackage {
-  readonly resolved?: string
-  readonly link?: boolean
-  readonly dev?: boolean
-  readonly optional?: boolean
-  readonly os?: unknown
-  readonly optionalDependencies?: unknown
-}
-
-/** The packages by their path. The project itself has the empty path. */
-type LockedPackages = Readonly<Record<string, LockedPackage>>
-
 /**
- * Generates the files for a project that starts with the file `entry`. `read` returns the text of
- * one of its files, or `undefined` if it does not exist.
+ * Generates the files for a project that starts with the file `entry`.
  *
  * @throws HF_USAGE (effect none) if the image could not be built or started.
  */
-export function generateDockerfile(
-  read: (path: string) => string | undefined,
-  entry: string,
-): GeneratedFiles {
-  if (read(entry) === undefined) {
+export function generateDockerfile(read: ReadFile, entry: string): GeneratedFiles {
+  const { files, setup, installProduction, build } = planInstallation(read)
+  const mayBeBuilt = build !== undefined && /\.[cm]?js$/.test(entry)
+  if (!mayBeBuilt && read(entry) === undefined) {
     throw new HoldfastError('HF_USAGE', {
       detail: `the entry point ${entry} does not exist`,
-      fix: 'Create it as node_modules/holdfast-dev/docs/operate/deploy.md shows, or set `entry` in holdfast.deploy.json.',
+      fix: 'Create it as node_modules/holdfast-dev/docs/operate/deploy.md shows, or set `entry` in holdfast.deploy.json. A compiled entry point, such as dist/main.js, needs a `build` script.',
     })
   }
-  const packages = parseLockFile(read('package-lock.json'))
-  const install = `npm ci --omit=dev${needsOptional(packages) ? '' : ' --omit=optional'}`
-  const lines = [
-    `FROM ${BASE_IMAGE} AS dependencies`,
-    'WORKDIR /app',
-    'COPY package.json package-lock.json ./',
-    ...listTarballs(packages).map((path) => `COPY ${JSON.stringify([path, path])}`),
-    '# The `prepare` script usually needs development dependencies.',
-    `RUN --mount=type=secret,id=npmrc,target=/app/.npmrc npm pkg delete scripts.prepare && ${install}`,
+  const buildStage = build && [
+    'FROM manifests AS build',
+    `${RUN_WITH_NPMRC} ${build.install}`,
+    'COPY . .',
+    // The output of a local build can contain files whose sources have been deleted.
+    `RUN ${entry.startsWith('dist/') ? 'rm -rf dist && ' : ''}${build.run} && rm -r node_modules`,
+    `RUN test -f ${entry} || { echo 'The build did not write ${entry}. Set "entry" in holdfast.deploy.json.'; exit 1; }`,
     '',
+  ]
+  const lines = [
+    `FROM ${BASE_IMAGE} AS manifests`,
+    ...(setup === undefined ? [] : [`${RUN_WITH_NPMRC} ${setup}`]),
+    'WORKDIR /app',
+    'COPY package.json ./',
+    ...[...new Set(files)].toSorted().map((path) => `COPY ${JSON.stringify([path, path])}`),
+    '# The `prepare` script usually needs development dependencies or the Git repository.',
+    // Without --force, npm refuses a project whose `devEngines` names pnpm.
+    'RUN npm pkg delete scripts.prepare --force --loglevel=error',
+    '',
+    'FROM manifests AS dependencies',
+    `${RUN_WITH_NPMRC} ${installProduction}`,
+    '',
+    ...(buildStage ?? []),
     `FROM ${BASE_IMAGE}`,
     'ENV NODE_ENV=production HOST=0.0.0.0',
     'WORKDIR /app',
     'COPY --from=dependencies /app/node_modules node_modules',
     '# The files belong to root, so the service can read them but not change them.',
-    'COPY --chmod=755 . .',
+    `COPY --chmod=755 ${build === undefined ? '.' : '--from=build /app'} .`,
     `USER ${USER_ID}:${USER_ID}`,
     `EXPOSE ${PORTS.public}`,
     `CMD ${JSON.stringify(['node', entry])}`,
@@ -103,52 +104,6 @@ function findOwnPatterns(existing = ''): string {
   return [...above, ...lines.slice(start)].join('\n')
 }
 
-/** Lists the files in the project that `npm ci --omit=dev` installs from. */
-function listTarballs(packages: LockedPackages): readonly string[] {
-  if (packages['node_modules/holdfast']?.dev === true)
-    throw cannotInstall('holdfast is a development dependency', 'Move it to `dependencies`.')
-  const paths = Object.values(packages).flatMap(({ resolved = '', link, dev }) => {
-    if (dev === true || (link !== true && !resolved.startsWith('file:'))) return []
-    const path = posix.normalize(resolved.replace(/^file:/, ''))
-    if (link !== true && !path.startsWith('../') && !posix.isAbsolute(path)) return [path]
-    throw cannotInstall(
-      `the dependency in ${path} is a linked folder or is outside the project`,
-      'Pack it with `npm pack`, put the tarball in the project, and install that. For workspaces, write the Dockerfile yourself.',
-    )
-  })
-  return [...new Set(paths)].toSorted()
-}
-
-/**
- * `--omit=dev` alone keeps development dependencies that are also optional peers, such as PGlite.
- * But packages such as sharp have their native code in optional dependencies.
- */
-function needsOptional(packages: LockedPackages): boolean {
-  return packages['']?.optionalDependencies !== undefined || Object.values(packages).some(isNative)
-}
-
-function parseLockFile(text = ''): LockedPackages {
-  try {
-    return JSON.parse(text).packages ?? {}
-  } catch {
-    throw cannotInstall(
-      'package-lock.json is missing or invalid',
-      'Run `npm install`. Only npm is supported.',
-    )
-  }
-}
-
-function cannotInstall(reason: string, fix: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', {
-    detail: `the image could not install the project: ${reason}`,
-    fix,
-  })
-}
-
 function toText(all: readonly string[]): string {
   return `${headerFor('docker')}${all.join('\n')}\n`
-}
-
-function isNative({ optional, dev, os }: LockedPackage): boolean {
-  return optional === true && dev !== true && os !== undefined
 }

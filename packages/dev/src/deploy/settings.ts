@@ -4,7 +4,7 @@
  */
 import { HoldfastError, parseAddressRange, type System } from 'holdfast/internal'
 
-/** The name of the file, which is next to `system.ts`. */
+/** The name of the file, which is next to `system.ts` or `package.json`. */
 export const SETTINGS_FILE = 'holdfast.deploy.json'
 
 /** The other end of a network policy's rule. Without a location, it is any address. */
