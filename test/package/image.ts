@@ -1,139 +1,76 @@
 /**
- * Checks `holdfast export docker` without Docker: it follows the Dockerfile's instructions in plain
- * folders, and starts the result as a user who is not root and cannot write to it.
+ * Builds the Dockerfile that `holdfast export docker` writes, and runs the image against PostgreSQL.
  */
 import assert from 'node:assert/strict'
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, matchesGlob, relative } from 'node:path'
-import { promisify } from 'node:util'
-import { migrationCommand } from '../../packages/dev/src/deploy/workloads.ts'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parse } from 'yaml'
+import { installServers } from '../../tools/test/install-servers.ts'
+import { postgresServers } from '../../tools/test/servers.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { startPostgres } from '../support/postgres-server.ts'
-import { emptyProject, type Project } from './project.ts'
+import { buildImage, type Image } from './buildah.ts'
+import type { Project } from './project.ts'
 
-/** One stage of a build. Its folder stands for `/app`. */
-interface Stage {
-  readonly project: Project
-  readonly env: Record<string, string>
-  uid: number
-  command: readonly string[]
+const UNWANTED = [
+  '{.env,.holdfast,checkout.test.ts,kubernetes,dist/stale.js}',
+  'node_modules/{,.pnpm/*/node_modules/}{holdfast-dev,holdfast-console,typescript,@electric-sql/pglite}',
+]
+
+const BUILD = [
+  'tsc --noEmit false --noCheck --rewriteRelativeImportExtensions --outDir dist',
+  'cp -r --parents orders/migrations inventory/migrations dist',
+].join(' && ')
+
+/** Gives a scaffolded project a build step, and checks its image. */
+export async function checkCompiledImage(project: Project): Promise<void> {
+  writeFileSync(join(project.folder, 'holdfast.deploy.json'), '{ "entry": "dist/main.js" }')
+  // With these imports, which are usual in a compiled project, Node.js cannot run the sources.
+  await project.run(String.raw`
+    sed -i "s/service\.ts'/service.js'/" system.ts
+    ${project.manager} pkg set scripts.build='${BUILD}'
+    ${project.manager} run build && touch dist/stale.js`)
+  await checkImage(project, 'dist')
 }
 
-/** Exports the files of a scaffolded project, and builds, migrates and runs its image. */
-export async function checkImage(project: Project): Promise<void> {
-  writeFileSync(join(project.folder, '.env'), 'SECRET=1\n')
+/** Exports the system in a folder of a scaffolded project, and builds, migrates and runs its image. */
+export async function checkImage(project: Project, folder = '.'): Promise<void> {
   await project.run(`
-    for target in docker compose kubernetes; do npx --no-install holdfast export $target; done
-    npx --no-install holdfast export docker --check`)
-  const image = await build(project.folder)
-  const { folder } = image.project
+    echo SECRET=1 > .env
+    ${project.manager} pkg set scripts.prepare='test -f .env'
+    for target in docker compose kubernetes; do node_modules/.bin/holdfast export $target ${folder} --force; done`)
+  const { services } = parse(readFileSync(join(project.folder, 'compose.yaml'), 'utf8'))
+  const migrate: readonly string[] = services['orders-migrate'].command
+  const image = await buildImage(project.folder)
 
-  const unwanted = ['.env', '.holdfast', 'checkout.test.ts', 'kubernetes'].concat(
-    ['holdfast-dev', 'holdfast-console', 'typescript', '@electric-sql/pglite'].map(
-      (each) => `node_modules/${each}`,
-    ),
-  )
-  assert.deepEqual(
-    unwanted.filter((each) => existsSync(join(folder, each))),
-    [],
-  )
-  assert.match(
-    await image.project.run('! npx --no-install holdfast sim 2>&1'),
-    /needs the holdfast-dev/,
-  )
-  assert.notEqual(image.uid, 0)
-
-  // The user must be able to reach both the files and Node.js, which may be in a private folder.
-  const root = mkdtempSync(join(tmpdir(), 'holdfast-image-'))
-  try {
-    copyFileSync(process.execPath, join(root, 'node'))
-    await project.run(`mv '${folder}' '${root}/app' && chmod -R a+rX,a-w '${root}'`)
-    await runImage(image, root)
-  } finally {
-    await project.run(`chmod -R u+w '${root}' && rm -r '${root}'`)
-  }
+  const evaluate = async (code: string): Promise<string> => image.run(['node', '--print', code])
+  assert.equal(await evaluate(`fs.globSync(${JSON.stringify(UNWANTED)}).join()`), '')
+  assert.equal(await evaluate('[process.pid, process.getuid()].join()'), '1,1000')
+  await assert.rejects(evaluate('fs.writeFileSync("file", "")'), /EACCES/)
+  await assert.rejects(image.run([...migrate.slice(0, 2), 'sim']), /needs the holdfast-dev/)
+  await checkService(image, migrate)
 }
 
-async function runImage({ env, uid, command }: Stage, root: string): Promise<void> {
+async function checkService(image: Image, migrate: readonly string[]): Promise<void> {
+  installServers(postgresServers().slice(0, 1))
   await using resources = new AsyncDisposableStack()
   const server = resources.adopt(await startPostgres(), (each) => each.stop())
   const port = await freePorts(3)
-  const options = {
-    cwd: join(root, 'app'),
-    env: {
-      ...env,
-      PATH: root,
-      HOST: '127.0.0.1',
-      PORT: String(port),
-      DATABASE_URL: server.url,
-      HOLDFAST_ALLOW_PLAINTEXT: 'true',
-      HOLDFAST_SHUTDOWN_DELAY_MS: '0',
-    },
-    ...(process.getuid?.() === 0 && { uid, gid: uid }),
+  const env = {
+    HOST: '127.0.0.1',
+    PORT: String(port),
+    DATABASE_URL: server.url,
+    HOLDFAST_ALLOW_PLAINTEXT: 'true',
+    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
   }
-  const run = async ([program = '', ...args]: readonly string[]) =>
-    promisify(execFile)(program, args, options)
-  await assert.rejects(run(['node', '-e', 'fs.writeFileSync("file", "")']), /EACCES/)
-  await run(migrationCommand('.'))
+  assert.match(await image.run(migrate, env), /_products/)
 
-  const child = spawn(command[0] ?? '', command.slice(1), options)
-  resources.defer(() => void child.kill('SIGKILL'))
-  let output = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text))
-  const closed = once(child, 'close')
-  await waitFor('the image serves a request', async () => {
-    assert.equal(child.exitCode, null, output)
+  const exited = image.run(undefined, env)
+  const served = waitFor('the image serves a request', async () => {
     const response = await fetch(`http://127.0.0.1:${port}/stock/mug`).catch(() => undefined)
     return (await response?.text()) === '{"available":100}'
   })
-  child.kill('SIGTERM')
-  assert.deepEqual(await closed, [0, null], output)
-}
-
-/** Follows the Dockerfile, and fails on any instruction that it does not know. */
-async function build(context: string): Promise<Stage> {
-  const stages = new Map<string, Stage>()
-  let stage: Stage | undefined
-  for (const line of linesOf(join(context, 'Dockerfile'))) {
-    const [instruction = '', ...words] = line.split(' ')
-    const text = words.filter((word) => !word.startsWith('--') || instruction === 'RUN').join(' ')
-    const args: string[] = text.startsWith('[') ? JSON.parse(text) : text.split(' ')
-    if (instruction === 'FROM') {
-      stage = { project: emptyProject(), env: {}, uid: 0, command: [] }
-      stages.set(args[2] ?? '', stage)
-      continue
-    }
-    assert.ok(stage !== undefined)
-    const source = stages.get(/--from=(\S+)/.exec(line)?.[1] ?? 'context')?.project.folder
-    if (instruction === 'COPY') copy(source ?? context, args, stage.project.folder)
-    else if (instruction === 'RUN') await stage.project.run(text.replace(/^--mount=\S+ /, ''))
-    else if (instruction === 'ENV')
-      Object.assign(stage.env, Object.fromEntries(args.map((each) => each.split('='))))
-    else if (instruction === 'USER') stage.uid = Number.parseInt(text, 10)
-    else if (instruction === 'CMD') stage.command = args
-    else assert.match(line, /^(WORKDIR \/app|EXPOSE \d+)$/)
-  }
-  return stage ?? assert.fail('the Dockerfile is empty')
-}
-
-function copy(from: string, args: readonly string[], to: string): void {
-  const ignoreFile = join(from, '.dockerignore')
-  const ignored = existsSync(ignoreFile) ? linesOf(ignoreFile) : []
-  const filter = (path: string): boolean =>
-    !ignored.some((each) => matchesGlob(relative(from, path), each))
-  const target = args.at(-1) ?? ''
-  for (const source of args.slice(0, -1).map((each) => each.replace(/^\/app\//, ''))) {
-    const destination = join(to, target, target.endsWith('/') ? source : '')
-    cpSync(join(from, source), destination, { recursive: true, verbatimSymlinks: true, filter })
-  }
-}
-
-function linesOf(file: string): readonly string[] {
-  return readFileSync(file, 'utf8')
-    .split('\n')
-    .filter((line) => /^[^#]/.test(line))
+  // Process 1 ignores a signal for which it has no handler, so it exits with 0 only if it drains.
+  await Promise.all([exited, served.finally(async () => image.terminate())])
 }

@@ -5,20 +5,28 @@
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { checkContents } from './contents.ts'
-import { checkImage } from './image.ts'
+import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
 import { scaffold } from './project.ts'
 import { checkTemplate } from './templates.ts'
+import { checkPgBouncer, checkPnpm, checkWorkflows, checkYarn } from './toolchains.ts'
 import { followTutorial } from './tutorial.ts'
 
 /** The steps start in this order, so the long ones come first. */
 const STEPS: Readonly<Record<string, () => unknown>> = {
   tutorial: async () => followTutorial(await scaffold('sql')),
+  drizzle: async () => {
+    const project = await checkTemplate('drizzle')
+    await checkImage(project)
+    await checkCompiledImage(project)
+  },
+  pnpm: checkPnpm,
+  yarn: checkYarn,
   sql: async () => checkDeclarations(await checkTemplate('sql')),
-  kysely: async () => checkImage(await checkTemplate('kysely')),
-  drizzle: async () => checkTemplate('drizzle'),
+  pgbouncer: checkPgBouncer,
   existing: checkExistingProject,
   scaffolder: checkPackedScaffolder,
+  workflows: checkWorkflows,
   contents: checkContents,
 }
 

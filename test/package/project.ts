@@ -14,7 +14,7 @@ import { freePorts } from '../support/free-ports.ts'
 export const ROOT = join(import.meta.dirname, '../..')
 
 /** Only a hang takes this long. */
-const TIMEOUT_MS = 300_000
+const TIMEOUT_MS = 600_000
 
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-package-')))
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
@@ -27,6 +27,7 @@ symlinkSync(process.execPath, join(nodeFolder, 'node'))
 /** A project's folder. */
 export interface Project {
   readonly folder: string
+  readonly manager: 'npm' | 'pnpm' | 'yarn'
   /** Runs a bash command and returns its trimmed standard output. Throws if it fails. */
   run(command: string): Promise<string>
   /** Runs `npm run dev` on free ports, and waits until it is ready. */
@@ -46,25 +47,34 @@ export interface DevServer extends AsyncDisposable {
 interface ProjectOptions {
   /** Use the machine's own Node.js, which may be as old as 20, instead of the repository's. */
   readonly usesMachineNode?: boolean
+  /** With another one than npm, the caller installs the project. */
+  readonly manager?: Project['manager']
+  /** A folder of programs that comes first on PATH. */
+  readonly tools?: string
 }
 
 /** Creates and installs a project named `shop`, as `npm run create` does after it has packed. */
 export async function scaffold(db: DatabaseClient, options: ProjectOptions = {}): Promise<Project> {
   const project = emptyProject(options)
-  await project.run(
-    `npm --prefix '${ROOT}' run --silent create -- . --db ${db} --packages '${ROOT}'`,
-  )
+  const flags = `--db ${db} --packages '${ROOT}'${project.manager === 'npm' ? '' : ' --no-install'}`
+  await project.run(`npm --prefix '${ROOT}' run --silent create -- . ${flags}`)
   return project
 }
 
 /** Creates an empty folder named `shop`. */
-export function emptyProject({ usesMachineNode = false }: ProjectOptions = {}): Project {
+export function emptyProject({
+  usesMachineNode = false,
+  manager = 'npm',
+  tools,
+}: ProjectOptions = {}): Project {
   const folder = join(mkdtempSync(join(scratch, 'project-')), 'shop')
   mkdirSync(folder)
   const env = userEnvironment(usesMachineNode)
+  if (tools !== undefined) env['PATH'] = [tools, env['PATH']].join(delimiter)
   return {
     folder,
-    dev: async () => startDev(folder, env),
+    manager,
+    dev: async () => startDev(manager, folder, env),
     run: async (command) =>
       new Promise((resolve, reject) => {
         const options = { cwd: folder, env, timeout: TIMEOUT_MS }
@@ -90,9 +100,9 @@ function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
   }
 }
 
-async function startDev(cwd: string, env: NodeJS.ProcessEnv): Promise<DevServer> {
+async function startDev(manager: string, cwd: string, env: NodeJS.ProcessEnv): Promise<DevServer> {
   const port = await freePorts(6)
-  const child = spawn('npm', ['run', 'dev'], {
+  const child = spawn(manager, ['run', 'dev'], {
     cwd,
     env: { ...env, PORT: String(port) },
     stdio: ['ignore', 'pipe', 'pipe'],

@@ -10,24 +10,27 @@ import { type DevServer, type Project, scaffold } from './project.ts'
 
 /** Scaffolds a template and checks it. The plain SQL one starts from the machine's own Node.js. */
 export async function checkTemplate(db: DatabaseClient): Promise<Project> {
-  const startedMs = performance.now()
   const project = await scaffold(db, { usesMachineNode: db === 'sql' })
   assertNothingOfOursIsFetched(project)
-  {
-    await using dev = await project.dev()
-    await checkMap(dev)
-    const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1)
-    console.log(`${db}: ${seconds} s from scaffolding to a live map, including installation`)
-    await checkRequests(project, dev)
-  }
-  // The last `--seeds` overrides that of the script.
-  const output = await project.run('npm run ci -- --seeds 3 --workers 1')
-  assert.match(output, /\bpass 3\b/)
-  assert.match(output, /no violation/i)
+  await checkProject(project)
   if (db === 'drizzle')
     for (const service of ['orders', 'inventory'])
       assert.match(await project.run(`npm run generate:${service}`), /No schema changes/)
   return project
+}
+
+/** Checks the development server and the CI script of an installed template. */
+export async function checkProject(project: Project): Promise<void> {
+  {
+    await using dev = await project.dev()
+    await checkMap(dev)
+    await checkRequests(project, dev)
+  }
+  const ci = project.manager === 'npm' ? 'npm run ci --' : `${project.manager} run ci`
+  // The last `--seeds` overrides that of the script.
+  const output = await project.run(`${ci} --seeds 3 --workers 1`)
+  assert.match(output, /\bpass 3\b/)
+  assert.match(output, /no violation/i)
 }
 
 /** Our names on the registry belong to others, so each of our packages must come from `vendor`. */

@@ -18,14 +18,14 @@ const START_TIMEOUT_MS = 60_000
 
 /**
  * Starts a pooler for all databases of a server. It accepts the user of each of `urls`. `settings`
- * are lines of its configuration file.
+ * are lines of its configuration file. `TEST_PGBOUNCER` can name another program to run.
  */
 export async function startPgBouncer(
   urls: readonly [string, ...string[]],
   mode: 'session' | 'transaction',
   settings: readonly string[] = [],
 ): Promise<PgBouncer> {
-  const program = requireServer('pgbouncer')
+  const program = process.env['TEST_PGBOUNCER'] ?? requireServer('pgbouncer')
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-pgbouncer-'))
   const port = await freePorts(1)
   const users = urls.map((url) => new URL(url)).map((u) => `"${u.username}" "${u.password}"\n`)

@@ -5,12 +5,14 @@ import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 
 import { join } from 'node:path'
 import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
 
-/** Debian has no API server and no SeaweedFS, only version 1 of Compose, and an old Go. */
+/** Debian has no API server, SeaweedFS or actionlint, and old versions of Compose, Go and Buildah. */
 const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set([
   'kubernetes-server',
   'docker-compose',
   'seaweedfs',
   'go',
+  'buildah',
+  'actionlint',
 ])
 
 /** Installs each missing server from Debian, conda-forge or Maven Central. Throws if that fails. */
@@ -40,7 +42,7 @@ export function installServers(servers: readonly Server[]): void {
   }
 }
 
-/** Installs a missing tool from its makers' package, and returns its path. Throws if that fails. */
+/** Installs a missing tool, and returns its path. Throws if that fails. */
 export function installTool(tool: keyof typeof TOOLS): string {
   if (findServer(tool) === undefined) {
     console.log(`Installing ${tool}`)
@@ -54,6 +56,11 @@ export function installTool(tool: keyof typeof TOOLS): string {
 }
 
 const TOOLS = {
+  'pgbouncer-trixie': {
+    needs: 'apt-get and the package debian-archive-keyring',
+    install: (directory: string) =>
+      run([join(import.meta.dirname, 'install-pgbouncer.sh'), directory]),
+  },
   hurl: {
     needs: 'Cargo, libclang, and the development packages of OpenSSL and libxml2',
     // A debug build takes a fraction of the time, and is fast enough.

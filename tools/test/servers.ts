@@ -26,6 +26,9 @@ export type Server =
   | 'docker-compose'
   | 'python3'
   | 'go'
+  | 'buildah'
+  | 'actionlint'
+  | 'pgbouncer-trixie'
   | 'hurl'
   | 'schemathesis'
 
