@@ -33,7 +33,7 @@ const CREATE_BASE_IMAGE = String.raw`
   cp -L "$(command -v node)" base/usr/local/bin
   cp -a "$(dirname "$(readlink -f "$(command -v npm)")")/.." base/usr/local/lib/node_modules/npm
   ln -s ../lib/node_modules/npm/bin/npm-cli.js base/usr/local/bin/npm
-  printf 'root:x:0:0::/root:/bin/sh\nnode:x:1000:1000::/home/node:/bin/sh\n' > base/etc/passwd
+  printf 'root:x:0:0::/root:/bin/sh\nnode:x:1000:1000::/tmp:/bin/sh\n' > base/etc/passwd
   buildah from --name base scratch
   buildah copy base base /
   buildah config --env PATH=/usr/local/bin:/usr/bin:/bin --env NODE_EXTRA_CA_CERTS=${CERTIFICATES} base

@@ -71,6 +71,11 @@ async function checkService(image: Image, migrate: readonly string[]): Promise<v
     const response = await fetch(`http://127.0.0.1:${port}/stock/mug`).catch(() => undefined)
     return (await response?.text()) === '{"available":100}'
   })
+  try {
+    await Promise.race([served, exited.then(assert.fail)])
+  } finally {
+    await image.terminate()
+  }
   // Process 1 ignores a signal for which it has no handler, so it exits with 0 only if it drains.
-  await Promise.all([exited, served.finally(async () => image.terminate())])
+  await exited
 }
