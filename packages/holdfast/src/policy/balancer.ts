@@ -25,6 +25,9 @@
  *       certain to fail.
  *   P7. A failure that follows a success raises the latency estimate to at most the duration of
  *       that call.
+ *   P8. A circuit breaker's trial goes to the endpoint that succeeded last, among those that have not
+ *       failed since. Without one, trials go to each endpoint in turn. The cost would be the wrong
+ *       guide, because it favors endpoints that have not been heard from (P2).
  *
  * Source: Mitzenmacher, "The Power of Two Choices" (2001), and the peak EWMA of Finagle and
  * Linkerd.
@@ -75,6 +78,7 @@ export class Endpoint {
   #sampledAtMs = Number.NEGATIVE_INFINITY
   #avoidUntilMs = Number.NEGATIVE_INFINITY
   #hasFailed = false
+  #endedAtMs = Number.NEGATIVE_INFINITY
 
   /** Pass -Infinity as `addedAtMs` to skip slow start. */
   constructor(id: string, options: Required<LoadBalancerOptions>, addedAtMs: number) {
@@ -97,6 +101,7 @@ export class Endpoint {
     if (verdict === 'interrupted') return this.#raise(durationMs, nowMs)
     const isFirstFailure = verdict === 'failure' && !this.#hasFailed
     this.#hasFailed = verdict === 'failure'
+    this.#endedAtMs = nowMs
     if (this.#hasFailed && retryAfterMs > 0)
       this.#avoidUntilMs = nowMs + Math.min(retryAfterMs, RETRY_AFTER_MS_MAX)
     if (isFirstFailure) return this.#raise(durationMs, nowMs)
@@ -126,6 +131,17 @@ export class Endpoint {
   /** Returns false if the last call failed or a `Retry-After` is in effect. */
   isHealthy(nowMs: number): boolean {
     return !this.#hasFailed && nowMs >= this.#avoidUntilMs
+  }
+
+  /** Returns true if a call is more likely to succeed here than at the other endpoint (P8). */
+  isBetterForTrial(other: Endpoint, nowMs: number): boolean {
+    const isHealthy = this.isHealthy(nowMs)
+    if (isHealthy !== other.isHealthy(nowMs)) return isHealthy
+    if (isHealthy) return this.#endedAtMs > other.#endedAtMs
+    return (
+      Math.max(this.#endedAtMs, this.#avoidUntilMs) <
+      Math.max(other.#endedAtMs, other.#avoidUntilMs)
+    )
   }
 
   /** Returns the number of calls in flight. */
@@ -199,6 +215,14 @@ export class LoadBalancer {
       nowMs,
       random,
     )
+  }
+
+  /** Returns the endpoint for a circuit breaker's trial (P8), or `undefined` if there are no endpoints. */
+  pickForTrial(nowMs: number): Endpoint | undefined {
+    let best: Endpoint | undefined
+    for (const each of this.#endpoints)
+      if (best === undefined || each.isBetterForTrial(best, nowMs)) best = each
+    return best
   }
 
   /** Returns all endpoints, for diagnostics. */

@@ -64,6 +64,8 @@ export type BreakerVerdict = 'success' | 'slow' | 'failure' | 'ignored'
  */
 export interface BreakerPermit {
   readonly generation: number
+  /** True if the circuit is half-open, so that the call decides whether it closes. */
+  readonly isTrial: boolean
 }
 
 interface ProbeRound {
@@ -113,7 +115,7 @@ export class CircuitBreaker {
   readonly #counts = new SlidingWindow({ ...WINDOW, columns: 3 })
   readonly #onChange: BreakerListener | undefined
   #state: State = CLOSED
-  #permit: BreakerPermit = { generation: 1 }
+  #permit: BreakerPermit = { generation: 1, isTrial: false }
   #openings = 0
 
   constructor(options: BreakerOptions = {}, onChange?: BreakerListener) {
@@ -241,7 +243,7 @@ export class CircuitBreaker {
   #enter(state: State): void {
     const from = this.#state.name
     this.#state = state
-    this.#permit = { generation: this.#permit.generation + 1 }
+    this.#permit = { generation: this.#permit.generation + 1, isTrial: state.name === 'half-open' }
     if (from !== state.name) this.#onChange?.(from, state.name)
   }
 }

@@ -17,7 +17,8 @@
  *       The count resets once the endpoint has been back for `ejectMsMax`.
  *   X4. A call that started before the endpoint returned is ignored.
  *   X5. While the fraction of endpoints in service is below `panicThreshold`, all endpoints are
- *       eligible.
+ *       eligible. They also are while each one in service has failed `consecutiveMax` times in a
+ *       row, because X1 keeps those in service, and an ejected one may have recovered.
  *   X6. Failures common to all endpoints, such as those of a shared dependency, eject none of them.
  *       While the others are also failing, ejection requires more consecutive failures, or more
  *       than twice their failure rate.
@@ -117,7 +118,9 @@ export class OutlierDetector {
   isEligible(id: string, nowMs: number): boolean {
     if (nowMs >= this.#anyEjectedUntilMs || !this.#isEjected(id, nowMs)) return true
     const inService = this.#endpoints.size - this.ejectedCount(nowMs)
-    return inService < this.#options.panicThreshold * this.#endpoints.size
+    return (
+      inService < this.#options.panicThreshold * this.#endpoints.size || this.#areAllFailing(nowMs)
+    )
   }
 
   /** Records a result. Returns true if it caused the endpoint to be ejected. */
@@ -174,6 +177,13 @@ export class OutlierDetector {
       succeeded += each.counts.total(SUCCEEDED)
     }
     return calls === 0 ? 0 : 1 - succeeded / calls
+  }
+
+  #areAllFailing(nowMs: number): boolean {
+    const { consecutiveMax } = this.#options
+    return this.#endpoints
+      .values()
+      .every((each) => nowMs < each.ejectedUntilMs || each.consecutiveFailures >= consecutiveMax)
   }
 
   #canEject(nowMs: number): boolean {

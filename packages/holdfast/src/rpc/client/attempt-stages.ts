@@ -210,7 +210,10 @@ export function endpointStage(runtime: EdgeRuntime): Interceptor {
 function selectEndpoint(runtime: EdgeRuntime, call: CallContext): CallResult | undefined {
   const { upstream, random, reference } = runtime
   call.triedOrigins ??= []
-  const endpoint = upstream.pick(call.triedOrigins, random, call.nowMs)
+  const isTrial = call.permit?.isTrial === true || call.accountPermit?.permit.isTrial === true
+  const endpoint = isTrial
+    ? upstream.pickForTrial(call.nowMs)
+    : upstream.pick(call.triedOrigins, random, call.nowMs)
   if (endpoint === undefined) {
     const detail = `${reference.target} has no endpoints`
     return createFailure(runtime, call, 'HF_CALL_NOT_SENT', { detail, data: NO_ENDPOINT })

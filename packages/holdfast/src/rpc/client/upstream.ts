@@ -117,6 +117,11 @@ export class Upstream {
     return this.#balancer.pick(nowMs, random, isAnyNew ? isNew : isEligible)
   }
 
+  /** Selects the endpoint for a circuit breaker's trial. It can be an ejected one. */
+  pickForTrial(nowMs: number): Endpoint | undefined {
+    return this.#balancer.pickForTrial(nowMs)
+  }
+
   /** Records a success, or a failure caused by the endpoint, for outlier detection. */
   recordResult(
     id: string,
