@@ -318,3 +318,26 @@ test('P2: a penalized endpoint regains its traffic within three time constants o
   assert.ok((ratios[3] ?? 1) < 0.001, `${ratios[3]}`)
   assert.ok((ratios[7] ?? 0) > 0.08, `${ratios[7]}`)
 })
+
+test('P8: trials go to each endpoint in turn, and stay with one only while it succeeds', () => {
+  const balancer = new LoadBalancer()
+  balancer.update(['a', 'b', 'c'], 0)
+  const verdicts = [
+    'interrupted',
+    'failure',
+    'success',
+    'success',
+    'interrupted',
+    'failure',
+    'success',
+  ] as const
+
+  const picked = verdicts.map((verdict, nowMs) => {
+    const endpoint = balancer.pickForTrial() ?? assert.fail()
+    endpoint.begin()
+    endpoint.end({ verdict, durationMs: 1, nowMs })
+    return endpoint.id
+  })
+
+  assert.equal(picked.join(''), 'abcccab')
+})

@@ -25,8 +25,8 @@
  *       certain to fail.
  *   P7. A failure that follows a success raises the latency estimate to at most the duration of
  *       that call.
- *   P8. A circuit breaker's trial goes to the endpoint that succeeded last, among those that have not
- *       failed since. Without one, trials go to each endpoint in turn. The cost would be the wrong
+ *   P8. A circuit breaker's trial goes to the endpoint that succeeded last, among those whose latest
+ *       call succeeded. Without one, trials go to each endpoint in turn. The cost would be the wrong
  *       guide, because it favors endpoints that have not been heard from (P2).
  *
  * Source: Mitzenmacher, "The Power of Two Choices" (2001), and the peak EWMA of Finagle and
@@ -78,6 +78,8 @@ export class Endpoint {
   #sampledAtMs = Number.NEGATIVE_INFINITY
   #avoidUntilMs = Number.NEGATIVE_INFINITY
   #hasFailed = false
+  /** Unlike `#hasFailed`, these also change when a call is interrupted, because the endpoint may hang. */
+  #hasSucceeded = false
   #endedAtMs = Number.NEGATIVE_INFINITY
 
   /** Pass -Infinity as `addedAtMs` to skip slow start. */
@@ -98,10 +100,11 @@ export class Endpoint {
   end({ verdict, durationMs, nowMs, retryAfterMs = 0 }: EndpointResult): void {
     assert(this.#pending > 0, 'end() was called, but the endpoint has no pending call')
     this.#pending -= 1
+    this.#endedAtMs = nowMs
+    this.#hasSucceeded = verdict === 'success'
     if (verdict === 'interrupted') return this.#raise(durationMs, nowMs)
     const isFirstFailure = verdict === 'failure' && !this.#hasFailed
     this.#hasFailed = verdict === 'failure'
-    this.#endedAtMs = nowMs
     if (this.#hasFailed && retryAfterMs > 0)
       this.#avoidUntilMs = nowMs + Math.min(retryAfterMs, RETRY_AFTER_MS_MAX)
     if (isFirstFailure) return this.#raise(durationMs, nowMs)
@@ -134,10 +137,9 @@ export class Endpoint {
   }
 
   /** Returns true if a call is more likely to succeed here than at the other endpoint (P8). */
-  isBetterForTrial(other: Endpoint, nowMs: number): boolean {
-    const isHealthy = this.isHealthy(nowMs)
-    if (isHealthy !== other.isHealthy(nowMs)) return isHealthy
-    if (isHealthy) return this.#endedAtMs > other.#endedAtMs
+  isBetterForTrial(other: Endpoint): boolean {
+    if (this.#hasSucceeded !== other.#hasSucceeded) return this.#hasSucceeded
+    if (this.#hasSucceeded) return this.#endedAtMs > other.#endedAtMs
     return (
       Math.max(this.#endedAtMs, this.#avoidUntilMs) <
       Math.max(other.#endedAtMs, other.#avoidUntilMs)
@@ -218,10 +220,10 @@ export class LoadBalancer {
   }
 
   /** Returns the endpoint for a circuit breaker's trial (P8), or `undefined` if there are no endpoints. */
-  pickForTrial(nowMs: number): Endpoint | undefined {
+  pickForTrial(): Endpoint | undefined {
     let best: Endpoint | undefined
     for (const each of this.#endpoints)
-      if (best === undefined || each.isBetterForTrial(best, nowMs)) best = each
+      if (best === undefined || each.isBetterForTrial(best)) best = each
     return best
   }
 

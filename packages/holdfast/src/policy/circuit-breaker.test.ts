@@ -130,7 +130,7 @@ test('K4: a failed probe doubles the open period, and three of five calls must f
   recordCalls(breaker, 1, 'success', 3_000)
   recordCalls(breaker, 2, 'failure', 3_000)
   assert.equal(breaker.state(3_000), 'half-open')
-  recordCalls(breaker, 1, 'slow', 3_000)
+  recordCalls(breaker, 1, 'failure', 3_000)
 
   assert.equal(breaker.retryAfterMs(3_000), 4_000)
 })
@@ -224,4 +224,15 @@ test('K1 to K6: a half-open circuit admits at most five calls, and no sequence b
       assert.ok(breaker.tryAcquire(nowMs + 90_002, middle) !== undefined)
     }),
   )
+})
+
+test('slow trial calls reopen the circuit only at the rate that would open a closed one', () => {
+  const states = [3, 4].map((slow) => {
+    const breaker = openBreaker()
+    recordCalls(breaker, 6 - slow, 'success', 1_000)
+    recordCalls(breaker, slow, 'slow', 1_000)
+    return breaker.state(1_000)
+  })
+
+  assert.deepEqual(states, ['closed', 'open'])
 })

@@ -71,7 +71,9 @@ export interface BreakerPermit {
 interface ProbeRound {
   readonly size: number
   inFlight: number
+  /** Includes the slow calls. */
   succeeded: number
+  slow: number
   failed: number
   admittedAtMs: number
 }
@@ -206,17 +208,21 @@ export class CircuitBreaker {
     random: RandomSource,
   ): void {
     round.inFlight -= 1
-    if (verdict === 'success') round.succeeded += 1
-    else if (verdict !== 'ignored') round.failed += 1
+    if (verdict === 'failure') round.failed += 1
+    else if (verdict !== 'ignored') round.succeeded += 1
+    if (verdict === 'slow') round.slow += 1
     this.#evaluateRound(round, nowMs, random)
   }
 
   /**
-   * Probes use the same failure rate as the closed state, so that a circuit that closes would also
-   * stay closed.
+   * Probes use the same rates as the closed state. A circuit that closes would then stay closed, and
+   * one that would have stayed closed can close again.
    */
   #evaluateRound(round: ProbeRound, nowMs: number, random: RandomSource): void {
-    if (round.failed >= this.#options.failureRate * round.size) this.#open(nowMs, random)
+    const { failureRate, failureOrSlowRate } = this.#options
+    const hasFailed = round.failed >= failureRate * round.size
+    if (hasFailed || round.failed + round.slow >= failureOrSlowRate * round.size)
+      this.#open(nowMs, random)
     else if (round.succeeded + round.failed < round.size) return
     else if (round.size === HALF_OPEN_FIRST_CALLS) this.#halfOpen(HALF_OPEN_LAST_CALLS)
     else this.#close()
@@ -230,7 +236,7 @@ export class CircuitBreaker {
   }
 
   #halfOpen(size: number): void {
-    const round = { size, inFlight: 0, succeeded: 0, failed: 0, admittedAtMs: 0 }
+    const round = { size, inFlight: 0, succeeded: 0, slow: 0, failed: 0, admittedAtMs: 0 }
     this.#enter({ name: 'half-open', round })
   }
 

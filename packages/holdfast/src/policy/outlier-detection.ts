@@ -181,9 +181,9 @@ export class OutlierDetector {
 
   #areAllFailing(nowMs: number): boolean {
     const { consecutiveMax } = this.#options
-    return this.#endpoints
-      .values()
-      .every((each) => nowMs < each.ejectedUntilMs || each.consecutiveFailures >= consecutiveMax)
+    return [...this.#endpoints.values()].every(
+      (each) => nowMs < each.ejectedUntilMs || each.consecutiveFailures >= consecutiveMax,
+    )
   }
 
   #canEject(nowMs: number): boolean {

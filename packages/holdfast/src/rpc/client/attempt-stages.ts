@@ -212,7 +212,7 @@ function selectEndpoint(runtime: EdgeRuntime, call: CallContext): CallResult | u
   call.triedOrigins ??= []
   const isTrial = call.permit?.isTrial === true || call.accountPermit?.permit.isTrial === true
   const endpoint = isTrial
-    ? upstream.pickForTrial(call.nowMs)
+    ? upstream.pickForTrial()
     : upstream.pick(call.triedOrigins, random, call.nowMs)
   if (endpoint === undefined) {
     const detail = `${reference.target} has no endpoints`

@@ -118,8 +118,8 @@ export class Upstream {
   }
 
   /** Selects the endpoint for a circuit breaker's trial. It can be an ejected one. */
-  pickForTrial(nowMs: number): Endpoint | undefined {
-    return this.#balancer.pickForTrial(nowMs)
+  pickForTrial(): Endpoint | undefined {
+    return this.#balancer.pickForTrial()
   }
 
   /** Records a success, or a failure caused by the endpoint, for outlier detection. */
