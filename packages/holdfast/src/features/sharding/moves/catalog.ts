@@ -64,6 +64,8 @@ export interface Server {
   readonly isReadOnly: boolean
   readonly canSkipTriggers: boolean
   readonly hasLogicalWal: boolean
+  /** If true, a subscription could acknowledge commits in place of a standby. */
+  readonly acceptsAnyStandby: boolean
   readonly freeSlots: number
   readonly freeSenders: number
   /** How many more workers of subscriptions can run. It is 0 if none may copy a table. */
@@ -152,6 +154,7 @@ const SELECT_SERVER = `
     current_setting('default_transaction_read_only')::boolean as "isReadOnly",
     ${CAN_SKIP_TRIGGERS_SQL} as "canSkipTriggers",
     current_setting('wal_level') = 'logical' as "hasLogicalWal",
+    current_setting('synchronous_standby_names') like '%*%' as "acceptsAnyStandby",
     (current_setting('max_replication_slots')::int - (select count(*) from pg_replication_slots))::int as "freeSlots",
     (current_setting('max_wal_senders')::int - (select count(*) from pg_stat_replication))::int as "freeSenders",
     case current_setting('max_sync_workers_per_subscription') when '0' then 0 else

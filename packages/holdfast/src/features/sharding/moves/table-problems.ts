@@ -56,6 +56,10 @@ export function findReplicationObstacles(
 ): readonly string[] {
   return listFailed([
     [source.hasLogicalWal, `shard '${from}' needs wal_level = logical`],
+    [
+      !source.acceptsAnyStandby,
+      `shard '${from}' needs names instead of * in synchronous_standby_names, or the move would count as a synchronous standby`,
+    ],
     [source.freeSlots >= 2, `shard '${from}' needs 2 free replication slots`],
     [source.freeSenders >= 2, `shard '${from}' needs 2 free WAL senders (max_wal_senders)`],
     [
