@@ -13,18 +13,27 @@ export type ReadRows = (
 
 const depositsOf = ({ deposits }: Tenant) => deposits.map((cents, n) => `deposit-${n} ${cents}`)
 
+interface CheckOptions {
+  readonly maySagasBeCanceled: boolean
+  /** If true, the rows of other tenants are left out. */
+  readonly hasOtherTenants?: boolean
+}
+
 /** Asserts that each acknowledged request has had each of its effects once, and for its own tenant. */
 export async function assertNothingLostOrLeaked(
   read: ReadRows,
   tenants: readonly Tenant[],
-  { maySagasBeCanceled }: { readonly maySagasBeCanceled: boolean },
+  { maySagasBeCanceled, hasOtherTenants = false }: CheckOptions,
 ): Promise<void> {
   const readLines = async (service: string, table: string, columns: string): Promise<string[]> => {
     const rows = await read(
       service,
       `select concat_ws(' ', tenant, ${columns}) as line from ${table}`,
     )
-    return rows.map(({ line }) => String(line)).toSorted()
+    return rows
+      .map(({ line }) => String(line))
+      .filter((line) => !hasOtherTenants || tenants.some(({ name }) => line.startsWith(`${name} `)))
+      .toSorted()
   }
   const assertTable = async (
     service: string,

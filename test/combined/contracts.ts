@@ -13,6 +13,7 @@ import {
 } from 'holdfast'
 import { jwt } from 'holdfast/jwt'
 import { z } from 'zod'
+import { retention } from './profile.ts'
 
 /** Release 2 adds a schedule, a follower and a second version of the projection. */
 export type Release = 1 | 2
@@ -28,7 +29,7 @@ export const authenticate = jwt({
 })
 
 const principal = z.object({ id: z.string(), tenant: z.string() })
-const idempotencyKey = 'from-caller'
+const keyed = { idempotencyKey: 'from-caller', retention } as const
 const orderingKey = (): string => STREAM_ID
 
 const Empty = z.object({})
@@ -39,8 +40,8 @@ export const OwnedAmount = Amount.extend({ tenant: z.string() })
 export const wallets = contract(
   'wallets',
   {
-    deposit: command({ input: Amount, idempotencyKey, http: { route: 'POST /deposits' } }),
-    payOut: command({ input: Amount, idempotencyKey, http: { route: 'POST /payouts' } }),
+    deposit: command({ input: Amount, ...keyed, http: { route: 'POST /deposits' } }),
+    payOut: command({ input: Amount, ...keyed, http: { route: 'POST /payouts' } }),
     freeze: command({ input: Frozen, http: { route: 'PUT /wallets/frozen' } }),
     overview: query({
       input: Empty,
@@ -60,12 +61,12 @@ export const wallets = contract(
 export const ledger = contract(
   'ledger',
   {
-    hold: command({ input: Amount, idempotencyKey }),
+    hold: command({ input: Amount, ...keyed }),
     release: compensation('hold'),
-    settle: command({ input: Amount, refuses: { declined: Empty }, idempotencyKey }),
-    bookMissing: command({ input: OwnedAmount, idempotencyKey }),
+    settle: command({ input: Amount, refuses: { declined: Empty }, ...keyed }),
+    bookMissing: command({ input: OwnedAmount, ...keyed }),
     freeze: command({ input: Frozen, http: { route: 'PUT /ledger/frozen' } }),
-    addNote: command({ input: Amount, idempotencyKey, http: { route: 'POST /notes' } }),
+    addNote: command({ input: Amount, ...keyed, http: { route: 'POST /notes' } }),
     notes: query({
       input: Empty,
       output: z.array(z.int()),

@@ -20,6 +20,7 @@ import {
   TENANT_ROLE,
   wallets,
 } from './contracts.ts'
+import { durability } from './profile.ts'
 
 /** The subscriber does not book this deposit, so the reconciliation must. */
 export const FORGOTTEN_ID = 'deposit-0'
@@ -41,7 +42,7 @@ async function recordHold(tx: SqlExecutor, id: string, status: string): Promise<
   await tx.query('insert into hold (id, status) values ($1, $2)', [id, status])
 }
 
-const database = sql({ migrations: new URL('./ledger/', import.meta.url) })
+const database = sql({ migrations: new URL('./ledger/', import.meta.url), durability })
 
 export const ledgerService = service(ledger, database, {
   authenticate,

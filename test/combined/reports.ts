@@ -14,6 +14,7 @@ import {
 } from 'holdfast'
 import { z } from 'zod'
 import { ledger, type Release, reports, TENANT_ROLE, wallets } from './contracts.ts'
+import { durability } from './profile.ts'
 
 const toWallets = edge(wallets, { deadline: '5s', only: ['allDeposits'] })
 const toLedger = edge(ledger, { deadline: '5s', only: ['bookings', 'bookMissing', 'history'] })
@@ -38,7 +39,7 @@ const bookings = reconcile('bookings', {
   ],
 })
 
-const database = sql({ migrations: new URL('./reports/', import.meta.url) })
+const database = sql({ migrations: new URL('./reports/', import.meta.url), durability })
 
 export function declareReports(release: Release): Service {
   return service(reports, database, {

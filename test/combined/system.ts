@@ -8,8 +8,8 @@
  *     └────────────────────── reconciliation ─────┴────────────────────────────────────┘
  * ```
  *
- * All three services have tenancy. `simulation.test.ts` and `test/chaos/combined.test.ts` run it
- * with the same tenants and the same checks.
+ * All three services have tenancy. `simulation.test.ts`, `test/chaos/combined.test.ts`,
+ * `test/cluster` and `test/soak` run it with the same tenants and the same checks.
  */
 import { type System, system } from 'holdfast'
 import type { Release } from './contracts.ts'

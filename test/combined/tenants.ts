@@ -179,10 +179,12 @@ export interface Tenants {
   readonly hostile: Tenant
 }
 
-export function createTenants(driver: Driver): Tenants {
+/** The suffix is appended to the tenants' names. */
+export function createTenants(driver: Driver, suffix = ''): Tenants {
+  const create = (name: string, baseCents: number) => new Tenant(driver, name + suffix, baseCents)
   return {
-    honest: [new Tenant(driver, 'acme', 100_000), new Tenant(driver, 'globex', 200_000)],
-    hostile: new Tenant(driver, 'mallory', 900_000),
+    honest: [create('acme', 100_000), create('globex', 200_000)],
+    hostile: create('mallory', 900_000),
   }
 }
 
@@ -208,4 +210,19 @@ export async function runTenants(
     }),
   )
   await hostile.setFrozen(false)
+}
+
+/**
+ * Runs one group of new tenants after the other, and yields each group when it has finished. A
+ * tenant's responses grow with its history, so only new tenants keep the load of a long run steady.
+ */
+export async function* runGroups(
+  driver: Driver,
+  isStopped: () => boolean,
+): AsyncGenerator<readonly Tenant[]> {
+  for (let group = 1; !isStopped(); group += 1) {
+    const tenants = createTenants(driver, `-${group}`)
+    await runTenants(tenants, 1, ({ rounds }) => rounds === 5)
+    yield [...tenants.honest, tenants.hostile]
+  }
 }

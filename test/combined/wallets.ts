@@ -32,15 +32,27 @@ import {
   TENANT_ROLE,
   wallets,
 } from './contracts.ts'
+import { approvalTimeout, durability, retention, sagaTimeout } from './profile.ts'
 
-const TABLES = ['deposit', 'reminder', 'payout', 'receipt', 'frozen', 'balance_v1', 'balance_v2']
+export const TABLES = [
+  'deposit',
+  'reminder',
+  'payout',
+  'receipt',
+  'frozen',
+  'balance_v1',
+  'balance_v2',
+]
 
-export const database = sharded(sql({ migrations: new URL('./wallets/', import.meta.url) }), {
-  tables: Object.fromEntries(TABLES.map((table) => [table, 'tenant'])),
-  unshardedTables: ['slot'],
-  buckets: 16,
-  shards: ['a', 'b'],
-})
+export const database = sharded(
+  sql({ migrations: new URL('./wallets/', import.meta.url), durability }),
+  {
+    tables: Object.fromEntries(TABLES.map((table) => [table, 'tenant'])),
+    unshardedTables: ['slot'],
+    buckets: 16,
+    shards: ['a', 'b'],
+  },
+)
 
 const toLedger = edge(ledger, { deadline: '3s', only: ['hold', 'release', 'settle'] })
 
@@ -75,6 +87,7 @@ const receipt = job(wallets, database, {
   shardBy: ({ input }) => input.tenant,
   concurrency: { max: 8, maxPerKey: 2 },
   rate: { maxPerKey: 20, per: '1s' },
+  retention,
   async run({ input: { id }, checkpoint, read, transaction, complete, retryAfter }) {
     if (checkpoint !== true) {
       await transaction(({ tx, saveCheckpoint }) => {
@@ -95,6 +108,8 @@ const payout = saga(wallets, database, {
   id: ({ id }) => id,
   shardBy: ({ state }) => state.tenant,
   retry: { maxDelay: '2s' },
+  timeout: sagaTimeout,
+  retention,
   steps: (steps) =>
     steps
       .local('review', async ({ tx }) => {
@@ -104,7 +119,7 @@ const payout = saga(wallets, database, {
       .waitFor('approval', ledger.approved, {
         id: ({ id }) => id,
         shardBy: ({ event }) => event.tenant,
-        timeout: '1h',
+        timeout: approvalTimeout,
       })
       .sleep('coolOff', '500ms')
       .pivot('settle', toLedger.settle, { input: ({ state }) => state })

@@ -1,6 +1,6 @@
 /** An instance of all services of the combined system. Its argument is the release. */
 import { serve } from 'holdfast/node'
-import { declareSystem } from '../combined/system.ts'
+import { declareSystem } from './system.ts'
 
 process.on('disconnect', () => process.exit())
 const running = await serve(declareSystem(process.argv[2] === '1' ? 1 : 2))
