@@ -11,6 +11,7 @@ import * as market from '../../examples/market/market.sim.ts'
 import type { ProviderState } from '../../examples/market/provider/stub.ts'
 import { bankModel } from './bank-model.ts'
 import type { Cluster } from './cluster.ts'
+import type { CombinedLoad } from './combined-load.ts'
 import type { Attempt, History } from './history.ts'
 import { query } from './primary-monitor.ts'
 import { nowMs } from './wait.ts'
@@ -33,8 +34,10 @@ export class Judge {
   readonly evaluated = new Set<string>()
   readonly #cluster: Cluster
   readonly #history: History
+  readonly #combined: CombinedLoad
 
-  constructor(cluster: Cluster, history: History) {
+  constructor(cluster: Cluster, history: History, combined: CombinedLoad) {
+    this.#combined = combined
     this.#cluster = cluster
     this.#history = history
   }
@@ -47,6 +50,7 @@ export class Judge {
       ...bank.scenario.always,
       ...market.scenario.always,
       ...recorderChecks(attempts),
+      ...this.#combined.always,
       'no application crashes': () => assertNone(this.#cluster.crashes, 'crashes'),
     })
   }
@@ -58,6 +62,7 @@ export class Judge {
       ...market.scenario.finally,
       ...market.scenario.eventually,
       ...settledChecks(this.#history),
+      ...this.#combined.eventually,
     })
   }
 

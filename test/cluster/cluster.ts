@@ -4,6 +4,7 @@
  * ```text
  *  front1, front2  (orders, ledger, recorder) ──mutual TLS──▶ back1, back2  (inventory, payments)
  *  bank1, bank2    (bank, recorder with leases in etcd)       provider
+ *  combined1, combined2  (the system of test/combined)
  *  db1, db2, db3   (PostgreSQL under Patroni)                 etcd1, etcd2, etcd3
  * ```
  */
@@ -14,10 +15,12 @@ import { ChargeLog } from '../support/provider/charge-log.ts'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { toEnvName } from '../../packages/holdfast/src/host/index.ts'
 import { marketIssuer } from '../support/market-tokens.ts'
+import { type Environment, issuer } from '../combined/clients.ts'
+import { createDatabaseCertificate, databaseUrl } from './database-tls.ts'
 import { createNetwork, DATA_DIRECTORY, Host } from './host.ts'
 import type { Options } from './options.ts'
 import { etcdUrl, listMembers, rebuildNode, startEtcd, startPatroni } from './patroni.ts'
-import { PRIMARY_HOST_NAME, PrimaryMonitor, query } from './primary-monitor.ts'
+import { PrimaryMonitor, query } from './primary-monitor.ts'
 import { becomesTrue, log, waitUntil } from './wait.ts'
 
 /** The public port of every application host, and the provider's port. */
@@ -28,12 +31,24 @@ const SERVICES = {
   front: ['orders', 'ledger', 'marketRecorder'],
   back: ['inventory', 'payments'],
   bank: ['bank', 'bankRecorder'],
+  combined: ['wallets', 'ledger', 'reports'],
+} as const
+
+const SYSTEMS = { front: 'market', back: 'market', bank: 'bank', combined: 'combined' } as const
+
+/** The databases of the combined system, by the end of their variable's name. */
+export const COMBINED_DATABASES = {
+  WALLETS: 'wallets',
+  WALLETS__B: 'wallets_b',
+  LEDGER: 'combined_ledger',
+  REPORTS: 'reports',
 } as const
 
 type Group = keyof typeof SERVICES
 
-const GROUPS = ['front', 'back', 'bank'] as const
-const ALL_SERVICES: readonly string[] = Object.values(SERVICES).flat()
+const GROUPS = ['front', 'back', 'bank', 'combined'] as const
+const ALL_SERVICES: readonly string[] = [...new Set(Object.values(SERVICES).flat())]
+const NODE_COMPILE_CACHE = join(DATA_DIRECTORY, 'compile-cache')
 const CHARGE_LOG = join(DATA_DIRECTORY, 'charges.jsonl')
 
 /** See `application-process.ts`. */
@@ -49,6 +64,7 @@ export class Cluster {
   readonly front: readonly Host[]
   readonly back: readonly Host[]
   readonly bank: readonly Host[]
+  readonly combined: readonly Host[]
   readonly provider: Host
   readonly monitor: PrimaryMonitor
   /** The exits of running applications that the test did not cause. */
@@ -65,12 +81,14 @@ export class Cluster {
     this.front = create('front', 2)
     this.back = create('back', 2)
     this.bank = create('bank', 2)
+    this.combined = create('combined', 2)
     this.provider = new Host('provider', logDirectory)
+    createDatabaseCertificate(this.nodes)
     this.monitor = new PrimaryMonitor(this.nodes)
   }
 
   get applications(): readonly Host[] {
-    return [...this.front, ...this.back, ...this.bank]
+    return [...this.front, ...this.back, ...this.bank, ...this.combined]
   }
 
   get standbys(): readonly Host[] {
@@ -92,8 +110,13 @@ export class Cluster {
     })
     const certificates = await ensureCertificates(DATA_DIRECTORY, ALL_SERVICES)
     await waitUntil('there is a primary', () => this.monitor.promotions.length > 0)
-    await this.#create('pg_roles where rolname', 'app', 'create role app login')
-    for (const name of ALL_SERVICES)
+    // The combined system creates a role for its tenants, and reads the state of its replicas.
+    await this.#create(
+      'pg_roles where rolname',
+      'app',
+      'create role app login createrole in role pg_read_all_stats',
+    )
+    for (const name of [...ALL_SERVICES, ...Object.values(COMBINED_DATABASES)])
       await this.#create('pg_database where datname', name, `create database "${name}" owner app`)
     for (const group of GROUPS)
       for (const host of this[group]) this.#startApplication(host, group, certificates)
@@ -117,6 +140,19 @@ export class Cluster {
         await response.arrayBuffer()
         return response.ok
       })
+    }
+  }
+
+  /** The variables that the combined system's instances and its CLI share. */
+  combinedEnvironment(user: string): Environment {
+    const urls = Object.entries(COMBINED_DATABASES).map(
+      ([suffix, name]) => [`DATABASE_URL_${suffix}`, databaseUrl(user, name)] as const,
+    )
+    return {
+      ...issuer.environment,
+      ...Object.fromEntries(urls),
+      COMBINED_PROFILE: this.replication,
+      NODE_COMPILE_CACHE,
     }
   }
 
@@ -164,13 +200,13 @@ export class Cluster {
     group: Group,
     certificates: Readonly<Record<string, string>>,
   ): void {
-    const system = group === 'bank' ? 'bank' : 'market'
+    const system = SYSTEMS[group]
     const environment: Record<string, string> = {
       ...certificates,
       ...marketIssuer.environment,
       ...host.clockEnvironment,
       NODE_ENV: 'production',
-      NODE_COMPILE_CACHE: join(DATA_DIRECTORY, 'compile-cache'),
+      NODE_COMPILE_CACHE,
       HOST: host.address,
       PORT: String(PORT),
       HOLDFAST_INTERNAL_HOST: host.address,
@@ -178,14 +214,23 @@ export class Cluster {
       HOLDFAST_URL_PROVIDER: `http://${this.provider.address}:${PORT}`,
       ...(group === 'bank' ? { HOLDFAST_ETCD_URL: this.etcd.map(etcdUrl).join() } : {}),
     }
-    for (const owner of GROUPS.filter((each) => (each === 'bank') === (group === 'bank'))) {
+    for (const owner of GROUPS.filter((each) => SYSTEMS[each] === system)) {
       for (const name of SERVICES[owner]) {
         const [suffix, port] = [toEnvName(name), 7_000 + ALL_SERVICES.indexOf(name)]
         const origins = this[owner].map(({ address }) => `https://${address}:${port}`)
-        environment[`DATABASE_URL_${suffix}`] = `postgres://app@${PRIMARY_HOST_NAME}/${name}`
+        environment[`DATABASE_URL_${suffix}`] = databaseUrl('app', name)
         environment[`HOLDFAST_INTERNAL_PORT_${suffix}`] = String(port)
         environment[`HOLDFAST_URL_${suffix}`] = origins.join()
       }
+    }
+    if (group === 'combined') {
+      // A failover promotes one of these, so the list often includes the primary.
+      const replicas = this.standbys.map(({ address }) =>
+        databaseUrl('app', COMBINED_DATABASES.LEDGER, address),
+      )
+      Object.assign(environment, this.combinedEnvironment('app'), {
+        DATABASE_REPLICA_URL_LEDGER: replicas.join(),
+      })
     }
     host.onExit = (status) => {
       if (status !== START_FAILED) this.crashes.push(`${host.name} exited with ${status}`)

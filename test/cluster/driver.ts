@@ -10,6 +10,8 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Judge, RECORDERS, type Violation } from './checks.ts'
 import { Cluster } from './cluster.ts'
+import { CombinedLoad } from './combined-load.ts'
+import { CombinedOperator } from './combined-operator.ts'
 import { type ActiveFault, FAULTS } from './faults.ts'
 import { History } from './history.ts'
 import { faultsMsMax, type Options } from './options.ts'
@@ -20,7 +22,7 @@ import { isDone, scheduleSteps, type Step } from './schedule.ts'
 import { becomesTrue, log, nowMs, waitUntil } from './wait.ts'
 import { Workload } from './workload.ts'
 
-const FAILOVER_MS_MAX = 60_000
+const FAILOVER_MS_MAX = 75_000
 const SETTLE_MS_MAX = 180_000
 
 /** How long the faults of a failover stay if writes do not resume. */
@@ -33,23 +35,29 @@ class Run {
   readonly judge: Judge
   readonly #options: Options
   readonly #cluster: Cluster
+  readonly #combined: CombinedLoad
+  readonly #operator: CombinedOperator
 
   constructor(options: Options, cluster: Cluster) {
     this.#options = options
     this.#cluster = cluster
-    this.judge = new Judge(cluster, this.history)
+    this.#combined = new CombinedLoad(cluster, this.history)
+    this.#operator = new CombinedOperator(cluster, this.#combined, options)
+    this.judge = new Judge(cluster, this.history, this.#combined)
   }
 
   /** Runs until the schedule is done or a check fails. */
   async run(): Promise<void> {
     const workload = new Workload(this.#cluster, this.history, this.#options.seed)
     try {
+      await this.#operator.spreadBuckets()
       await this.#waitForProgress()
       await this.#injectFaults()
       workload.stop()
       if (this.violations.length > 0) return
       log('waiting until all work has finished')
       await waitUntil('every request has a known outcome', () => workload.pending.size === 0)
+      await this.#combined.stop()
       await this.#settle()
     } catch (error) {
       const detail = error instanceof Error ? error.message : String(error)
@@ -66,16 +74,21 @@ class Run {
       await this.#checkRunning()
       if (this.violations.length > 0) return
       await this.#cluster.waitUntilHealthy()
+      await this.#operator.finishWork()
       await this.#waitForProgress()
       const [{ failovers }, elapsedMs] = [this.#cluster, nowMs() - startedMs]
-      if (isDone(this.#options, { steps, failovers, elapsedMs })) return
+      const { missed } = this.#operator
+      if (missed.length === 0 && isDone(this.#options, { steps, failovers, elapsedMs })) return
       if (elapsedMs > faultsMsMax(this.#options))
-        throw new Error(`the time limit passed after ${failovers} failovers`)
+        throw new Error(
+          `the time limit passed after ${failovers} failovers, of which none interrupted [${missed.join(', ')}]`,
+        )
     }
   }
 
   async #runStep({ faults, expectsFailover, holdMs }: Step, choices: Choices): Promise<void> {
     const [cluster, { history }] = [this.#cluster, this]
+    if (expectsFailover) await this.#operator.startWork()
     const before = cluster.failovers
     const active: { name: string; startedMs: number; fault: ActiveFault }[] = []
     for (const name of faults) {
@@ -121,6 +134,7 @@ class Run {
         this.history.since(operation, sinceMs).some(({ outcome }) => outcome === 'ok'),
       )
     await Promise.all([
+      this.#combined.waitForProgress(),
       waitUntil('every instance writes', () => this.#haveAppended([...front, ...bank], sinceMs)),
       ...(['transfer', 'order', 'restock'] as const).map(waitForAcknowledgment),
       ...RECORDERS.map((name) => waitForRow(name, 'line')),

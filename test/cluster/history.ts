@@ -4,8 +4,8 @@ import type { TransferInput, TransferOutput } from './bank-model.ts'
 
 /** One HTTP request. `failed` means that it had no effect, and `unknown` that it may have had one. */
 export interface Attempt {
-  readonly operation: 'append' | 'transfer' | 'order' | 'restock'
-  /** The idempotency key. */
+  readonly operation: 'append' | 'transfer' | 'order' | 'restock' | 'combined'
+  /** The idempotency key, or the route of a request to the combined system. */
   readonly id: string
   readonly host: string
   readonly startedMs: number
@@ -33,7 +33,7 @@ export interface FaultRecord {
   readonly endedMs: number
 }
 
-/** Everything that the checks and the report read. It grows by about 25 attempts per second. */
+/** Everything that the checks and the report read. It grows by about 30 attempts per second. */
 export class History {
   /** In the order of completion. */
   readonly attempts: Attempt[] = []

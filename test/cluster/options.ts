@@ -55,7 +55,7 @@ export function parseOptions(args: readonly string[]): Options {
 
 /** The time after which no further fault is injected, even if failovers are missing. */
 export function faultsMsMax({ minutes, failovers }: Options): number {
-  return (Math.max(minutes, failovers) + 6) * 60_000
+  return (Math.max(minutes, 2 * failovers) + 10) * 60_000
 }
 
 function parseInteger(name: string, text: string, max: number): number {

@@ -4,7 +4,8 @@ import { dirname, join } from 'node:path'
 import { requireServer } from '../../tools/test/servers.ts'
 import type { Host } from './host.ts'
 import type { Options } from './options.ts'
-import { POSTGRES } from './programs.ts'
+import { PATRONI, POSTGRES } from './programs.ts'
+import { CERTIFICATE_FILE, KEY_FILE } from './database-tls.ts'
 
 /** PostgreSQL refuses to run as root, so it gets a user namespace in which it is another user. */
 const AS_ORDINARY_USER = ['unshare', '--map-user=65534', '--map-group=65534']
@@ -37,7 +38,6 @@ export function startEtcd(hosts: readonly Host[]): void {
       'initial-cluster': hosts.map((each) => `${each.name}=${peerUrl(each)}`).join(','),
       // Without this, a member that returns from a partition forces an election.
       'pre-vote': 'true',
-      'enable-v2': 'true',
     }
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
     host.start([requireServer('etcd-server'), ...args])
@@ -54,7 +54,7 @@ export function startPatroni(
     const file = join(host.directory, 'patroni.yml')
     // JSON is valid YAML.
     writeFileSync(file, JSON.stringify(configuration(host, etcd, replication)))
-    host.start([...AS_ORDINARY_USER, '/usr/bin/patroni', file], { HOME: host.directory })
+    host.start([...AS_ORDINARY_USER, requireServer(PATRONI), file], { HOME: host.directory })
   }
 }
 
@@ -88,24 +88,24 @@ function configuration(host: Host, etcd: readonly Host[], replication: Options['
     scope: 'holdfast',
     name: host.name,
     restapi: { listen: `${host.address}:8008`, connect_address: `${host.address}:8008` },
-    // With etcd's v3 API, Patroni 3.0.2 renews the leader key without comparing its owner, so a primary that
-    // was paused can take it back and discard its successor's commits (docs/design/cluster-test.md).
-    etcd: { hosts: etcd.map(({ address }) => `${address}:2379`) },
+    etcd3: { hosts: etcd.map(({ address }) => `${address}:2379`) },
     watchdog: { mode: 'off' },
     bootstrap: {
       initdb: [{ encoding: 'UTF8' }, { locale: 'C' }],
       dcs: {
-        // Much shorter than in production, so that a run has many failovers.
-        ttl: 8,
+        // The lowest values that Patroni allows, so that a run has many failovers.
+        ttl: 20,
         loop_wait: 1,
         retry_timeout: 3,
         synchronous_mode: replication === 'quorum',
         synchronous_mode_strict: replication === 'quorum',
         maximum_lag_on_failover: 2 ** 30,
+        // Otherwise Patroni drops the slots of a move between shards.
+        ignore_slots: [{ type: 'logical', plugin: 'pgoutput' }],
         postgresql: {
           use_pg_rewind: true,
           use_slots: false,
-          parameters: { max_connections: 300, wal_keep_size: '512MB' },
+          parameters: { max_connections: 300, wal_keep_size: '512MB', wal_level: 'logical' },
         },
       },
     },
@@ -115,11 +115,14 @@ function configuration(host: Host, etcd: readonly Host[], replication: Options['
       data_dir: join(host.directory, 'data'),
       bin_dir: createBinDirectory(host),
       authentication: { superuser, replication: superuser },
-      pg_hba: ['host all all all trust', 'host replication all all trust'],
+      pg_hba: ['hostssl all all all trust', 'hostssl replication all all trust'],
       basebackup: { checkpoint: 'fast' },
       remove_data_directory_on_rewind_failure: true,
       parameters: {
         unix_socket_directories: host.directory,
+        ssl: 'on',
+        ssl_cert_file: CERTIFICATE_FILE,
+        ssl_key_file: KEY_FILE,
         shared_buffers: '32MB',
         wal_retrieve_retry_interval: '500ms',
       },

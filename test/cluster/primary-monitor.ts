@@ -7,11 +7,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Client } from 'pg'
+import { databaseUrl, PRIMARY_HOST_NAME } from './database-tls.ts'
 import { DATA_DIRECTORY, type Host, run } from './host.ts'
 import { log, nowMs } from './wait.ts'
-
-/** The name under which the applications reach the database. */
-export const PRIMARY_HOST_NAME = 'primary'
 
 const HOSTS_FILE = join(DATA_DIRECTORY, 'hosts')
 const INTERVAL_MS = 100
@@ -29,6 +27,8 @@ export interface Promotion {
   readonly atMs: number
   readonly host: string
   readonly timeline: number
+  /** The work of the combined system that was in progress. */
+  readonly interrupted: readonly string[]
 }
 
 /** Runs a statement as the superuser, on a connection of its own. */
@@ -50,6 +50,8 @@ export async function query(
 export class PrimaryMonitor {
   /** The first entry is the initial primary, and each other one is a failover. */
   readonly promotions: Promotion[] = []
+  /** Runs when a new primary has committed, before the applications can find it. */
+  onPromotion: (node: Host) => Promise<readonly string[]> = async () => []
   #primary: Host | undefined
   #timeline = 0
 
@@ -87,24 +89,25 @@ export class PrimaryMonitor {
     const isNewest = (): boolean => timeline > this.#timeline
     if (!isNewest()) return
     await client.query(WRITE)
+    const atMs = nowMs()
+    const interrupted = node === this.#primary ? [] : await this.onPromotion(node)
     if (!isNewest()) return
     this.#timeline = timeline
     // Patroni can demote a node and promote it again, which is not a failover.
     if (node === this.#primary) return
     this.#primary = node
-    this.promotions.push({ atMs: nowMs(), host: node.name, timeline })
+    this.promotions.push({ atMs, host: node.name, timeline, interrupted })
     // All addresses have the same length, so overwriting in place leaves no moment without an entry.
     const entries = `127.0.0.1 localhost\n${node.address} ${PRIMARY_HOST_NAME}\n`
     writeFileSync(HOSTS_FILE, entries, { flag: 'r+' })
-    log(`${node.name} accepts writes on timeline ${timeline}`)
+    log(`${node.name} accepts writes on timeline ${timeline} [${interrupted.join(', ')}]`)
   }
 }
 
-async function connect(host: Host, database: string, timeoutMs: number): Promise<Client> {
+/** Connects as the superuser. */
+export async function connect(host: Host, database: string, timeoutMs: number): Promise<Client> {
   const client = new Client({
-    host: host.address,
-    user: 'postgres',
-    database,
+    connectionString: databaseUrl('postgres', database, host.address),
     connectionTimeoutMillis: timeoutMs,
     query_timeout: timeoutMs,
   })

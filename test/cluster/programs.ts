@@ -1,10 +1,10 @@
 /** Finds and installs the programs of the cluster test. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, globSync } from 'node:fs'
-import { installServers, installWithApt } from '../../tools/test/install-servers.ts'
+import { globSync } from 'node:fs'
+import { installServers, installTool, installWithApt } from '../../tools/test/install-servers.ts'
 
-/** Debian's Patroni supports PostgreSQL up to version 15. */
-export const POSTGRES = 'postgresql-15'
+export const POSTGRES = 'postgresql-18'
+export const PATRONI = 'patroni-4.1.5'
 
 /** Debian installs `nft` in a directory that is only on root's PATH. */
 export const PATH = `${process.env['PATH']}:/usr/sbin:/sbin`
@@ -15,8 +15,7 @@ export function findFaketime(): string | undefined {
 }
 
 const DEBIAN_PACKAGES: Readonly<Record<string, () => boolean>> = {
-  'python3-etcd': () => succeeds('/usr/bin/python3', '-c', 'import etcd'),
-  patroni: () => existsSync('/usr/bin/patroni'),
+  openssl: () => succeeds('openssl', 'version'),
   nftables: () => succeeds('nft', '--version'),
   iproute2: () => succeeds('ip', '-V'),
   libfaketime: () => findFaketime() !== undefined,
@@ -26,6 +25,7 @@ const DEBIAN_PACKAGES: Readonly<Record<string, () => boolean>> = {
 export function installPrograms(): void {
   if (process.platform !== 'linux') throw new Error('The cluster test needs Linux.')
   installServers([POSTGRES, 'etcd-server'])
+  installTool(PATRONI)
   for (const [name, isInstalled] of Object.entries(DEBIAN_PACKAGES)) {
     if (isInstalled()) continue
     console.log(`Installing ${name}`)

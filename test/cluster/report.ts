@@ -9,7 +9,7 @@ import { run } from './host.ts'
 import type { Options } from './options.ts'
 import { renderPlot } from './plot.ts'
 import type { Promotion } from './primary-monitor.ts'
-import { POSTGRES } from './programs.ts'
+import { PATRONI, POSTGRES } from './programs.ts'
 import { nowMs } from './wait.ts'
 
 /** The names of the files in the output directory. */
@@ -55,7 +55,7 @@ export function writeReport(finished: FinishedRun): void {
   const { out, ...options } = finished.options
   const { attempts, faults } = history
   const errors = attempts.filter(({ outcome }) => outcome === 'failed' || outcome === 'unknown')
-  const programs = [requireServer(POSTGRES), '/usr/bin/patroni', requireServer('etcd-server')]
+  const programs = [requireServer(POSTGRES), requireServer(PATRONI), requireServer('etcd-server')]
   const result: Result = {
     verdict: violations.length === 0 ? 'passed' : 'failed',
     violations,
@@ -107,9 +107,9 @@ function summarize({ requests, failovers, faults, violations, checks, options }:
   return [
     `Requests: ${counts.join(', ')}`,
     `Faults: ${faults.length}. Failovers: ${failovers.length}. Writes resumed after:`,
-    ...failovers.map(({ resumedAfterMs: ms, faults: names }) => {
+    ...failovers.map(({ resumedAfterMs: ms, faults: names, interrupted }) => {
       const delay = ms === null ? 'never' : `${(ms / 1_000).toFixed(1)} s`
-      return `${delay.padStart(9)}  ${names.join('; ') || 'no fault'}`
+      return `${delay.padStart(9)}  ${names.join('; ') || 'no fault'} [${interrupted.join(', ')}]`
     }),
     ...violations.map(({ check, detail }) => `FAILED  ${check}: ${detail}`),
     ...(violations.length === 0 ? [`All ${checks.length} checks passed.`] : []),

@@ -62,16 +62,22 @@ const TOOLS = {
   },
   schemathesis: {
     needs: 'Python 3 with venv',
-    install: (directory: string) =>
-      run(['python3', '-m', 'venv', directory]) &&
-      run([
-        join(directory, 'bin/pip'),
-        'install',
-        '--quiet',
-        '--no-compile',
-        'schemathesis==4.32.5',
-      ]),
+    install: (directory: string) => installFromPyPi(directory, 'schemathesis==4.32.5'),
   },
+  // The version is part of the name, so that an older Patroni on PATH is never used.
+  'patroni-4.1.5': {
+    needs: 'Python 3 with venv',
+    install: (directory: string) =>
+      installFromPyPi(directory, 'patroni[etcd3]==4.1.5', 'psycopg2-binary==2.9.13') &&
+      run(['ln', '-s', 'patroni', join(directory, 'bin/patroni-4.1.5')]),
+  },
+}
+
+function installFromPyPi(directory: string, ...requirements: readonly string[]): boolean {
+  return (
+    run(['python3', '-m', 'venv', directory]) &&
+    run([join(directory, 'bin/pip'), 'install', '--quiet', '--no-compile', ...requirements])
+  )
 }
 
 /** Installs a Debian package. Returns false if that fails. */

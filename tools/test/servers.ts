@@ -28,6 +28,7 @@ export type Server =
   | 'go'
   | 'hurl'
   | 'schemathesis'
+  | 'patroni-4.1.5'
 
 /** The programs that are not named after their package. */
 const PROGRAMS: Partial<Record<Server, string>> = {
