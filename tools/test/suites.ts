@@ -141,7 +141,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
 
 /**
  * Slow files whose SQL other files already run on every PostgreSQL version. They run on the newest
- * one, and `npm run test:soak` runs them on the oldest.
+ * one, and `npm run test:extended` runs them on the oldest.
  */
 const ONE_VERSION = new RegExp(
   [

@@ -17,10 +17,10 @@ const busy = { ...bankScenario({ accounts: 3, deposits: 3 }), instances: { bank:
 const small = bankScenario({ accounts: 1, deposits: 2 })
 const engine = { postgres: openPgliteMemory }
 
-/** The soak test sets this to try more seeds and every crash. */
+/** `test:extended` sets this to try more seeds and every crash. */
 const SCALE = Number(process.env['SHARD_SIM_SCALE'] ?? 1)
 
-/** Returns every nth item, counted from the last. The soak test gets all of them. */
+/** Returns every nth item, counted from the last. `test:extended` gets all of them. */
 const sample = (items: readonly string[], nth: number): readonly string[] =>
   items.filter((_, index) => SCALE > 1 || (items.length - 1 - index) % nth === 0)
 

@@ -7,7 +7,7 @@ import { type Projection, projection, type SqlExecutor } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { account, ledger, selectDifferences, shardedRelease, totals } from './ledger/system.ts'
 
-/** The soak test sets this to try more seeds. */
+/** `test:extended` sets this to try more seeds. */
 const SCALE = Number(process.env['SHARD_SIM_SCALE'] ?? 1)
 
 const workload: SimulateOptions['workload'] = (world) =>

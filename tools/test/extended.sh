@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `npm run test:soak`: the runs that take too long for CI. Stops at the first failure.
+# `npm run test:extended`: the runs that take too long for CI. Stops at the first failure.
 set -euxo pipefail
 
 npm run test:servers

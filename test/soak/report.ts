@@ -1,0 +1,53 @@
+/** Judges the recording of a soak test. */
+import type { Recording } from './run.ts'
+import { findGrowth, findSlowdowns, measurePerformance, MINUTE_MS, windowsOf } from './trends.ts'
+
+/** The warm-up of a shorter run ends before the first rows expire. */
+const GROWTH_MINUTES_MIN = 12
+
+/** The windows of a shorter run have different operations, and too few requests for a stable p99. */
+const COMPARISON_MINUTES_MIN = 60
+
+const FAILED_RATIO_MAX = 0.001
+
+export interface Report {
+  readonly violations: readonly string[]
+  readonly summary: readonly string[]
+}
+
+export function judge(recording: Recording, minutes: number): Report {
+  const { latencies, failedRequests, series, errors } = recording
+  const summary = [
+    `${new Date().toISOString().slice(0, 10)}: ${latencies.length} requests succeeded and ${failedRequests.length} failed.`,
+  ]
+  const violations = [...errors]
+  if (failedRequests.length > FAILED_RATIO_MAX * latencies.length)
+    violations.push(`over 0.1% of the requests failed, first ${failedRequests[0]}`)
+  if (errors.length > 0 || minutes < GROWTH_MINUTES_MIN)
+    return {
+      violations,
+      summary: [...summary, 'The run was too short to check for growth or slowdown.'],
+    }
+
+  const windows = windowsOf(minutes * MINUTE_MS)
+  for (const { panel, name, points, tolerance } of series) {
+    const levels = tolerance && findGrowth(points, windows, tolerance)
+    if (levels !== undefined)
+      violations.push(
+        `${panel}: ${name} keeps growing (${levels.map((each) => each.toFixed(1)).join(', ')})`,
+      )
+  }
+  const [first, last] = windows.toSpliced(1, windows.length - 2).map((window) => {
+    const measured = measurePerformance(latencies, window)
+    summary.push(
+      `Minutes ${window.fromMs / MINUTE_MS} to ${window.toMs / MINUTE_MS}: ${measured.perSecond.toFixed(1)} requests per second, p99 ${Math.round(measured.p99Ms)} ms.`,
+    )
+    return measured
+  })
+  if (first !== undefined && last !== undefined && minutes >= COMPARISON_MINUTES_MIN)
+    violations.push(
+      ...findSlowdowns(first, last).map((name) => `${name} is over 20% worse at the end`),
+    )
+  else summary.push('The run was too short to check for slowdown.')
+  return { violations, summary }
+}

@@ -1,0 +1,15 @@
+/** Shortens the retentions that a service cannot declare. `test/combined/profile.ts` has the others. */
+import type { Patch } from '../injected-bugs/bug.ts'
+
+export const SHORT_RETENTIONS: readonly Patch[] = [
+  {
+    file: 'packages/holdfast/src/events/envelope/retention.ts',
+    original: 'EVENT_RETENTION_MS = 7 * 86_400_000',
+    replacement: 'EVENT_RETENTION_MS = 300_000',
+  },
+  {
+    file: 'packages/holdfast/src/events/relay/maintenance.ts',
+    original: 'ROUND_INTERVAL_MS_MIN = 600_000',
+    replacement: 'ROUND_INTERVAL_MS_MIN = 20_000',
+  },
+]
