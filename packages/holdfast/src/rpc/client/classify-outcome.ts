@@ -22,6 +22,9 @@ const CLASS_BY_CODE: Readonly<Partial<Record<Code, OutcomeClass>>> = {
   // Neither side failed, and the callee said when to retry. The circuit breaker ignores these.
   HF_IDEMPOTENCY_KEY_IN_PROGRESS: 'throttled',
   HF_QUOTA_EXCEEDED: 'throttled',
+  // A retry would defeat the override, and a hold or an open circuit would extend it to others.
+  HF_OVERRIDE_ACTIVE: 'client',
+  HF_CALLER_THROTTLED: 'client',
   // An open circuit breaker would also stop the edge's queries, which still work.
   HF_DB_NO_QUORUM: 'throttled',
   // The disk would still be full on the next attempt.
@@ -43,6 +46,7 @@ export function classifyFailure(code: Code, effect: Effect): OutcomeClass {
   if (effect === 'none' && TRANSPORT_CODES.has(code)) return 'not-sent'
   const mapped = CLASS_BY_CODE[code]
   if (mapped !== undefined && (effect === 'none' || mapped === 'invalid')) return mapped
+  if (code === 'HF_OVERRIDE_ACTIVE') return 'short-timeout'
   const { status } = catalog[code]
   if (status === 500) return 'failed'
   if (effect === 'unknown') return 'ambiguous'

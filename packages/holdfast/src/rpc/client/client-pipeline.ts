@@ -46,6 +46,7 @@ import {
 import { RESPONSE_BYTES_MAX, headersStage, transportStage } from './send.ts'
 import { retryAfterStage } from './retry-after-stage.ts'
 import { composePipeline } from './run-pipeline.ts'
+import { loweredDeadlineStage, overrideStage } from './override-stage.ts'
 
 /** The stages of an outgoing call, outermost first. */
 export const clientStages: readonly Stage[] = [
@@ -103,6 +104,11 @@ export const clientStages: readonly Stage[] = [
     create: attemptSpanStage,
   },
   {
+    name: 'overrides',
+    why: "Runs per attempt so that retries count against an operator's limit. Runs before the breaker, which its rejections must not open.",
+    create: overrideStage,
+  },
+  {
     name: 'retry-after',
     why: 'Runs per attempt so that retries and hedges also honor Retry-After. Runs before the breaker and the bulkhead so that a waiting call holds no half-open permit or slot.',
     create: retryAfterStage,
@@ -129,6 +135,11 @@ export const clientStages: readonly Stage[] = [
     why: 'Runs inside the breaker and endpoint stages, which must not count a failure that one client caused with its input or its deadline.',
     fixed: { clientQuietMs: CLIENT_QUIET_MS, clientsMax: CLIENTS_MAX },
     create: attribution,
+  },
+  {
+    name: 'lowered deadline',
+    why: "Runs inside the breaker and endpoint stages, which must not count a timeout that an operator's override caused.",
+    create: loweredDeadlineStage,
   },
   {
     name: 'attempt deadline',
