@@ -59,7 +59,7 @@ export class CombinedOperator {
   }
 
   /** Completes one move without a fault. Otherwise a run could pass although every move is reverted. */
-  async spreadBuckets(): Promise<void> {
+  async moveWithoutFault(): Promise<void> {
     await operate(this.#load, ...(await this.#moveCommand('logical')))
   }
 

@@ -48,9 +48,9 @@ class Run {
 
   /** Runs until the schedule is done or a check fails. */
   async run(): Promise<void> {
-    const workload = new Workload(this.#cluster, this.history, this.#options.seed)
     try {
-      await this.#operator.spreadBuckets()
+      await this.#operator.moveWithoutFault()
+      const workload = new Workload(this.#cluster, this.history, this.#options.seed)
       await this.#waitForProgress()
       await this.#injectFaults()
       workload.stop()

@@ -33,7 +33,7 @@ export interface FaultRecord {
   readonly endedMs: number
 }
 
-/** Everything that the checks and the report read. It grows by about 30 attempts per second. */
+/** Everything that the checks and the report read. It grows by about 20 attempts per second. */
 export class History {
   /** In the order of completion. */
   readonly attempts: Attempt[] = []

@@ -14,7 +14,7 @@ import type { Host } from './host.ts'
 import { Choices } from './random.ts'
 import { nowMs } from './wait.ts'
 
-const APPEND_INTERVAL_MS = 250
+const APPEND_INTERVAL_MS = 400
 const TRANSFER_CLIENTS = 4
 const ORDER_CLIENTS = 2
 const RETRY_DELAY_MS = 200
@@ -47,10 +47,10 @@ export class Workload {
       void this.#repeat(APPEND_INTERVAL_MS, () => void this.#append(host))
     for (let client = 0; client < TRANSFER_CLIENTS; client += 1) {
       const choices = new Choices(`${seed} transfers ${client}`)
-      void this.#repeat(300, () => this.#transfer(bank, `client ${client}`, choices))
+      void this.#repeat(800, () => this.#transfer(bank, `client ${client}`, choices))
     }
     for (let client = 0; client < ORDER_CLIENTS; client += 1)
-      void this.#repeat(800, () => this.#order(front))
+      void this.#repeat(2_000, () => this.#order(front))
     void this.#repeat(3_000, () => this.#restock(back))
   }
 

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { Client } from 'pg'
 import { postgresServers, requireServer } from '../../tools/test/servers.ts'
-import type { Environment } from '../combined/clients.ts'
+import { type Environment, operate } from '../combined/clients.ts'
 import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
@@ -27,6 +27,12 @@ const ROTATION_STEP_MS = 6_000
 
 /** The dump of a large database keeps a snapshot open for long, which holds back vacuum. */
 const SNAPSHOT_MS = 30_000
+
+/** At this load, the busy tables would reach their own threshold only a few times in an hour. */
+const VACUUM_SOONER = `do $$ declare name regclass; begin
+  for name in select oid from pg_class where reloptions::text like '%autovacuum_vacuum_threshold%' loop
+    execute format('alter table %s set (autovacuum_vacuum_threshold = 200)', name);
+  end loop; end $$`
 
 type Databases = Awaited<ReturnType<typeof startDatabases>>
 
@@ -70,6 +76,7 @@ export class Deployment {
     const deployment = new Deployment(stack, databases, await freePorts(2 * PORTS), out)
     await deployment.#issueCertificates(await createCa(), [])
     await Promise.all([deployment.#permanent.start(2), deployment.#redeployed.start(2)])
+    for (const url of databases.urls) await queryOnce(url, VACUUM_SOONER)
     return deployment
   }
 
@@ -102,6 +109,12 @@ export class Deployment {
     await this.#issueCertificates(ca, old)
     await sleep(ROTATION_STEP_MS)
     this.#trust([ca])
+  }
+
+  /** Limits the jobs until the override expires. */
+  async override(): Promise<void> {
+    const limit = ['wallets#receipt', '--concurrency', '4', '--for', '1m', '--reason', 'soak test']
+    await operate(this.databases, 'overrides', 'set', ...limit)
   }
 
   /** Dumps all databases. */

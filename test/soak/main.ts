@@ -16,8 +16,8 @@ const OUT = '.holdfast/soak'
 const { values } = parseArgs({ options: { minutes: { type: 'string', default: '60' } } })
 const minutes = Number(values.minutes)
 assert.ok(
-  Number.isInteger(minutes) && minutes >= 1 && minutes <= 720,
-  `--minutes must be an integer from 1 to 720, not '${values.minutes}'.`,
+  Number.isInteger(minutes) && minutes >= 1 && minutes <= 60,
+  `--minutes must be an integer from 1 to 60, not '${values.minutes}'.`,
 )
 
 installServers(postgresServers().slice(0, 1))

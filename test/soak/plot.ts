@@ -14,6 +14,7 @@ const MARKS: Readonly<Record<string, string>> = {
   pg_dump: '□',
   'certificate rotation': '○',
   deploy: '▲',
+  override: '×',
 }
 
 /** Returns the SVG document. */

@@ -1,4 +1,5 @@
 /** Runs the tenants, the routine operations and the measurements of the soak test side by side. */
+import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assertBackgroundWorkRanOnce, assertNothingLostOrLeaked } from '../combined/checks.ts'
 import { createDriver, eventually } from '../combined/clients.ts'
@@ -11,7 +12,10 @@ import { MINUTE_MS, type Point } from './trends.ts'
 /** It divides ten minutes, so that the windows that are compared have the same operations. */
 const CYCLE_MS = 5 * MINUTE_MS
 const SAMPLE_MS = 20_000
-const REQUEST_PAUSE_MS = 150
+
+/** A group of tenants needs about two thirds of this time, so the load does not depend on the machine's speed. */
+const GROUP_MS = 25_000
+const REQUEST_PAUSE_MS = 250
 
 /** By this time, the work that a frozen tenant has left has usually finished. */
 const CHECK_DELAY_MS = 20_000
@@ -65,6 +69,7 @@ export class Run {
       repeat('pg_dump', 10_000, () => deployment.dump()),
       repeat('certificate rotation', 70_000, () => deployment.rotateCertificates()),
       repeat('deploy', 130_000, () => deployment.deploy()),
+      repeat('override', 170_000, () => deployment.override()),
     ]
     await Promise.all(tasks.map((task) => task.catch(this.#fail)))
     return this.#recording
@@ -102,8 +107,12 @@ export class Run {
       },
     })
     const checks = []
-    for await (const group of runGroups(driver, () => this.#isOver()))
+    let nextMs = GROUP_MS
+    for await (const group of runGroups(driver, () => this.#isOver())) {
       checks.push(this.#checkAndDelete(group).catch(this.#fail))
+      await sleep(Math.max(0, nextMs - this.#nowMs()))
+      nextMs = this.#nowMs() + GROUP_MS
+    }
     await Promise.all(checks)
     await assertBackgroundWorkRanOnce(this.#deployment.databases.read)
   }
@@ -113,6 +122,9 @@ export class Run {
     const { read } = this.#deployment.databases
     await sleep(CHECK_DELAY_MS)
     const options = { maySagasBeCanceled: false, hasOtherTenants: true }
+    // The reconciliation can book a deposit before its event arrives, which would then book it again.
+    const pending = `select id from hf.outbox where outbox::text ~ '(${group.map(({ name }) => name).join('|')})\\M'`
+    await eventually(async () => assert.deepEqual(await read('wallets', pending), []), 5_000)
     await eventually(() => assertNothingLostOrLeaked(read, group, options), 10_000)
     const names = group.map(({ name }) => `'${name}'`).join()
     for (const [service, tables] of Object.entries(TENANT_TABLES)) {

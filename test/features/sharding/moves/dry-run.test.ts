@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
+import { setStandbyNames } from '../../../support/replication.ts'
 import { eventually, type MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
@@ -203,4 +204,18 @@ test('a target without a worker for the copy is refused, and does not make a mov
   assert.match(`${status} ${error}`, /^reverted .*max_sync_workers_per_subscription/)
   assert.match(await problemsOf(rig, { method: 'logical' }), /max_sync_workers_per_subscription/)
   assert.equal((await rig.mover().check(REQUEST)).method, 'held')
+})
+
+test('logical replication is not used if it would count as a synchronous standby', async () => {
+  await using rig = await openOnServers(2)
+  const url = rig.moverShards()[0]?.replicationUrl ?? assert.fail()
+  await using stack = new AsyncDisposableStack()
+  stack.defer(() => setStandbyNames(url, ''))
+
+  await setStandbyNames(url, 'ANY 1 (*)')
+  assert.match(await problemsOf(rig, { method: 'logical' }), /names instead of \*/)
+  assert.equal((await rig.mover().check(REQUEST)).method, 'held')
+
+  await setStandbyNames(url, 'ANY 1 (one, two)')
+  assert.equal((await rig.mover().check(REQUEST)).method, 'logical')
 })
