@@ -206,6 +206,7 @@ export class Cluster {
       ...marketIssuer.environment,
       ...host.clockEnvironment,
       NODE_ENV: 'production',
+      HOLDFAST_LOG_OUTPUT: 'none',
       NODE_COMPILE_CACHE,
       HOST: host.address,
       PORT: String(PORT),

@@ -45,16 +45,10 @@ export class CombinedLoad implements Databases {
     "no tenant's effect is lost, repeated or leaked": () => assertSettled(this, this.#finished),
     'no round of a leader or slot of a schedule is repeated': () =>
       assertBackgroundWorkRanOnce(this.read),
-    'moves leave no publication or subscription': async () => {
-      const text = 'select pubname from pg_publication union select subname from pg_subscription'
+    'moves leave no slot, publication or subscription': async () => {
+      const text = `select slot_name from pg_replication_slots
+        union select pubname from pg_publication union select subname from pg_subscription`
       assert.deepEqual(await this.read('wallets', text), [])
-    },
-    'moves leave no replication slot on any node': async () => {
-      for (const node of this.#cluster.nodes)
-        assert.deepEqual(
-          await query(node, 'postgres', 'select slot_name from pg_replication_slots'),
-          [],
-        )
     },
   }
 

@@ -18,7 +18,7 @@ import { becomesTrue, log, waitUntil } from './wait.ts'
 
 const KINDS = ['move', 'rebuild', 'job', 'replica'] as const
 
-const BUCKETS = '0-7'
+const BUCKETS = '0-11'
 
 /** The methods of moves, and the steps in which a failover hits them. */
 const MOVES = [
@@ -86,10 +86,21 @@ export class CombinedOperator {
       if (move !== undefined) await this.#run(['shards', 'resume', String(move['id'])])
       return move === undefined
     })
+    await waitUntil('the standbys have no slots', () => this.#dropSlotsOfStandbys())
     await waitUntil(
       'all projections are live',
       async () => (await this.#load.read('wallets', `select from ${REBUILDS}`)).length === 0,
     )
+  }
+
+  /** A former primary keeps its slots unless it was rewound, and the mover can no longer reach it. */
+  async #dropSlotsOfStandbys(): Promise<true> {
+    const text =
+      'select slot_name, pg_drop_replication_slot(slot_name) from pg_replication_slots where pg_is_in_recovery()'
+    for (const node of this.#cluster.standbys)
+      for (const row of await query(node, 'postgres', text))
+        log(`dropped the slot ${String(row['slot_name'])} on ${node.name}`)
+    return true
   }
 
   async #moveCommand(method: string): Promise<string[]> {

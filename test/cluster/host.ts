@@ -89,7 +89,12 @@ export class Host {
     // The variables are set after nsenter, so that it does not load libfaketime.
     const variables = Object.entries(environment).map(([name, value]) => `${name}=${value}`)
     const [program = '', ...args] = this.#inside(['env', ...variables, ...command])
-    const child = spawn(program, args, { env: { PATH }, stdio: ['ignore', this.#log, this.#log] })
+    // Linux divides the CPU among sessions. Each host gets its own, so that a busy one does not starve the others.
+    const child = spawn(program, args, {
+      detached: true,
+      env: { PATH },
+      stdio: ['ignore', this.#log, this.#log],
+    })
     this.#process = child
     const isWanted = (): boolean => this.#process === child && !this.#isDown
     child.once('exit', (code, signal) => {

@@ -35,6 +35,10 @@ test('X1: at most half of the endpoints are ejected, even if all of them fail', 
     for (const id of names(count)) fail(detector, id, 100, 0)
 
     assert.equal(detector.ejectedCount(0), most, `of ${count}`)
+    // X5: the ejections apply only while an endpoint in service works.
+    assert.ok(names(count).every((id) => detector.isEligible(id, 0)))
+    const last = names(count).at(-1) ?? ''
+    detector.record({ id: last, verdict: 'success', beganMs: 0, nowMs: 0 }, () => 0.5)
     assert.equal(names(count).filter((id) => !detector.isEligible(id, 0)).length, most)
   }
 })
