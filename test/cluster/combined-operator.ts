@@ -108,7 +108,9 @@ export class CombinedOperator {
       `select source from hf.move where status = 'completed' order by started_at desc limit 1`,
     )
     const target = last?.['source'] === 'a' ? 'a' : 'b'
-    return ['shards', 'move', BUCKETS, '--to', target, '--method', method, '--max-pause', '15s']
+    return `shards move ${BUCKETS} --to ${target} --method ${method} --batch-size 16 --max-pause 15s`.split(
+      ' ',
+    )
   }
 
   /** Starts a command, and waits until it has ended or the first shard has one of the rows. */

@@ -146,6 +146,11 @@ export class Tenant {
       }
       last = await this.#driver.request(service, { ...request, headers }).catch(() => undefined)
       if (last === undefined || last.status < 300) return last !== undefined
+      // A failover can discard a position although it keeps every write. The caller checks the writes.
+      if (last.text.includes('"HF_POSITION_LOST"')) {
+        this.#position = last.headers[POSITION] ?? assert.fail('the error has a new token')
+        return false
+      }
       const isTemporary =
         last.status > 500 ||
         last.headers['retry-after'] !== undefined ||
