@@ -18,6 +18,7 @@ import { becomesTrue, log, waitUntil } from './wait.ts'
 
 const KINDS = ['move', 'rebuild', 'job', 'replica'] as const
 
+const REBUILD_COMMAND = ['projections', 'rebuild', 'balances@2', '--yes']
 const BUCKETS = '0-11'
 
 /** The methods of moves, and the steps in which a failover hits them. */
@@ -68,7 +69,7 @@ export class CombinedOperator {
     await this.#waitForReplicaReads()
     this.#count += 1
     if (this.#count % 3 === 2 || this.missed[0] === 'rebuild') {
-      await this.#startUntil(['projections', 'rebuild', 'balances@2', '--yes'], REBUILDS)
+      await this.#startUntil(REBUILD_COMMAND, REBUILDS)
       return
     }
     const [method, step] = this.#moves.next().value
@@ -87,10 +88,12 @@ export class CombinedOperator {
       return move === undefined
     })
     await waitUntil('the standbys have no slots', () => this.#dropSlotsOfStandbys())
-    await waitUntil(
-      'all projections are live',
-      async () => (await this.#load.read('wallets', `select from ${REBUILDS}`)).length === 0,
-    )
+    await waitUntil('all projections are live', async () => {
+      const rows = await this.#load.read('wallets', `select state from ${REBUILDS}`)
+      // Instances continue a build by themselves, but only the command clears the old rows.
+      if (rows.some(({ state }) => state === 'clearing')) await this.#run(REBUILD_COMMAND)
+      return rows.length === 0
+    })
   }
 
   /** A former primary keeps its slots unless it was rewound, and the mover can no longer reach it. */
@@ -154,7 +157,7 @@ export class CombinedOperator {
 
   async #findInterrupted(node: Host): Promise<readonly string[]> {
     const text = `select format('move (%s %s)', method, step) as work from ${UNFINISHED_MOVES}
-      union select 'rebuild' from ${REBUILDS} union select 'job' from hf.job where status = 'running'`
+      union select format('rebuild (%s)', state) from ${REBUILDS} union select 'job' from hf.job where status = 'running'`
     const [rows, wasReplica] = await Promise.all([
       this.#load.read('wallets', text, node),
       this.#hasServedReads(node),
