@@ -7,27 +7,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { assertBackgroundWorkRanOnce, assertNothingLostOrLeaked } from '../combined/checks.ts'
+import { assertBackgroundWorkRanOnce } from '../combined/checks.ts'
+import { assertSettled, createDriver, eventually, operate } from '../combined/clients.ts'
+import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 import { createTenants, runTenants } from '../combined/tenants.ts'
 import { database } from '../combined/wallets.ts'
-import { runCli } from '../support/command-line.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { createDriver, eventually, Instance, PORTS, startDatabases } from './combined-deployment.ts'
 
 test('all features work together during crashes, a deploy, moves and a rebuild', async (t) => {
   await using stack = new AsyncDisposableStack()
-  const { cluster, environment, read } = await startDatabases(stack)
+  const databases = await startDatabases(stack)
+  const { cluster, environment, read } = databases
   const port = await freePorts(2 * PORTS)
   const one = stack.use(new Instance(port, environment))
   const two = stack.use(new Instance(port + PORTS, environment))
   await Promise.all([one.start(1), two.start(1)])
 
-  const tenants = createTenants(createDriver([one, two], t.signal))
+  const tenants = createTenants(
+    createDriver({ origins: () => [one.origin, two.origin], signal: t.signal }),
+  )
   const everyone = [...tenants.honest, tenants.hostile]
-  const cli = async (...args: string[]): Promise<void> => {
-    const { code, out, errors } = await runCli([...args, 'test/combined'], environment)
-    assert.equal(code, 0, out + errors)
-  }
+  const cli = (...args: string[]) => operate(databases, ...args)
   const moveAllTo = async (shard: string): Promise<void> => {
     const buckets = new Set(everyone.map(({ name }) => bucketOf(database.sharding, name)))
     await cli('shards', 'move', [...buckets].join(), '--to', shard, '--max-pause', '60s')
@@ -73,10 +73,6 @@ test('all features work together during crashes, a deploy, moves and a rebuild',
   }
   await Promise.all([runTenants(tenants, 60, () => isFinished), disrupt()])
 
-  await eventually(async () => {
-    if ((await read('wallets', `select from hf.outbox where due_at = 'infinity'`)).length > 0)
-      await cli('dead-letters', 'redrive', '--yes')
-    await assertNothingLostOrLeaked(read, everyone, { maySagasBeCanceled: false })
-  })
+  await eventually(() => assertSettled(databases, everyone))
   await assertBackgroundWorkRanOnce(read)
 })

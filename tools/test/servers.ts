@@ -31,6 +31,7 @@ export type Server =
   | 'pgbouncer-trixie'
   | 'hurl'
   | 'schemathesis'
+  | 'patroni-4.1.5'
 
 /** The programs that are not named after their package. */
 const PROGRAMS: Partial<Record<Server, string>> = {

@@ -141,7 +141,7 @@ export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
 
 /**
  * Slow files whose SQL other files already run on every PostgreSQL version. They run on the newest
- * one, and `npm run test:soak` runs them on the oldest.
+ * one, and `npm run test:extended` runs them on the oldest.
  */
 const ONE_VERSION = new RegExp(
   [
@@ -159,81 +159,16 @@ const ONE_VERSION = new RegExp(
 )
 
 /** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
-const EVERY_VERSION = /^test\/conformance\/|planner|events\/cost/
+const EVERY_VERSION =
+  /^test\/conformance\/(database|inbox|lease|migrate|round)|planner|events\/cost/
 
-/** Very slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
-export const FULL_ONLY: readonly string[] = [
-  'examples/conduit/conduit.test.ts',
-  'examples/homegrown/homegrown.test.ts',
-  'examples/recipes/agent/agent.test.ts',
-  'test/chaos/bad-input.test.ts',
-  'test/chaos/commands-during-dev.test.ts',
-  'test/chaos/conform-python.test.ts',
-  'test/chaos/conform.test.ts',
-  'test/chaos/console-attached.test.ts',
-  'test/chaos/console-pages.test.ts',
-  'test/chaos/deploy.test.ts',
-  'test/chaos/dev-application.test.ts',
-  'test/chaos/dev-reload.test.ts',
-  'test/chaos/disk-full.test.ts',
-  'test/chaos/framework-upgrade.test.ts',
-  'test/chaos/kafka-topics.test.ts',
-  'test/chaos/kafka.test.ts',
-  'test/chaos/interop.test.ts',
-  'test/chaos/kill-pglite.test.ts',
-  'test/chaos/kill.test.ts',
-  'test/chaos/leader-etcd.test.ts',
-  'test/chaos/live-browser.test.ts',
-  'test/chaos/nats.test.ts',
-  'test/chaos/recipes-of-databases.test.ts',
-  'test/chaos/recipes-of-services.test.ts',
-  'test/chaos/shards-command.test.ts',
-  'test/chaos/sim-from-trace.test.ts',
-  'test/chaos/sim-interrupt.test.ts',
-  'test/conformance/nats-replicas.test.ts',
-  'test/conformance/nats-start.test.ts',
-  'test/conformance/streaming/s3-recipe.test.ts',
-  'test/core/events/dead-letters-cli.test.ts',
-  'test/core/events/queued-broker.test.ts',
-  'test/core/operations/audit.test.ts',
-  'test/core/read-your-writes/faults.test.ts',
-  'test/core/upgrades/framework-upgrade.test.ts',
-  'test/dev/compatibility/database.test.ts',
-  'test/dev/compatibility/http.test.ts',
-  'test/dev/papers/papers.test.ts',
-  'test/dev/sim/broker.test.ts',
-  'test/dev/sim/disk-cache.test.ts',
-  'test/dev/sim/generated/patterns.test.ts',
-  'test/dev/sim/generated/programs.test.ts',
-  'test/dev/sim/generated/workloads.test.ts',
-  'test/dev/sim/instances.test.ts',
-  'test/dev/sim/long-timers.test.ts',
-  'test/dev/sim/network-faults.test.ts',
-  'test/dev/sim/read-replicas.test.ts',
-  'test/dev/sim/reconciliation.test.ts',
-  'test/dev/sim/regressions/async-set-immediate-hangs.test.ts',
-  'test/dev/sim/regressions/failing-handler-passes-sim.test.ts',
-  'test/dev/sim/regressions/package-state-false-violation.test.ts',
-  'test/dev/sim/regressions/shrinker-budget.test.ts',
-  'test/dev/sim/sagas.test.ts',
-  'test/dev/sim/shard-rehearsal.test.ts',
-  'test/dev/sim/shards.test.ts',
-  'test/dev/sim/subscriptions.test.ts',
-  'test/dev/sim/tracing.test.ts',
-  'test/dev/sim/versions.test.ts',
-  'test/dev/sim/workers.test.ts',
-  'test/features/event-sourcing/projections/sharded-simulation.test.ts',
-  'test/features/event-sourcing/projections/simulation.test.ts',
-  'test/features/reconciliation/million-rows.test.ts',
-  'test/features/sharding/moves/dry-run.test.ts',
-  'test/features/sharding/moves/existing-service.test.ts',
-  'test/features/sharding/moves/held.test.ts',
-  'test/features/sharding/moves/logical.test.ts',
-  'test/features/sharding/moves/streams.test.ts',
-  'test/features/streaming/simulation.test.ts',
-  'test/injected-bugs/search.test.ts',
-  'test/stress/events.test.ts',
-]
+/** Slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
+export const FULL_ONLY: readonly string[] = readFileSync(
+  new URL('full-only.txt', import.meta.url),
+  'utf8',
+)
+  .trim()
+  .split('\n')
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =

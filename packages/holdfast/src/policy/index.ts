@@ -58,4 +58,5 @@ export {
   OperatorOverrides,
   type OverrideLimits,
   type OverrideSelector,
+  selectorKey,
 } from './overrides.ts'

@@ -52,8 +52,8 @@ export class ActiveOverride {
   readonly stored: OperatorOverride
   /** On the monotonic clock. */
   readonly untilMs: number
-  /** The requests or attempts that have entered and not left. */
-  inFlight = 0
+  /** The requests or attempts that have entered and not left. An override inherits those of the one it replaces. */
+  inFlight = { count: 0 }
   readonly #rate: RateLimiter | undefined
 
   constructor(stored: OperatorOverride, untilMs: number) {
@@ -104,8 +104,12 @@ export class OperatorOverrides {
 
   /** Replaces all overrides. Those that remain keep their counts and their expiry. */
   replace(overrides: readonly ActiveOverride[]): void {
-    const known = new Map(this.#all.map((each) => [each.stored.id, each]))
-    this.#all = overrides.map((each) => known.get(each.stored.id) ?? each)
+    const known = new Map(this.#all.map((each) => [selectorKey(each.stored), each]))
+    this.#all = overrides.map((each) => {
+      const previous = known.get(selectorKey(each.stored)) ?? each
+      each.inFlight = previous.inFlight
+      return previous.stored.id === each.stored.id ? previous : each
+    })
   }
 
   /** Returns those that are in force. */
@@ -136,17 +140,17 @@ export function enterOverrides(
   overrides: readonly ActiveOverride[],
   nowMs: number,
 ): ActiveOverride | undefined {
-  for (const each of overrides) if (each.room(nowMs, each.inFlight) === 0) return each
+  for (const each of overrides) if (each.room(nowMs, each.inFlight.count) === 0) return each
   for (const each of overrides) {
     each.recordStart(nowMs)
-    each.inFlight += 1
+    each.inFlight.count += 1
   }
   return undefined
 }
 
 /** Ends work that `enterOverrides` has admitted. */
 export function leaveOverrides(overrides: readonly ActiveOverride[]): void {
-  for (const each of overrides) each.inFlight -= 1
+  for (const each of overrides) each.inFlight.count -= 1
 }
 
 /** Returns the lowest value of a limit, or `Infinity`. */
@@ -185,4 +189,9 @@ export function describeLimits({
     deadlineMs && `deadline ${deadlineMs} ms`,
   ]
   return parts.filter(Boolean).join(', ')
+}
+
+/** Returns a key that is equal for equal selectors. */
+export function selectorKey({ target, tenant, caller }: OverrideSelector): string {
+  return JSON.stringify([target, tenant, caller])
 }

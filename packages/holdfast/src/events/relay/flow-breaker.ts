@@ -108,7 +108,8 @@ export class FlowBreaker {
     // A message that was already waiting when another one succeeded is no evidence against the type.
     if (!hasFailed || ageMs < nowMs - type.deliveredAtMs) {
       addBounded(type.ids, id)
-      addBounded(type.flows, flow.name)
+      // Paused tenants must not make the others wait (G3).
+      if (!isOverridden(failure)) addBounded(type.flows, flow.name)
     }
     if (!hasFailed) return
     own.pausedUntilMs = Math.max(own.pausedUntilMs, nowMs) + PAUSE_MS.flow

@@ -27,6 +27,9 @@ const FIRST_RETRY_MS = 1_000
 /** Work that Holdfast has turned away, and a parked job, resume within this time after a repair. */
 const RECHECK_MS_MAX = 300_000
 
+/** An operator who clears an override expects the work to resume soon. */
+const OVERRIDE_RECHECK_MS = 30_000
+
 /** Only a failure of the job itself counts as an attempt. */
 export function afterError(state: RetryState, thrown: unknown): Release {
   const { retry, failures, jitter } = state
@@ -36,7 +39,10 @@ export function afterError(state: RetryState, thrown: unknown): Release {
   if (isFailure && failures + 1 >= retry.maxAttempts) return { status: 'failed', error, isFailure }
   const backoffMs = isFailure ? exponentialBackoffMs(FIRST_RETRY_MS, failures) : recheckMs(state)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
-  const inMs = retryAfterMs + jitter * Math.min(backoffMs, retry.maxDelayMs)
+  const inMs =
+    retryAfterMs +
+    jitter *
+      Math.min(backoffMs, retry.maxDelayMs, isOverridden(cause) ? OVERRIDE_RECHECK_MS : Infinity)
   // The time that a job has waited without failing must not cost it its retries.
   const retryingMs = isOverridden(cause) || (isFailure && failures === 0) ? 0 : state.retryingMs
   return { ...retryAt({ ...state, retryingMs }, { inMs }, error), isFailure }

@@ -12,6 +12,7 @@ import {
   type OverrideLimits,
   type OverrideSelector,
   parseAddressRange,
+  selectorKey,
 } from '../../policy/index.ts'
 import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
 import type { Parameters } from '../parameters.ts'
@@ -22,7 +23,6 @@ import {
   OVERRIDE_TIMEOUT,
   readOverrideLog,
   selectInForce,
-  selectorKey,
   selectSince,
 } from './store.ts'
 import { listOverrideTargets, type OverrideTarget } from './targets.ts'

@@ -10,7 +10,7 @@
  */
 import { assert } from '../../base/errors/index.ts'
 import { AUDIT_RETENTION, type Database, type Statement } from '../../db/index.ts'
-import type { OperatorOverride, OverrideSelector } from '../../policy/index.ts'
+import { type OperatorOverride, selectorKey } from '../../policy/index.ts'
 
 /** The longest override. It is far shorter than the seven days for which an event can wait. */
 export const OVERRIDE_MS_MAX = 86_400_000
@@ -71,11 +71,6 @@ export function appendStatement(change: OperatorOverride): Statement {
       endsAtMs,
     ],
   }
-}
-
-/** Returns a key that is equal for equal selectors. */
-export function selectorKey({ target, tenant, caller }: OverrideSelector): string {
-  return JSON.stringify([target, tenant, caller])
 }
 
 /** Returns the distinct changes of all logs, oldest first. */

@@ -20,7 +20,11 @@ export function overrides(server: ServerContext): Interceptor | undefined {
 
 /** Rejects a webhook for which an override has no room. */
 export function webhookOverrides(server: ServerContext): Interceptor | undefined {
-  return createStage(server, isWebhook)
+  const operations = Object.values(server.serviceContext.service.contract['~contract'].operations)
+  const hasWebhooks = operations.some(
+    (each) => each.kind === 'command' && each.http?.webhook !== undefined,
+  )
+  return hasWebhooks ? createStage(server, isWebhook) : undefined
 }
 
 function isWebhook(incoming: RequestContext): boolean {

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serve } from 'holdfast/node'
-import { eventually } from '../../chaos/console-process.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
-import { queryOnce } from '../../support/postgres-cluster.ts'
-import { declareOffice } from '../operations/desk/office.ts'
-import { Office, startOffice, TOKENS } from '../operations/rig.ts'
-import { depot } from './system.ts'
+import { eventually } from './console-process.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
+import { declareOffice } from '../core/operations/desk/office.ts'
+import { Office, startOffice, TOKENS } from '../core/operations/rig.ts'
+import { depot } from '../core/overrides/system.ts'
 
 const QUIET = { onTelemetry: () => {}, onLog: () => {} }
 
