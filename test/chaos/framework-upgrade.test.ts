@@ -14,7 +14,8 @@ import { database } from '../combined/wallets.ts'
 import { holdOpen, waitingFor } from '../core/upgrades/next-version.ts'
 import { runCli } from '../support/command-line.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { createDriver, eventually, Instance, PORTS, startDatabases } from './combined-deployment.ts'
+import { createDriver, eventually } from '../combined/clients.ts'
+import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 
 const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
 const NEXT_BUILD = { execArgv: ['--import', new URL('next-build.ts', import.meta.url).href] }
@@ -29,7 +30,9 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
   const two = stack.use(new Instance(port + PORTS, environment))
   await Promise.all([one.start(2, PREVIOUS_BUILD), two.start(2, PREVIOUS_BUILD)])
 
-  const tenants = createTenants(createDriver([one, two], t.signal))
+  const tenants = createTenants(
+    createDriver({ origins: () => [one.origin, two.origin], signal: t.signal }),
+  )
   const everyone = [...tenants.honest, tenants.hostile]
   const cli = async (...args: string[]): Promise<void> => {
     const { code, out, errors } = await runCli([...args, 'test/combined'], environment)

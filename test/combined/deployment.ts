@@ -19,6 +19,12 @@ interface InstanceOptions {
   readonly log?: number
 }
 
+/** Selects the sources of Holdfast that a process runs. */
+interface Build {
+  readonly checkout?: string | undefined
+  readonly execArgv?: readonly string[]
+}
+
 /** One process on a fixed port. */
 export class Instance {
   readonly origin: string
@@ -39,10 +45,10 @@ export class Instance {
     return child
   }
 
-  async start(release: Release): Promise<void> {
-    const { script = new URL('process.ts', import.meta.url), log } = this.#options
+  async start(release: Release, { checkout = '.', execArgv = [] }: Build = {}): Promise<void> {
+    const { script = `${checkout}/test/combined/process.ts`, log } = this.#options
     const child = fork(script, [String(release)], {
-      execArgv: ['--conditions=holdfast-src', '--expose-gc'],
+      execArgv: ['--conditions=holdfast-src', '--expose-gc', ...execArgv],
       env: { ...process.env, ...this.#environment },
       stdio: ['ignore', log ?? 'ignore', log ?? 'inherit', 'ipc'],
     })

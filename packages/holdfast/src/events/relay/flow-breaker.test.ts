@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { flowOf } from '../../execution/outbox/index.ts'
 import { FlowBreaker, MESSAGES_MIN } from './flow-breaker.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 const PLACED = 'orders.placed'
 const NOTED = 'orders.noted'
@@ -135,4 +136,17 @@ test('G5: the tenant with most of a slow request is deferred for ten times as lo
   advance(1_000)
 
   assert.deepEqual([before, isDeferred('evil')], [[true, false], false])
+})
+
+test('tenants that an operator has paused do not defer the others', () => {
+  const { breaker } = setUp()
+  const paused = new HoldfastError('HF_OVERRIDE_ACTIVE', { detail: 'paused' })
+  for (let index = 0; index < 2 * MESSAGES_MIN; index += 1) {
+    const headers = { event: 'orders.placed', account: `paused-${index}` }
+    breaker.recordFailure({ id: `${index}`, hasFailed: false, ageMs: 0, headers }, paused)
+  }
+  assert.equal(
+    breaker.findDeferralReason(flowOf({ event: 'orders.placed', account: 'other' })),
+    undefined,
+  )
 })
