@@ -1,5 +1,5 @@
 /**
- * Q4 framework-upgrade: an upgrade of the framework strands work in flight.
+ * Q4: an upgrade of the framework strands work in flight.
  * `test/chaos/framework-upgrade.test.ts` upgrades real processes under load.
  */
 import assert from 'node:assert/strict'
