@@ -96,7 +96,9 @@ async function describeOverrides(
   return table(
     ['From', 'Until', 'Target', 'Override', 'Author and reason'],
     rows,
-    'None were found.',
+    unavailable.length === 0
+      ? 'None were in force.'
+      : 'They could not be read. Pass `--instance` for each service.',
   )
 }
 
