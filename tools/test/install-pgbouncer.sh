@@ -5,7 +5,9 @@ set -euo pipefail
 mkdir -p "$1"/{bin,apt/partial}
 cd "$1/apt"
 
-echo 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main' >../sources.list
+mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Release: bookworm' | sed -n 1p)
+: "${mirror:?apt has no source for Debian 12 (bookworm). Add one, so that its mirror can be used}"
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >../sources.list
 apt=(apt-get -qq -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=-
   -o Dir::State::Lists="$PWD" -o Dir::State::status=/dev/null -o Dir::Cache="$PWD")
 "${apt[@]}" update
