@@ -377,4 +377,9 @@ export {
   uploadTimeoutMs,
 } from './model/index.ts'
 export { listOverrideTargets, serviceOfTarget } from './host/index.ts'
-export { describeLimits, describeSelector, type OperatorOverride } from './policy/index.ts'
+export {
+  describeLimits,
+  describeSelector,
+  isOverrideText,
+  type OperatorOverride,
+} from './policy/index.ts'

@@ -9,6 +9,7 @@ import { ConfirmButton } from '../components/action-button.tsx'
 import { Badge } from '../components/badge.tsx'
 import { EmptyState } from '../components/empty-state.tsx'
 import { Loaded } from '../components/loaded.tsx'
+import { OverrideNotes } from '../components/override-notes.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
 import { Json, TraceLink } from '../components/values.tsx'
 import { countOf, formatCount, formatDuration, formatEdge } from '../format.ts'
@@ -24,6 +25,7 @@ export function DeadLettersPage() {
       title="Dead letters"
       description="Events that kept failing. They wait here until you redrive or skip them."
     >
+      <OverrideNotes kind="subscription" />
       <Loaded query={query}>
         {({ groups }) => (
           <>

@@ -10,6 +10,7 @@ import { Badge, StatusBadge, toneOf } from '../components/badge.tsx'
 import { EmptyState } from '../components/empty-state.tsx'
 import { SearchFilter, SelectFilter } from '../components/filters.tsx'
 import { Loaded } from '../components/loaded.tsx'
+import { OverrideNotes } from '../components/override-notes.tsx'
 import { Card, Page } from '../components/page.tsx'
 import { Pager } from '../components/pager.tsx'
 import { type Column, Table } from '../components/table.tsx'
@@ -98,6 +99,7 @@ export function JobsPage() {
   )
   return (
     <Page title="Jobs" description="Select a queue to see, retry or cancel its jobs.">
+      <OverrideNotes kind="job" />
       <Loaded query={query}>
         {({ queues }) => (
           <Card>

@@ -6,6 +6,7 @@ import { useQuery } from '../api/use-query.ts'
 import { EmptyState } from '../components/empty-state.tsx'
 import { LinkedFilter, SearchFilter, SelectFilter, ServiceFilter } from '../components/filters.tsx'
 import { Loaded } from '../components/loaded.tsx'
+import { OverrideNotes } from '../components/override-notes.tsx'
 import { Card, Page } from '../components/page.tsx'
 import { Pager } from '../components/pager.tsx'
 import { type Column, Table } from '../components/table.tsx'
@@ -82,6 +83,7 @@ export function SagasPage() {
     )
   return (
     <Page title="Sagas" description="Workflows that either finish or are compensated.">
+      <OverrideNotes kind="saga" />
       <div class="row wraps">
         <SearchFilter name="id" label="Find a saga by its full ID" />
         <ServiceFilter />

@@ -415,6 +415,8 @@ export interface Observed {
   readonly errorRatio: number
   readonly unknown: number
   readonly retries: number
+  /** Deliveries that an override has postponed. They are not part of `count` or `errors`. */
+  readonly held: number
   readonly p50Ms: number | null
   readonly p99Ms: number | null
   /** The error codes, most frequent first. */

@@ -4,6 +4,7 @@
 import {
   eventSeries,
   formatDuration,
+  isOverrideText,
   plural,
   type ServiceSnapshot,
   type Tally,
@@ -144,13 +145,15 @@ function judge(
   { kind, breaker, backlog, declared }: Partial<MapEdge> = {},
 ): Verdict {
   const { errorRatio = 0, errors = 0, count = 0, retries = 0, codes = [], p50Ms } = observed ?? {}
+  const isHeld = (observed?.held ?? 0) > 0
+  const failures = isOverrideText(codes[0]?.code ?? '') ? 'rejected' : 'errors'
   const { lagMs = 0, deadLetters = 0 } = backlog ?? {}
   const period = formatDuration(periodMs)
   const total = kind === 'event' ? plural(count, 'attempt') : count
   const failed = [
     `In the last ${period}, ${errors} of ${total} failed, most often with ${codes[0]?.code}`,
     // Rounding up could show the threshold of the next state.
-    `${Math.floor((100 * errors) / count)}% errors in ${period}`,
+    `${Math.floor((100 * errors) / count)}% ${failures} in ${period}`,
   ] as const
   const lag = [
     `The oldest event has waited for ${formatDuration(lagMs)}`,
@@ -161,8 +164,9 @@ function judge(
   if (breaker === 'open') return ['failing', 'The circuit breaker is open', 'breaker open']
   if (backlog?.kafka?.problem) return ['failing', backlog.kafka.problem, 'topic stopped']
   if (deadLetters > 0) return ['failing', dead, dead]
-  if (lagMs >= FAILING_LAG_MS) return ['failing', ...lag]
+  if (lagMs >= FAILING_LAG_MS && !isHeld) return ['failing', ...lag]
   if (errorRatio >= DEGRADED_ERROR_RATIO) return ['degraded', ...failed]
+  if (isHeld) return ['degraded', `An override holds events. ${lag[0]}`, `held, ${lag[1]}`]
   if (breaker === 'half-open')
     return ['degraded', 'The circuit breaker is half-open', 'breaker half-open']
   if (lagMs >= DEGRADED_LAG_MS) return ['degraded', ...lag]

@@ -51,6 +51,8 @@ export {
   describeSelector,
   enterOverrides,
   isOverridden,
+  isOverrideText,
+  OVERRIDE_BORROW_MAX,
   leaveOverrides,
   lowestLimit,
   NO_OVERRIDES,

@@ -5,6 +5,8 @@
  *   V1. An override is checked in addition to the declared limits, so it cannot loosen one.
  *   V2. It expires by the monotonic clock, even if no database can be reached.
  *   V3. Work that an override rejects uses up none of any override's rate.
+ *   V4. A trace that a rate has admitted can borrow further starts, which later work repays. The average
+ *       rate holds, and work that needs several calls can finish under a rate that is below their number.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import { RateLimiter } from './rate-limit.ts'
@@ -47,6 +49,12 @@ export interface OperatorOverride extends OverrideSelector {
 /** The shortest delay that `Retry-After` can express. Work resumes soon after an override ends. */
 const RETRY_AFTER_MS = 1_000
 
+/** The most starts that a trace can borrow after each one that the rate has allowed (V4). */
+export const OVERRIDE_BORROW_MAX = 20
+
+/** The oldest trace is forgotten, and has to wait for the rate again. */
+const BORROWERS_MAX = 1_000
+
 /** An override, and what this instance has counted against it. */
 export class ActiveOverride {
   readonly stored: OperatorOverride
@@ -55,6 +63,8 @@ export class ActiveOverride {
   /** The requests or attempts that have entered and not left. An override inherits those of the one it replaces. */
   inFlight = { count: 0 }
   readonly #rate: RateLimiter | undefined
+  /** How many starts each trace can still borrow. */
+  readonly #credit = new Map<string, number>()
 
   constructor(stored: OperatorOverride, untilMs: number) {
     const { rate } = stored.limits
@@ -77,7 +87,26 @@ export class ActiveOverride {
 
   /** Counts one start against the rate. */
   recordStart(nowMs: number, worker = ''): void {
-    this.#rate?.take(worker, nowMs)
+    this.#rate?.charge(worker, nowMs)
+  }
+
+  /** True if a request or an attempt can start. Without a trace, it cannot borrow. */
+  admits(nowMs: number, traceId?: string): boolean {
+    if (this.inFlight.count >= (this.stored.limits.concurrency ?? Infinity)) return false
+    return this.startsLeft(nowMs) > 0 || (this.#credit.get(traceId ?? '') ?? 0) > 0
+  }
+
+  /** Counts what `admits` has allowed. */
+  enter(nowMs: number, traceId?: string): void {
+    const startsLeft = this.startsLeft(nowMs)
+    this.recordStart(nowMs)
+    this.inFlight.count += 1
+    if (traceId === undefined || startsLeft > OVERRIDE_BORROW_MAX) return
+    const credit = startsLeft > 0 ? OVERRIDE_BORROW_MAX : (this.#credit.get(traceId) ?? 0) - 1
+    this.#credit.delete(traceId)
+    this.#credit.set(traceId, credit)
+    const [oldest = ''] = this.#credit.keys()
+    if (this.#credit.size > BORROWERS_MAX) this.#credit.delete(oldest)
   }
 
   /** Returns the error for rejected work. Public clients can see it, so it has no author or reason. */
@@ -139,12 +168,10 @@ export class OperatorOverrides {
 export function enterOverrides(
   overrides: readonly ActiveOverride[],
   nowMs: number,
+  traceId?: string,
 ): ActiveOverride | undefined {
-  for (const each of overrides) if (each.room(nowMs, each.inFlight.count) === 0) return each
-  for (const each of overrides) {
-    each.recordStart(nowMs)
-    each.inFlight.count += 1
-  }
+  for (const each of overrides) if (!each.admits(nowMs, traceId)) return each
+  for (const each of overrides) each.enter(nowMs, traceId)
   return undefined
 }
 
@@ -168,6 +195,11 @@ export function isOverridden(error: unknown): boolean {
   return (
     isHoldfastError(error, 'HF_OVERRIDE_ACTIVE') || isHoldfastError(error, 'HF_CALLER_THROTTLED')
   )
+}
+
+/** Like `isOverridden`, for an error code or a stored error, which begins with its code. */
+export function isOverrideText(error: string): boolean {
+  return /^HF_(OVERRIDE_ACTIVE|CALLER_THROTTLED)\b/.test(error)
 }
 
 /** Describes what an override applies to, such as `orders for tenant acme`. */

@@ -99,6 +99,11 @@ export class RateLimiter {
     return { isAllowed: true, remaining, resetMs: fullAtMs + this.#intervalMs - nowMs }
   }
 
+  /** Counts one request even if it is over the limit. Later requests then wait longer, instead of R1. */
+  charge(key: string, nowMs: number): void {
+    this.#store(key, Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs) + this.#intervalMs, nowMs)
+  }
+
   /** Returns the number of stored keys. */
   keys(): number {
     return this.#fullAtMs.size

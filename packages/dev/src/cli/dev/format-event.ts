@@ -6,6 +6,7 @@
  */
 import {
   escapeText,
+  isOverrideText,
   unreachable,
   type LogRecord,
   type TelemetryEvent,
@@ -129,6 +130,8 @@ function describeRequest(
 function describeDeliveryFailure(
   event: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>,
 ): string {
+  if (isOverrideText(event.error))
+    return `  ${`${event.edge} ${event.event}`.padEnd(30)} ${paint('yellow', 'held by an override')}`
   const next =
     event.retryInMs === undefined
       ? paint('red', 'dead-lettered (see holdfast dead-letters list)')

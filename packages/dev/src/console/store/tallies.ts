@@ -98,16 +98,17 @@ export function sumTallies(tallies: readonly Tally[]): Tally {
 
 /** Summarizes the traffic of a period, or returns `null` if there was none. */
 export function toObserved(tally: Tally, periodMs: number): Observed | null {
-  const { count = 0, errors = 0, unknown = 0, retries = 0 } = tally
-  if (count === 0) return null
+  const { count = 0, errors = 0, unknown = 0, retries = 0, held = 0 } = tally
+  if (count + held === 0) return null
   const codes = countersOf(tally, 'code:').map(([code, times]) => ({ code, count: times }))
   return {
     count,
     ratePerSecond: count / Math.max(1, periodMs / 1_000),
     errors,
-    errorRatio: errors / count,
+    errorRatio: errors / Math.max(1, count),
     unknown,
     retries,
+    held,
     p50Ms: quantileMs(tally, 0.5),
     p99Ms: quantileMs(tally, 0.99),
     codes: codes.toSorted((one, other) => other.count - one.count),

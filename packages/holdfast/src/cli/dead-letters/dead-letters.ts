@@ -11,6 +11,7 @@ import { catalog, escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { formatDuration, plural } from '../format.ts'
 import { readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
+import { isOverrideText } from '../../policy/index.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, withOperations } from '../operations/connect.ts'
 import { readSelection } from '../operations/selection.ts'
@@ -42,22 +43,25 @@ interface SkipOptions extends FilterOptions, AuthorOptions {
 
 /**
  * Prints dead letters, repeatedly failing events, orphaned events and abandoned subscriptions.
- * Exits with 1 if there are any.
+ * Exits with 1 if there are any. It also prints the events that an override holds, which are no problem.
  */
 export async function runList(folder: string, options: FilterOptions): Promise<void> {
   const system = await loadSystem(folder)
   const found = await runOnEachService(system, 'deadLetters.list', createFilter(system, options))
   const causes = found.flatMap(({ result }) => result.causes)
-  const failing = found.flatMap(({ result }) => result.failing)
+  const retried = found.flatMap(({ result }) => result.failing)
+  const held = retried.filter(({ cause }) => isOverrideText(cause))
+  const failing = retried.filter((each) => !held.includes(each))
   const orphaned = found.flatMap(({ result }) => result.orphaned)
   const abandoned = found.flatMap(({ result }) => result.abandoned)
   if ([causes, failing, orphaned, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
   if (options.json) {
     const dead = found.flatMap(({ result }) => result.dead)
-    return printJson({ causes, failing, orphaned, abandoned, dead })
+    return printJson({ causes, failing, held, orphaned, abandoned, dead })
   }
   for (const each of causes) printDead(each)
   for (const each of failing) printFailing(each)
+  for (const each of held) printHeld(each)
   for (const each of orphaned) printOrphaned(each)
   for (const each of abandoned) printAbandoned(each)
   print(
@@ -242,6 +246,11 @@ function printFailing(cause: FailureCause): void {
   print(paint('dim', `    holdfast dead-letters show ${escapeText(cause.oldestId)}`))
 }
 
+function printHeld(cause: FailureCause): void {
+  printSummary(cause, 'held')
+  print(paint('dim', '    They are delivered when the override allows it: holdfast overrides list'))
+}
+
 function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
   const count = `${plural(events, 'orphaned event')}, oldest ${formatDuration(oldestMs)}`
   print(`${paint('cyan', edge)}  ${count}`)
@@ -251,7 +260,7 @@ function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
   print(paint('dim', `    holdfast dead-letters purge '${edge}' --reason '…'`))
 }
 
-function printSummary(cause: FailureCause, state: 'dead' | 'failing'): void {
+function printSummary(cause: FailureCause, state: 'dead' | 'failing' | 'held'): void {
   const { edge, event, count: letters, keys, accounts, account, oldestMs } = cause
   const keySummary = keys === 0 ? 'without a key' : `with ${plural(keys, 'key')}`
   const count = `${letters} ${state} ${keySummary}, oldest ${formatDuration(oldestMs)}`

@@ -14,6 +14,7 @@ import {
   type SelectionOptions,
 } from '../operations/selection.ts'
 import { paint, print, printJson } from '../output.ts'
+import { printOverridesOf } from '../overrides/overrides.ts'
 import { loadSystem } from '../project/load-system.ts'
 
 interface ListOptions extends FilterOptions {
@@ -39,6 +40,7 @@ export async function runList(folder: string, options: ListOptions): Promise<voi
   const hasMore = found.length > limit
   if (jobs.some((each) => each.status === 'parked')) process.exitCode = 1
   if (options.json) return printJson({ jobs, hasMore })
+  await printOverridesOf(system, 'job', only)
   for (const each of jobs) print(formatJob(each))
   if (jobs.length === 0) print('no jobs match')
   if (hasMore) print(`There are more. Continue with --after ${jobs.at(-1)?.id}`)

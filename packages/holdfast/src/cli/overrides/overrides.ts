@@ -4,10 +4,12 @@
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { listOverrideTargets, type OverrideTarget, serviceOfTarget } from '../../host/index.ts'
+import type { Service, System } from '../../model/index.ts'
 import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
+import { localServices } from '../project/databases.ts'
 import { loadSystem } from '../project/load-system.ts'
 
 interface Options extends AuthorOptions {
@@ -23,6 +25,23 @@ export async function runList(folder: string, { json }: Options): Promise<void> 
   for (const each of overrides) printOverride(each)
   if (overrides.length === 0) print('no overrides')
   for (const note of notes) print(note)
+}
+
+/** Prints the overrides of jobs or sagas above a list of them, because they explain why work is waiting. */
+export async function printOverridesOf(
+  system: System,
+  kind: OverrideTarget['kind'],
+  only?: { readonly service: Service; readonly name: string },
+): Promise<void> {
+  for (const service of only === undefined ? localServices(system) : [only.service]) {
+    const names = listOverrideTargets(service)
+      .filter((each) => each.kind === kind)
+      .map(({ name }) => name)
+      .filter((name) => only === undefined || name.slice(service.name.length + 1) === only.name)
+    if (names.length === 0) continue
+    const { overrides } = await runOnService(system, service, 'overrides.list', {})
+    for (const each of overrides) if (names.includes(each.target)) printOverride(each)
+  }
 }
 
 /** Prints what can be overridden. It needs no database. */

@@ -16,6 +16,7 @@ import {
   type SelectionOptions,
 } from '../operations/selection.ts'
 import { print, printJson } from '../output.ts'
+import { printOverridesOf } from '../overrides/overrides.ts'
 import { loadSystem } from '../project/load-system.ts'
 
 interface OutputOptions {
@@ -66,6 +67,7 @@ export async function runList(folder: string, options: ListOptions): Promise<voi
     .filter(({ isPaused, maxConcurrency }) => isPaused || maxConcurrency !== null)
   if (sagas.some(({ stuckReason }) => stuckReason !== null)) process.exitCode = 1
   if (options.json) return printJson({ sagas, hasMore, controls })
+  await printOverridesOf(system, 'saga', only)
   for (const each of controls) print(formatControl(each))
   for (const each of sagas) print(formatSummary(each))
   if (sagas.length === 0) print(status === 'all' ? 'no sagas' : `no ${status} sagas`)

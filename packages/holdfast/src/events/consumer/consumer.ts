@@ -58,6 +58,7 @@ import {
   createServiceCallFactory,
   EVENTS_PATH,
   header,
+  HeldCalls,
   isTurnedAway,
   problemReply,
   publicClientId,
@@ -523,9 +524,10 @@ async function runPrepare(
     () => createDeadlineError(envelope),
     delivery.signal,
   )
+  const held = new HeldCalls({ isBackground: true })
   try {
     // The cast below is safe because the handler was declared for this event's payload.
-    const call = dependencies.bind(timed, undefined, claim)
+    const call = dependencies.bind(timed, undefined, claim, held)
     const preparing = prepare(
       createPrepareContext({ event, id: envelope.id }, call, timed, delivery) as never,
     )
@@ -534,7 +536,9 @@ async function runPrepare(
       preparing,
       `the prepare phase for ${envelope.event} finished`,
     )
-  } catch (cause) {
+  } catch (thrown) {
+    const cause = held.toRunError(thrown)
+    if (isHoldfastError(cause, 'HF_OVERRIDE_UNSAFE_RETRY')) throw cause
     throw isDependencyUnavailable(cause) ? createDependencyError(cause) : createHandlerError(cause)
   } finally {
     timed.release()

@@ -29,7 +29,7 @@ import {
   type JobStatus,
   type JobTransactionOptions,
 } from '../../model/index.ts'
-import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
+import { type CallFactory, createPrepareContext, HeldCalls } from '../../rpc/index.ts'
 import {
   currentContext,
   captureContext,
@@ -98,6 +98,7 @@ type Ending =
 const TRANSACTION_MS = { default: 5_000, max: 60_000 }
 const CONFLICTS = { roundsMax: 30, delayMs: 500 }
 const CONNECT_TIMEOUT_MS = 30_000
+const OVERRIDE_POLL_MS = 1_000
 
 /** One attempt. Call `run` once. */
 export class Attempt {
@@ -112,6 +113,10 @@ export class Attempt {
   readonly #abandoned = Promise.withResolvers<void>()
   readonly #cancelTimers: (() => void)[] = []
   readonly #interruptions = new Set<Interruption>()
+  readonly #held = new HeldCalls({ isBackground: true, wait: () => this.#waitForOverride() })
+  #overrideWait: Promise<boolean> | undefined
+  /** The time that calls have waited for overrides, which does not count against the timeout. */
+  #heldMs = 0
   #phase: 'loading' | 'running' | 'returned' | 'abandoned' = 'loading'
   #ending: Ending | undefined
   #progress: string | null = null
@@ -196,7 +201,7 @@ export class Attempt {
     const { job, claimed } = this.options
     this.#phase = 'running'
     devHooks.onValues?.(currentContext()?.trace, { input: context.input })
-    this.#after(job.timeoutMs, () => this.interrupt('timeout'))
+    this.#timeOutAfter(job.timeoutMs)
     this.#report('started', Math.max(0, claimed.waitedMs))
     // The function was declared for this job's schemas, contract and database.
     const returned = new Promise((resolve) => resolve(job.run(context as never))).finally(
@@ -212,6 +217,26 @@ export class Attempt {
     }
     if (this.#interruptions.size > 0) throw this.#interruptedError()
     return value
+  }
+
+  #timeOutAfter(ms: number): void {
+    const heldMs = this.#heldMs
+    this.#after(ms, () =>
+      this.#heldMs > heldMs ? this.#timeOutAfter(this.#heldMs - heldMs) : this.interrupt('timeout'),
+    )
+  }
+
+  /** Concurrent calls share one wait, so that its time counts once. */
+  #waitForOverride(): Promise<boolean> {
+    const canContinue = (): boolean => !this.#isOver && this.#interruptions.size === 0
+    if (!canContinue()) return Promise.resolve(false)
+    return (this.#overrideWait ??= new Promise((resolve) => {
+      this.#heldMs += OVERRIDE_POLL_MS
+      this.options.serviceContext.world.timers.after(OVERRIDE_POLL_MS, () => {
+        this.#overrideWait = undefined
+        resolve(canContinue())
+      })
+    }))
   }
 
   /** Completes the job, or returns what else its function has asked for. */
@@ -267,7 +292,7 @@ export class Attempt {
       return reason === 'handover' ? { status: 'ready' } : afterFence(this.#retryState())
     }
     const isEnding = thrown !== undefined && thrown === this.#ending
-    const own = isEnding ? this.#notReturnedError() : thrown
+    const own = isEnding ? this.#notReturnedError() : this.#held.toRunError(thrown)
     const error = this.#unknownCommit ?? (reason === 'timeout' ? this.#interruptedError() : own)
     const ending = afterError(this.#retryState(), error)
     const known = isHoldfastError(error) ? error : findDatabaseError(error)
@@ -322,7 +347,8 @@ export class Attempt {
       isResumable: job.checkpoint !== undefined,
     }
     const scope = { serviceContext, deadline: { remainingMs: () => TRANSACTION_MS.max } }
-    return createPrepareContext(own, calls.bind(this.#timed, undefined, keys), this.#timed, scope)
+    const call = calls.bind(this.#timed, undefined, keys, this.#held)
+    return createPrepareContext(own, call, this.#timed, scope)
   }
 
   /** After a timeout or at a shutdown, the function can still save what it has done. */

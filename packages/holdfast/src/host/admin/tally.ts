@@ -7,11 +7,12 @@
  */
 import { classifyRequest, judgeEvent } from '../metrics/index.ts'
 import type { Objective } from '../../model/index.ts'
+import { isOverrideText } from '../../policy/index.ts'
 import { ANONYMOUS } from '../../rpc/index.ts'
 import type { TelemetryEvent } from '../../telemetry/index.ts'
 
 /**
- * The counters of one series: `count`, `errors`, `unknown`, `retries`, `dead`, `code:<error code>`,
+ * The counters of one series: `count`, `errors`, `unknown`, `retries`, `held`, `dead`, `code:<error code>`,
  * and `ms:<n>` for durations of at most `DURATION_BUCKET_RATIO ** n` ms. A missing counter is 0.
  * `first:code:<error code>` and `first:dead` are the times at which those counters first increased.
  */
@@ -56,6 +57,8 @@ export function countEvent(
   } else if (event.type === 'event.delivered') {
     const tally = count(eventSeries(event.edge, event.event), event.lagMs, undefined)
     if (event.attempts > 1) add(tally, 'retries', event.attempts - 1)
+  } else if (event.type === 'event.delivery_failed' && isOverrideText(event.error)) {
+    add(tallyOf(eventSeries(event.edge, event.event), atMs), 'held')
   } else if (event.type === 'event.delivery_failed') {
     const code = /^HF_[A-Z_]{1,60}/.exec(event.error)?.[0] ?? 'HF_EVENT_UNDELIVERED'
     const tally = count(eventSeries(event.edge, event.event), undefined, code)

@@ -6,6 +6,7 @@
  * an edge of a newer release, has no series and is not counted.
  */
 import { unreachable } from '../../base/errors/index.ts'
+import { isOverrideText } from '../../policy/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import type { TelemetryEvent, TelemetryListener } from '../../telemetry/index.ts'
 import { judgeEvent, objectivesCountedBy } from './objective-events.ts'
@@ -114,7 +115,8 @@ function recordDelivery(
 ): void {
   const route = series.deliveries.get(routeKey(event.edge, event.event))
   if (event.type === 'event.delivery_failed') {
-    route?.outcomes.get(event.retryInMs === undefined ? 'dead-lettered' : 'failed')?.(1)
+    const retried = isOverrideText(event.error) ? 'held' : 'failed'
+    route?.outcomes.get(event.retryInMs === undefined ? 'dead-lettered' : retried)?.(1)
     return
   }
   route?.outcomes.get('ok')?.(1)

@@ -253,7 +253,12 @@ function createEventSeries(
     emitted: byRoute(['source'], (labels) => factory.one('emitted', labels)),
     // Behind a broker, the consumer retries failed events from its own outbox.
     deliveries: byRoute(['source', 'target'], (labels) => ({
-      outcomes: factory.family('deliveries', labels, 'outcome', ['ok', 'failed', 'dead-lettered']),
+      outcomes: factory.family('deliveries', labels, 'outcome', [
+        'ok',
+        'failed',
+        'held',
+        'dead-lettered',
+      ]),
       lag: factory.one('deliveryLag', labels),
     })),
     consumed: byRoute(['target'], (labels) => ({

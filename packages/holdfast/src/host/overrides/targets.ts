@@ -77,20 +77,39 @@ function callTargets({ name: service, uses }: Service, filters: Target['filters'
   ].map(([name, calls]) => {
     const highest = (select: (policy: EdgeOperation['policy']) => number): number =>
       Math.max(...calls.map(({ policy }) => select(policy)))
-    // A timeout leaves the outcome unknown, and whoever repeats such a command could repeat its effect.
-    const isIdempotent = calls.every(
-      ({ operation }) => operation.kind === 'query' || operation.keyed,
-    )
     const declared = {
       rate: Infinity,
       concurrency: highest(({ edge }) => edge.bulkhead.inFlightMax),
       attempts: highest(({ attemptsMax }) => attemptsMax),
-      deadlineMs: isIdempotent ? highest(({ deadlineMs }) => deadlineMs) : undefined,
+      // A timeout leaves the outcome unknown, so a retry of any other command could repeat its effect.
+      deadlineMs: calls.every(isIdempotent) ? highest(({ deadlineMs }) => deadlineMs) : undefined,
     }
-    const effect =
-      "Calls over the limit fail at once or use their fallback. Events, jobs and sagas wait and retry, but a saga's timeout keeps running."
-    return { name, kind: 'calls', declared, filters, effect }
+    return { name, kind: 'calls', declared, filters, effect: describeCallEffect(calls, all) }
   })
+}
+
+function describeCallEffect(
+  calls: readonly EdgeOperation[],
+  all: readonly EdgeOperation[],
+): string {
+  const namesOf = (some: readonly EdgeOperation[]): string =>
+    [...new Set(some.map(({ target, operation }) => `${target}.${operation.name}`))].join(', ')
+  const required = namesOf(calls.filter(({ policy }) => policy.fallback === undefined))
+  const unkeyed = namesOf(all.filter((each) => !calls.includes(each) && !isIdempotent(each)))
+  return [
+    required === ''
+      ? 'Calls over the limit use their fallback.'
+      : `There is no fallback for ${required}, so a request that needs a call over the limit fails. A pause fails all of them. Events, jobs and sagas retry later, but a saga's timeout keeps running.`,
+    required !== '' &&
+      unkeyed !== '' &&
+      `An event whose handler has already called ${unkeyed}, without an idempotency key, becomes a dead letter.`,
+  ]
+    .filter(Boolean)
+    .join(' ')
+}
+
+function isIdempotent({ operation }: EdgeOperation): boolean {
+  return operation.kind === 'query' || operation.keyed
 }
 
 function subscriptionTargets(service: Service, filters: Target['filters']): Target[] {

@@ -20,7 +20,15 @@ import { type BreakerListener, Hedge, type HedgeOptions, LatencyEwma } from '../
 import type { Claim } from '../../execution/index.ts'
 import { type Abort, TimedSignal, type World } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import type { EdgeRuntime, Caller, CallResult, Resolve, ResultMapper, Pipeline } from './types.ts'
+import type {
+  CallContext,
+  EdgeRuntime,
+  Caller,
+  CallResult,
+  Resolve,
+  ResultMapper,
+  Pipeline,
+} from './types.ts'
 import { type BreakerCounts, BreakerRegistry } from './breaker-registry.ts'
 import { startCall } from './call-stages.ts'
 import { toCredentials } from './external/credentials.ts'
@@ -31,6 +39,7 @@ import { ANONYMOUS } from '../protocol/headers.ts'
 import { PositionSession } from '../../db/positions/index.ts'
 import { backgroundTokenOf } from './positions.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'
+import type { HeldCalls } from './held-calls.ts'
 
 /** Creates a client for a program that is not a Holdfast service. */
 export function createClient(options: ClientOptions, tracer?: Tracer): Call {
@@ -92,9 +101,15 @@ export interface CallListener {
 export interface CallFactory {
   /**
    * Returns a `call` function that is canceled by `abort`. If the calling handler can run again,
-   * pass its claim so that idempotency keys stay the same across runs.
+   * pass its claim so that idempotency keys stay the same across runs. Work that starts again after
+   * an override has rejected a call also passes `held`.
    */
-  bind(abort: AbortSignal | TimedSignal | undefined, listener?: CallListener, claim?: Claim): Call
+  bind(
+    abort: AbortSignal | TimedSignal | undefined,
+    listener?: CallListener,
+    claim?: Claim,
+    held?: HeldCalls,
+  ): Call
   /**
    * Returns the permits currently held for each edge. All counts are 0 once every call has ended.
    */
@@ -167,10 +182,10 @@ export function createCallFactory(
     return pipeline
   }
   return {
-    bind: (abort, listener, claim) => {
+    bind: (abort, listener, claim, held) => {
       const keys = claim === undefined ? undefined : new IdempotencyKeyDeriver(claim)
       const getSession = chooseSession(caller, listener)
-      return createCallFunction(getPipeline, { abort, getSession }, listener, keys)
+      return createCallFunction(getPipeline, { abort, getSession, held }, listener, keys)
     },
     permits: () =>
       [...upstreams.values()].map(({ target, upstream }) => ({
@@ -224,6 +239,7 @@ function hedgeOptions({ delayMs, ...rest }: HedgePolicy): HedgeOptions {
 interface CallScope {
   readonly abort: AbortSignal | TimedSignal | undefined
   readonly getSession: () => PositionSession
+  readonly held: HeldCalls | undefined
 }
 
 /** Background work starts anew for each call, because a saga can learn of changes between its steps. */
@@ -238,7 +254,7 @@ const NO_OPTIONS: CallOptions = {}
 
 function createCallFunction(
   getPipeline: (reference: EdgeOperation) => CompiledOperation,
-  { abort, getSession }: CallScope,
+  { abort, getSession, held }: CallScope,
   listener?: CallListener,
   keys?: IdempotencyKeyDeriver,
 ): Call {
@@ -257,10 +273,12 @@ function createCallFunction(
       const { runtime, runPipeline } = getPipeline(reference)
       const options =
         keys === undefined ? callerOptions : keys.withKey(reference, input, callerOptions)
-      return runPipeline(
-        startCall(runtime, input, options, combineSignals(abort, options.signal), getSession()),
-        mapResult,
-      )
+      const signal = combineSignals(abort, options.signal)
+      const start = (): CallContext => startCall(runtime, input, options, signal, getSession())
+      if (held === undefined) return runPipeline(start(), mapResult)
+      return held
+        .call(runtime, () => runPipeline(start(), (result) => result))
+        .then((result) => mapResult(result, reference))
     } catch (error) {
       return Promise.reject(error)
     }

@@ -17,7 +17,9 @@ export function overrideStage(runtime: EdgeRuntime): Interceptor | undefined {
   if (runtime.caller.overrides === undefined) return undefined
   return {
     onRequest: (call) => {
-      const full = enterOverrides(call.overrides, call.nowMs)
+      // A retry is optional, so it does not borrow from the rate.
+      const borrower = call.attempt === 1 ? call.trace.traceId : undefined
+      const full = enterOverrides(call.overrides, call.nowMs, borrower)
       return full && failureFromError(runtime, call, full.toError(), { class: 'local' })
     },
     onResponse: (call) => {

@@ -44,7 +44,9 @@ function createStage(
       const targets = [service.name, operationNameOf(incoming)]
       const callers = [callerOf(incoming), incoming.publicAddress]
       incoming.overrides = all.find(nowMs, targets, accountNameOf(incoming.principal), callers)
-      const full = enterOverrides(incoming.overrides, nowMs)
+      // A public client chooses its own trace, so it cannot borrow from the rate.
+      const borrower = callers[0] === 'public' ? undefined : incoming.trace.traceId
+      const full = enterOverrides(incoming.overrides, nowMs, borrower)
       if (full === undefined) return undefined
       // Turning everyone away is an outage, which counts against the service's objectives.
       const isForAll = full.stored.tenant === '' && ['', 'public'].includes(full.stored.caller)

@@ -22,6 +22,7 @@ import {
 import type { Handler } from '../../model/index.ts'
 import { isPositionError } from '../../db/positions/index.ts'
 import type { Claim } from '../../execution/index.ts'
+import { HeldCalls } from '../client/held-calls.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
 import { trackIndirectRead } from './positions.ts'
 import type { ServerContext, RequestContext } from './types.ts'
@@ -50,7 +51,8 @@ export async function runPreparePhase(
       incoming.degraded = worseDegradation(incoming.degraded, degradation)
     },
   }
-  const call = dependencies.bind(timed, listener, claim)
+  const held = new HeldCalls({ isBackground: false })
+  const call = dependencies.bind(timed, listener, claim, held)
   const onIndirectRead = (): void => trackIndirectRead(serviceContext, incoming)
   const trackRead = <T>(read: () => Promise<T>): Promise<T> =>
     serviceContext.replicas?.track(positions, read) ?? read()
@@ -61,7 +63,7 @@ export async function runPreparePhase(
       createPrepareContext({ input, ...incoming.files?.toContext() }, call, timed, scope) as never,
     )
   } catch (error) {
-    throw toPrepareError(error)
+    throw toPrepareError(held.toRunError(error))
   }
 }
 
@@ -71,7 +73,8 @@ export function toPrepareError(
   detail = 'the handler threw in its prepare phase',
 ): HoldfastError {
   const known = isHoldfastError(error) ? error : undefined
-  if (known !== undefined && isReadError(known)) return known
+  if (known !== undefined && (isReadError(known) || known.code === 'HF_OVERRIDE_UNSAFE_RETRY'))
+    return known
   // The token is the caller's own, so the caller must learn what is wrong with it.
   if (known !== undefined && isPositionError(known))
     return new HoldfastError(known.code, { detail: catalog[known.code].title, retryHint: 'never' })
