@@ -117,3 +117,24 @@ test('an override reaches running and new instances, and a shard that missed its
   await eventually(async () => assert.ok((await statusOf(origin)) < 300))
   assert.ok((await firstStatusOfNewInstance()) < 300)
 })
+
+test('the lists of events, jobs and sagas say what an override holds', async () => {
+  await using started = await startOffice(false)
+  const { office } = started
+  const pause = { pause: true, for: '1h', reason: 'incident' }
+  await office.admin('overrides.set', { ...pause, service: 'books', target: 'books<desk.opened' })
+  for (const target of ['desk#scan', 'desk:file', 'desk.open'])
+    await office.admin('overrides.set', { ...pause, target })
+  await eventually(async () => assert.equal(await statusOf(office.deployment.origin), 503))
+  await office.admin('overrides.clear', { target: 'desk.open' })
+  await eventually(() => office.open('last', 'a'))
+
+  await eventually(async () => {
+    const { out } = await office.cli('dead-letters', 'list')
+    assert.match(out, /\d+ held with/)
+    assert.doesNotMatch(out, /failing/)
+  })
+  assert.match((await office.cli('jobs', 'list')).out, /^desk#scan {2}paused/)
+  assert.match((await office.cli('sagas', 'list')).out, /^desk:file {2}paused/)
+  assert.doesNotMatch((await office.cli('jobs', 'list', '--name', 'remind')).out, /paused/)
+})

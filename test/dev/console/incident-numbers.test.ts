@@ -6,11 +6,13 @@ import { z } from 'zod'
 import type { Sources } from '../../../packages/dev/src/console/context.ts'
 import { Fleet } from '../../../packages/dev/src/console/fleet.ts'
 import { writeIncidentReport } from '../../../packages/dev/src/console/incident.ts'
+import { buildLiveMap } from '../../../packages/dev/src/console/live-map.ts'
 import { listSlos } from '../../../packages/dev/src/console/objectives.ts'
 import { addLogs, findEventRootCause } from '../../../packages/dev/src/console/store/logs.ts'
 import { Storage } from '../../../packages/dev/src/console/store/storage.ts'
 import { addSlices, floorTo } from '../../../packages/dev/src/console/store/tallies.ts'
 import { addSpans } from '../../../packages/dev/src/console/store/traces.ts'
+import { countEvent } from '../../../packages/holdfast/src/host/admin/tally.ts'
 import { noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 
@@ -134,4 +136,21 @@ test('a dead letter does not get the cause of another event in its trace', () =>
   const letter = { traceId: 't', subscription: SUBSCRIPTION, id: 'm1' }
 
   assert.equal(findEventRootCause(record().storage, letter), 'TypeError: bad m1 (app/runs.ts:3)')
+})
+
+test('the map shows an event that an override holds as held, and not as an error', async () => {
+  const sources = record()
+  const atMs = sources.world.clock.wallMs()
+  const tally = {}
+  const subject = { service: 'lab', edge: 'lab>runs', event: 'lab.done', id: 'm3', key: '' }
+  const failure = { attempts: 0, retryInMs: 1_000, error: 'HF_OVERRIDE_ACTIVE: paused' }
+  countEvent({ type: 'event.delivery_failed', ...subject, ...failure }, atMs, [], () => tally)
+  addSlices(sources.storage, [{ atMs, series: { 'lab>runs:done': tally } }])
+
+  const context = { ...sources, actor: '', isReadOnly: true, publicOrigin: null, faults: undefined }
+  const { edges } = await buildLiveMap(context, 10_000)
+
+  const edge = edges.find(({ id }) => id === 'lab>runs:done')
+  assert.deepEqual([edge?.health, edge?.observed?.errors], ['degraded', 0])
+  assert.match(edge?.healthSummary ?? '', /^held/)
 })
