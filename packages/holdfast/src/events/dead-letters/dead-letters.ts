@@ -80,8 +80,10 @@ const IS_DEAD = `due_at = 'infinity' and ${MATCHES_FILTER}`
 
 // Only messages older than a minute count as failing, because a younger one may have failed on a
 // single lost response. Age is used instead of the attempt count, which grows slowly while the
-// relay backs off from an unhealthy consumer.
-const IS_FAILING = `due_at < 'infinity' and created_at < clock_timestamp() - interval '1 minute' and ${MATCHES_FILTER}`
+// relay backs off from an unhealthy consumer. An operator who has just set an override looks for its
+// effect, so those messages are listed at once.
+const IS_FAILING = `due_at < 'infinity' and ${MATCHES_FILTER}
+  and (created_at < clock_timestamp() - interval '1 minute' or last_error like 'HF_OVERRIDE_ACTIVE%')`
 
 /** Returns up to 1,000 dead letters of a service, oldest first. */
 export async function listDeadLetters(
@@ -131,7 +133,7 @@ export async function listDeadLetterCauses(
 
 /**
  * Like `listDeadLetterCauses`, but for events that are still being retried a minute after they were
- * emitted. Their consumer is unhealthy or is failing on every event.
+ * emitted, or that an override holds. Otherwise their consumer is unhealthy or is failing on every event.
  */
 export async function listRetryCauses(
   database: Database,
