@@ -110,10 +110,10 @@ test('an override reaches running and new instances, and a shard that missed its
   })
   const cleared = await withoutFirstShard.cli('overrides', 'clear', ...selector)
   assert.match(cleared.out + cleared.errors, /Only 1 of the 2 shards/)
-  assert.equal(
-    (await queryOnce(environment['DATABASE_URL_DESK'] ?? '', 'select from hf.override')).length,
-    1,
-  )
+  await eventually(async () => {
+    const rows = await queryOnce(environment['DATABASE_URL_DESK'] ?? '', 'select from hf.override')
+    assert.equal(rows.length, 2, 'the instance copies the change to the shard that missed it')
+  })
   await eventually(async () => assert.ok((await statusOf(origin)) < 300))
   assert.ok((await firstStatusOfNewInstance()) < 300)
 })

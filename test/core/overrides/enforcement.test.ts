@@ -126,3 +126,25 @@ for (const broker of [undefined, 'reliable'] as const) {
     )
   })
 }
+
+test("on a broker, one user's lower concurrency does not delay another's events", async () => {
+  const { violations } = await simulate(depot, {
+    seeds: 1,
+    faults: [],
+    broker: 'reliable',
+    async workload(w) {
+      runs.length = 0
+      const expiry = w.override(EVENT, { concurrency: 1, tenant: 'ann', for: '30s' })
+      await w.sleep('5s')
+      await w.client(front, { principal: { id: 'ann' } }).flood({ id: 1_000 })
+      const sentMs = Date.now()
+      await w.client(front, { principal: { id: 'bob' } }).submit({ id: 1 })
+      await expiry
+      const delayMs =
+        (runs.find(({ kind, id }) => kind === 'event' && id === 1)?.startMs ?? Infinity) - sentMs
+      assert.ok(delayMs < 1_000, `${delayMs} ms`)
+      assert.equal(runs.filter(({ kind, id }) => kind === 'event' && id >= 1_000).length, 100)
+    },
+  })
+  assert.deepEqual(violations, [])
+})

@@ -12,6 +12,7 @@ import {
   event,
   job,
   query,
+  saga,
   service,
   sql,
   subscribe,
@@ -20,7 +21,7 @@ import {
 import { type OverrideOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
-const Plan = z.enum(['three', 'thirty', 'parallel', 'text first', 'text elsewhere'])
+const Plan = z.enum(['three', 'thirty', 'parallel', 'text first', 'text late', 'text elsewhere'])
 const Work = z.object({ plan: Plan })
 const Nothing = z.object({})
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
@@ -28,6 +29,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const desk = contract('desk', {
   enqueue: command({ input: Work }),
   announce: command({ input: Work }),
+  start: command({ input: Work }),
   announced: event({ payload: Work }),
 })
 const sms = contract('sms', { send: command({ input: Nothing }) })
@@ -45,8 +47,10 @@ async function follow(plan: z.infer<typeof Plan>, call: Call): Promise<void> {
   if (plan === 'text elsewhere') await call(toAgent.notify, {})
   if (plan === 'text first') await call(toSms.send, {})
   if (plan === 'parallel') await Promise.all([1, 2, 3].map(() => call(toCrm.find, {})))
-  const length = { three: 3, thirty: 30, parallel: 0, 'text first': 1, 'text elsewhere': 0 }[plan]
-  for (let index = 0; index < length; index += 1) await call(toCrm.find, {})
+  if (plan === 'text late')
+    await Promise.all([call(toCrm.find, {}), sleep(30).then(() => call(toSms.send, {}))])
+  const lengths: Partial<Record<typeof plan, number>> = { three: 3, thirty: 30, 'text first': 1 }
+  for (let index = 0; index < (lengths[plan] ?? 0); index += 1) await call(toCrm.find, {})
 }
 
 const work = job(desk, database, {
@@ -59,12 +63,21 @@ const work = job(desk, database, {
   },
 })
 
+const inform = saga(desk, database, {
+  name: 'inform',
+  state: Work,
+  id: () => 'one',
+  steps: (steps) => steps.pivot('notify', toAgent.notify, { input: () => ({}) }),
+})
+
 const office = system('office', {
   services: [
     service(desk, database, {
       uses: [toSms, toCrm, toAgent],
       jobs: [work],
+      sagas: [inform],
       handlers: {
+        start: async ({ input, sagas }) => void (await sagas.start(inform, input)),
         enqueue: async ({ input, jobs }) => void (await jobs.enqueue(work, input)),
         announce: ({ input, emit }) => emit.announced(input),
       },
@@ -98,7 +111,7 @@ const office = system('office', {
 async function runUnder(
   target: string,
   options: Omit<OverrideOptions, 'for'>,
-  operation: 'enqueue' | 'announce',
+  operation: 'enqueue' | 'announce' | 'start',
   plan: z.infer<typeof Plan>,
   times = 1,
 ) {
@@ -120,7 +133,7 @@ async function runUnder(
       async errors({ sql: run }) {
         const rows = await run(
           'desk',
-          'select error from hf.job union all select last_error from hf.outbox',
+          'select error from hf.job union all select last_error from hf.outbox union all select saga::text from hf.saga',
         )
         errors = JSON.stringify(rows)
       },
@@ -170,6 +183,7 @@ for (const target of ['desk>crm', 'crm']) {
 for (const [operation, plan] of [
   ['announce', 'text first'],
   ['enqueue', 'text elsewhere'],
+  ['start', 'text elsewhere'],
 ] as const) {
   test(`${operation}, ${plan}: work that cannot wait is left to an operator instead of being repeated`, async () => {
     const { after, errors } = await runUnder('crm', { pause: true }, operation, plan)
@@ -177,3 +191,18 @@ for (const [operation, plan] of [
     assert.match(errors, /HF_OVERRIDE_UNSAFE_RETRY.*agent>sms\.send/)
   })
 }
+
+for (const [operation, target] of [
+  ['announce', 'agent>crm'],
+  ['enqueue', 'desk>crm'],
+] as const) {
+  test(`${operation}: a branch sends nothing after an override has ended its run`, async () => {
+    const { during, after } = await runUnder(target, { pause: true }, operation, 'text late')
+    assert.deepEqual([during.texts, after.texts, after.finished], [0, 1, 1])
+  })
+}
+
+test('a deadline is refused if a retry could repeat a command one service further down', async () => {
+  const { found } = await runUnder('desk>agent', { deadline: '1s' }, 'enqueue', 'text elsewhere')
+  assert.match(found.join(), /can lead to sms\.send/)
+})

@@ -47,7 +47,8 @@ export const front = contract(
   'front',
   {
     submit: command({ input: Item, idempotencyKey: ({ id }) => `${id}` }),
-    submitted: event({ payload: Item, orderingKey: ({ id }) => `${id % 4}` }),
+    flood: command({ input: Item }),
+    submitted: event({ payload: Item, orderingKey: ({ id }) => `${id < 1_000 ? id % 4 : id}` }),
     viewed: event({ payload: Item, backlog: { overflow: 'drop' } }),
   },
   { principal },
@@ -91,6 +92,9 @@ export const depot = system('depot', {
       jobs: [print],
       sagas: [ship],
       handlers: {
+        flood({ input, emit }) {
+          for (let index = 0; index < 100; index += 1) emit.submitted({ id: input.id + index })
+        },
         async submit({ input, emit, jobs, sagas }) {
           emit.submitted(input)
           await jobs.enqueue(print, input)

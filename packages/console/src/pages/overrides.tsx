@@ -7,6 +7,7 @@ import { useStatus } from '../api/status.ts'
 import type { Override, OverrideTarget } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
 import { ConfirmButton } from '../components/action-button.tsx'
+import { Badge } from '../components/badge.tsx'
 import { EmptyState } from '../components/empty-state.tsx'
 import { SelectFilter } from '../components/filters.tsx'
 import { Loaded } from '../components/loaded.tsx'
@@ -16,7 +17,16 @@ import { formatDuration } from '../format.ts'
 import { useAddress } from '../router.ts'
 
 const COLUMNS: readonly Column<Override>[] = [
-  { title: 'Target', style: 'wrap', cell: ({ subject }) => <span class="mono">{subject}</span> },
+  {
+    title: 'Target',
+    style: 'wrap',
+    cell: ({ subject, hasMatched }) => (
+      <>
+        <span class="mono">{subject}</span>{' '}
+        {!hasMatched && <Badge tone="warn">No work has matched yet</Badge>}
+      </>
+    ),
+  },
   { title: 'Override', width: 170, style: 'wrap', cell: ({ limits }) => <strong>{limits}</strong> },
   { title: 'Expires in', width: 95, cell: (override) => <Remaining override={override} /> },
   {

@@ -986,6 +986,8 @@ export interface Override extends Required<OverrideRef> {
   readonly actor: string
   readonly reason: string
   readonly endsAtMs: number
+  /** False while no instance has seen work that it applies to. */
+  readonly hasMatched: boolean
   readonly instances: { readonly applied: number; readonly total: number }
 }
 

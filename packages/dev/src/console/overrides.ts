@@ -17,7 +17,7 @@ export function listOverrides(snapshots: readonly ServiceSnapshot[]): Override[]
     const reported = instances.flatMap(({ overrides = [] }) => overrides)
     return [...new Map(reported.map((each) => [each.id, each])).values()].map((each) => {
       const { id, target, tenant, caller, actor, reason, endsAtMs } = each
-      const applied = reported.filter((other) => other.id === id).length
+      const applied = reported.filter((other) => other.id === id)
       const [subject, limits] = [describeSelector(each), describeLimits(each)]
       return {
         id,
@@ -30,7 +30,8 @@ export function listOverrides(snapshots: readonly ServiceSnapshot[]): Override[]
         actor,
         reason,
         endsAtMs,
-        instances: { applied, total: instances.length },
+        hasMatched: applied.some(({ hasMatched }) => hasMatched),
+        instances: { applied: applied.length, total: instances.length },
       }
     })
   })

@@ -198,7 +198,8 @@ function inspectOverrides({
   world,
 }: ServiceContext): Pick<ServiceSnapshot, 'overrides'> {
   const active = operatorOverrides?.list(world.clock.monotonicMs()) ?? []
-  return active.length === 0 ? {} : { overrides: active.map(({ stored }) => stored) }
+  const overrides = active.map(({ stored, hasMatched }) => Object.assign({ hasMatched }, stored))
+  return overrides.length === 0 ? {} : { overrides }
 }
 
 function describeStop(unclosed: readonly string[]): string {

@@ -62,6 +62,8 @@ export class ActiveOverride {
   readonly untilMs: number
   /** The requests or attempts that have entered and not left. An override inherits those of the one it replaces. */
   inFlight = { count: 0 }
+  /** False while no work has had its tenant and caller, which may be misspelled. */
+  hasMatched = false
   readonly #rate: RateLimiter | undefined
   /** How many starts each trace can still borrow. */
   readonly #credit = new Map<string, number>()
@@ -154,13 +156,15 @@ export class OperatorOverrides {
     callers?: readonly (string | undefined)[],
   ): readonly ActiveOverride[] {
     if (this.isEmpty) return NO_OVERRIDES
-    return this.#all.filter(
+    const found = this.#all.filter(
       ({ untilMs, stored: { target, tenant, caller } }) =>
         nowMs < untilMs &&
         (tenant === '' || tenant === account) &&
         (caller === '' || callers?.includes(caller) === true) &&
         targets.includes(target),
     )
+    for (const each of found) each.hasMatched = true
+    return found
   }
 }
 

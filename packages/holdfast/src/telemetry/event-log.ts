@@ -4,6 +4,7 @@
  * An outage produces an event per request, and writing all of them would add to the overload. Each
  * kind of line is therefore limited per second, and the next line says how many were left out.
  */
+import { isOverrideText } from '../policy/index.ts'
 import type { Clock } from '../base/world/index.ts'
 import { currentContext } from './context.ts'
 import type { JobChange, SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
@@ -78,6 +79,9 @@ function levelOf(event: TelemetryEvent): LogLevel {
     if (event.status >= 500) return 'warn'
     return event.code === undefined ? 'debug' : 'info'
   }
+  // The instance has logged the override itself, and its rejections are intended.
+  if (event.type === 'call.completed' && isOverrideText(event.code ?? '')) return 'debug'
+  if (event.type === 'event.delivery_failed' && isOverrideText(event.error)) return 'debug'
   if (event.type === 'call.completed') return event.code === undefined ? 'debug' : 'warn'
   if (event.type === 'event.delivery_failed')
     return event.retryInMs === undefined ? 'error' : 'warn'

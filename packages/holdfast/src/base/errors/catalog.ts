@@ -221,20 +221,20 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_OVERRIDE_ACTIVE: {
     effect: 'none',
     status: 503,
-    title: 'an operator has paused or limited this work',
+    title: 'an override applies to this work',
     fix: 'Retry later. Events, jobs and sagas do that by themselves. `holdfast overrides list` shows who set the override, and until when.',
   },
   HF_CALLER_THROTTLED: {
     effect: 'none',
     status: 429,
-    title: 'an operator has throttled this caller or tenant',
+    title: 'an override applies to this caller or tenant',
     fix: "Retry after `Retry-After`, or ask the service's operator.",
   },
   HF_OVERRIDE_UNSAFE_RETRY: {
     effect: 'unknown',
     status: 409,
     title: 'an override stopped work that cannot safely start again',
-    fix: 'After the override has ended, redrive the event or retry the job if the command may be repeated. To prevent this, give the command an `idempotencyKey`, or override the subscription or job instead of its calls.',
+    fix: 'After the override has ended, redrive the event, or retry the job or saga, if the command may be repeated. To prevent this, give the command an `idempotencyKey`, or override the subscription or job instead of its calls.',
   },
   HF_UNAUTHENTICATED: {
     effect: 'none',

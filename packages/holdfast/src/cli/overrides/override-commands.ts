@@ -22,7 +22,10 @@ export function addOverrideCommands(parent: Command): void {
     .action(async (folder, options) => (await overrides()).runTargets(folder, options))
   addChange(parent, 'set')
     .description('pause or limit a target on all instances, for a time')
-    .requiredOption('--for <duration>', 'the time until it expires, such as 30m; at most 24h')
+    .requiredOption(
+      '--for <duration>',
+      'required: the time until it expires, such as 30m; at most 24h',
+    )
     .requiredOption(...REASON_OPTION)
     .option('--pause', 'start nothing; for calls, force the circuit breaker open')
     .option('--concurrency <n>', 'the most at a time, on each instance')

@@ -11,6 +11,7 @@ import {
   type SagaSummary,
   type StepRecord,
 } from '../../features/sagas/index.ts'
+import { isOverrideText } from '../../policy/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { plural } from '../format.ts'
 import { paint } from '../output.ts'
@@ -45,7 +46,8 @@ export function formatSummary(saga: InService<SagaSummary>): string {
   for (const step of status === 'abandoned' ? [] : saga.failingSteps) {
     const description = describeFailingStep(step)
     if (stuckReason?.startsWith(description)) continue
-    lines.push(`${paint('yellow', 'failing')}  ${escapeText(`${description}: ${step.lastError}`)}`)
+    const label = isOverrideText(step.lastError ?? '') ? 'held' : 'failing'
+    lines.push(`${paint('yellow', label)}  ${escapeText(`${description}: ${step.lastError}`)}`)
   }
   return lines.join('\n    ')
 }

@@ -183,8 +183,9 @@ export class ConsumerLoop {
     const decoded = [received, ...(received.following ?? [])].flatMap((each) =>
       this.#decode(queue, each),
     )
-    const envelopes = received.redeliveries === 0 ? decoded : await parking.withoutSkipped(decoded)
-    const blocked = new Set(await parking.findBlockedKeys(envelopes.map(({ key }) => key)))
+    const wanted = received.redeliveries === 0 ? decoded : await parking.withoutSkipped(decoded)
+    const blocked = new Set(await parking.findBlockedKeys(wanted.map(({ key }) => key)))
+    const envelopes = await parking.parkOverridden(wanted)
     const unblocked = envelopes.filter(({ key }) => !blocked.has(key))
     let remaining = envelopes
     const isPoison = received.redeliveries > REDELIVERIES_MAX

@@ -31,7 +31,7 @@ import {
   watermarksOf,
 } from '../../execution/outbox/index.ts'
 import { accountNameOf } from '../../telemetry/index.ts'
-import { decideRetry } from '../relay/retry-policy.ts'
+import { decideRetry, type RetryDecision } from '../relay/retry-policy.ts'
 import { isSkippedSql } from '../dead-letters/dead-letters.ts'
 
 /** The maximum number of parked rows per queue. */
@@ -96,17 +96,58 @@ export class Parking {
 
   /** Parks a message. Without a `failure`, the relay makes its first attempt when its key is free. */
   async park(envelope: Envelope, failure: HoldfastError | undefined): Promise<void> {
-    const { edge, partition } = this.#queue
-    const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope
-    const payloadJson = JSON.stringify(payload)
+    const decision = failure && decideRetry(failure, 0, this.#serviceContext.world.random)
+    await this.#serviceContext.database.query(PARK, await this.#toParams(envelope, decision))
+    if (decision !== undefined)
+      inEventContext(envelope.traceparent, this.#queue.edge, () =>
+        this.#reportFailure(envelope, decision),
+      )
+    this.#serviceContext.wake()
+  }
+
+  /**
+   * Parks the events of tenants that have their own override, and all events with the same keys, in
+   * one round trip. They would otherwise wait for the override ahead of other tenants. Returns the rest.
+   */
+  async parkOverridden(envelopes: readonly Envelope[]): Promise<readonly Envelope[]> {
+    const { operatorOverrides: overrides, service, world, database } = this.#serviceContext
+    if (overrides === undefined || overrides.isEmpty) return envelopes
+    const held = new Set<Envelope>()
+    for (const each of envelopes) {
+      const target = `${service.name}<${each.event}`
+      const found = overrides.find(world.clock.monotonicMs(), [target], await this.#accountOf(each))
+      if (found.some(({ stored }) => stored.tenant !== '')) held.add(each)
+    }
+    if (held.size === 0) return envelopes
+    const keys = new Set([...held].map(({ key }) => key))
+    const statements = []
+    const rest = []
+    for (const each of envelopes) {
+      if (held.has(each) || (each.key !== '' && keys.has(each.key)))
+        statements.push({ text: PARK, params: await this.#toParams(each) })
+      else rest.push(each)
+    }
+    await database.queryAll(statements)
+    this.#serviceContext.wake()
+    return rest
+  }
+
+  async #accountOf(envelope: Envelope): Promise<string | undefined> {
     const subscription = this.#serviceContext.service.subscriptions.find(
-      (each) => `${each.event.contract}.${each.event.name}` === event,
+      (each) => `${each.event.contract}.${each.event.name}` === envelope.event,
     )
-    const account = accountNameOf(
+    return accountNameOf(
       subscription?.principal === undefined
         ? decodePrincipal(envelope.principal ?? '')
         : await findTopicPrincipal(this.#serviceContext, subscription, envelope),
     )
+  }
+
+  async #toParams(envelope: Envelope, decision?: RetryDecision): Promise<unknown[]> {
+    const { edge, partition } = this.#queue
+    const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope
+    const payloadJson = JSON.stringify(payload)
+    const account = await this.#accountOf(envelope)
     const headers: OutboxHeaders = {
       event,
       time,
@@ -119,8 +160,7 @@ export class Parking {
       ...(envelope.streamPosition === undefined ? {} : { streamPosition: envelope.streamPosition }),
       ...buildSizeHeader(payloadJson),
     }
-    const decision = failure && decideRetry(failure, 0, this.#serviceContext.world.random)
-    await this.#serviceContext.database.query(PARK, [
+    return [
       edge,
       partition,
       id,
@@ -130,13 +170,10 @@ export class Parking {
       decision === undefined || decision.kind === 'unreachable' ? 0 : decision.attempts,
       decision?.error ?? null,
       decision?.kind === 'retry' ? decision.delayMs : null,
-    ])
-    if (decision !== undefined)
-      inEventContext(traceparent, edge, () => this.#reportFailure(envelope, decision))
-    this.#serviceContext.wake()
+    ]
   }
 
-  #reportFailure({ id, key, event }: Envelope, decision: ReturnType<typeof decideRetry>): void {
+  #reportFailure({ id, key, event }: Envelope, decision: RetryDecision): void {
     this.#serviceContext.onTelemetry({
       type: 'event.delivery_failed',
       service: this.#serviceContext.service.name,

@@ -537,7 +537,7 @@ async function runPrepare(
       `the prepare phase for ${envelope.event} finished`,
     )
   } catch (thrown) {
-    const cause = held.toRunError(thrown)
+    const cause = held.end(thrown)
     if (isHoldfastError(cause, 'HF_OVERRIDE_UNSAFE_RETRY')) throw cause
     throw isDependencyUnavailable(cause) ? createDependencyError(cause) : createHandlerError(cause)
   } finally {

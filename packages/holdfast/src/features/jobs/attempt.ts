@@ -280,9 +280,12 @@ export class Attempt {
     }
   }
 
-  #afterError(thrown: unknown): Release {
+  #afterError(caught: unknown): Release {
     const [reason] = this.#interruptions
+    const thrown = this.#held.end(caught)
+    const isUnsafe = reason !== 'canceled' && isHoldfastError(thrown, 'HF_OVERRIDE_UNSAFE_RETRY')
     if (
+      !isUnsafe &&
       this.#unknownCommit === undefined &&
       reason !== 'timeout' &&
       (reason !== undefined || isFenced(thrown))
@@ -292,8 +295,9 @@ export class Attempt {
       return reason === 'handover' ? { status: 'ready' } : afterFence(this.#retryState())
     }
     const isEnding = thrown !== undefined && thrown === this.#ending
-    const own = isEnding ? this.#notReturnedError() : this.#held.toRunError(thrown)
-    const error = this.#unknownCommit ?? (reason === 'timeout' ? this.#interruptedError() : own)
+    const own = isEnding ? this.#notReturnedError() : thrown
+    const isTimeout = reason === 'timeout' && !isUnsafe
+    const error = this.#unknownCommit ?? (isTimeout ? this.#interruptedError() : own)
     const ending = afterError(this.#retryState(), error)
     const known = isHoldfastError(error) ? error : findDatabaseError(error)
     if (ending.isFailure === true) this.#operation.report(error, known?.code ?? 'HF_HANDLER_FAILED')

@@ -21,7 +21,7 @@ export interface ServiceSnapshot {
   /** One entry for each declared call that has a circuit breaker. */
   readonly breakers: readonly BreakerCounts[]
   /** The operator overrides that this instance enforces. Unset if there are none. */
-  readonly overrides?: readonly OperatorOverride[]
+  readonly overrides?: readonly (OperatorOverride & { readonly hasMatched: boolean })[]
   /** Unset if the connection pool does not report its usage. */
   readonly pool?: PoolUsage
   /** Unset if the service has no read replicas, or is not ready. */

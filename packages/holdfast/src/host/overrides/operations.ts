@@ -25,7 +25,7 @@ import {
   selectInForce,
   selectSince,
 } from './store.ts'
-import { listOverrideTargets, type OverrideTarget } from './targets.ts'
+import { findUnkeyedBehind, listOverrideTargets, type OverrideTarget } from './targets.ts'
 
 /** The override that was set or cleared, and what the operator should know. */
 export interface OverrideChange {
@@ -70,6 +70,11 @@ async function set(call: OperationCall): Promise<OverrideChange> {
   const selector = readSelector(parameters)
   const target = findTarget(call, selector)
   const limits = readLimits(parameters, target)
+  const unkeyed = limits.deadlineMs && findUnkeyedBehind(call.system, call.service, target.name)
+  if (unkeyed)
+    throw usage(
+      `${target.name} can lead to ${unkeyed}, a command without an idempotency key, whose effect a shorter deadline could repeat`,
+    )
   const forMs = readDuration(parameters, 'for') ?? 0
   if (forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
     throw usage("an override must expire: 'for' must be from 1s to 24h")
@@ -88,7 +93,11 @@ async function set(call: OperationCall): Promise<OverrideChange> {
     previous === undefined
       ? []
       : [`It replaces '${describeLimits(previous)}' by ${previous.actor}.`]
-  return { override, notes: [target.effect, ...replaced, ...notes] }
+  const effect =
+    (limits.pause ?? limits.concurrency ?? limits.rate ?? limits.deadlineMs) === undefined
+      ? []
+      : [target.effect]
+  return { override, notes: [...effect, ...replaced, ...notes] }
 }
 
 /** The target need not be declared, because another release may have set the override. */
@@ -100,7 +109,7 @@ async function clear(call: OperationCall): Promise<OverrideChange> {
   if (override === undefined && state.databases.length === call.databases.length) {
     const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
     throw usage(
-      `${describeSelector(selector)} has no override. In force: ${others.join('; ') || 'none'}`,
+      `${describeSelector(selector)} has no override. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
     )
   }
   const cleared = await append(call, state, { selector, limits: {}, forMs: 0, action: 'clear' })
@@ -218,17 +227,21 @@ function findTarget(
   const targets = listOverrideTargets(service)
   const target = targets.find(({ name }) => name === selector.target)
   if (target === undefined) {
-    // The map names a subscription after its edge.
-    const [, producer, consumer, event] = /^(\w+)>(\w+):(\w+)$/.exec(selector.target) ?? []
-    const names =
-      event === undefined ? targets.map(({ name }) => name) : [`${consumer}<${producer}.${event}`]
+    // The map and the dead letters name a subscription after its edge.
+    const [, producer, consumer, event = ''] = /^(\w+)>(\w+):?(\w+)?$/.exec(selector.target) ?? []
+    const meant = system.services
+      .flatMap(listOverrideTargets)
+      .filter(({ name }) => name.startsWith(`${consumer}<${producer}.${event}`))
+    const names = (meant.length > 0 ? meant : targets).map(({ name }) => name)
     throw usage(`unknown target '${selector.target}'. Use one of: ${names.join(', ')}`)
   }
   if (target.refusal !== undefined)
     throw usage(`${target.name} cannot be overridden: ${target.refusal}`)
   for (const filter of ['tenant', 'caller'] as const)
     if (selector[filter] !== '' && !target.filters.includes(filter))
-      throw usage(`${target.name} cannot be overridden for one ${filter}`)
+      throw usage(
+        `${target.name} cannot be overridden for one ${filter}${target.kind === 'saga' ? '. Override its calls instead' : ''}`,
+      )
   const caller = parameters.optionalText('caller') ?? 'public'
   const callers = ['public', ...[...system.services, ...system.clients].map(({ name }) => name)]
   if (callers.includes(caller) || isAddress(caller)) return target

@@ -2,8 +2,8 @@
  * Stores operator overrides as a log of changes.
  *
  * A change is written to every shard that can be reached, and readers merge what all shards have. For
- * each selector, the latest change wins. Overrides therefore work while any one shard is up, and a
- * shard that missed a change cannot undo it.
+ * each selector, the latest change wins. Overrides therefore work while any one shard is up. Instances
+ * copy a change to a shard that missed it.
  *
  * Source: the last-writer-wins register (Shapiro et al., "A comprehensive study of Convergent and
  * Commutative Replicated Data Types", 2011).
@@ -36,7 +36,8 @@ const INSERT = `
   with expired as (delete from hf.override where id in (
     select id from hf.override where ends_at < now() - ${AUDIT_RETENTION} for update skip locked))
   insert into hf.override (id, target, tenant, caller, limits, actor, reason, starts_at, ends_at)
-  values ($1, $2, $3, $4, $5::text::jsonb, $6, $7, to_timestamp($8::float8 / 1000), to_timestamp($9::float8 / 1000))`
+  values ($1, $2, $3, $4, $5::text::jsonb, $6, $7, to_timestamp($8::float8 / 1000), to_timestamp($9::float8 / 1000))
+  on conflict (id) do nothing`
 
 /** The changes in one database. */
 export interface OverrideLog {

@@ -52,6 +52,30 @@ export function serviceOfTarget({ services }: System, target: string): Service {
   })
 }
 
+/**
+ * Returns a command without an idempotency key that the commands of a target can lead to. After a
+ * timeout, their callers would retry them, which runs their prepare phases again.
+ */
+export function findUnkeyedBehind(
+  { services }: System,
+  service: Service,
+  target: string,
+): string | undefined {
+  const commandsOf = ({ uses }: Service): EdgeOperation[] =>
+    uses.flatMap(edgeOperations).filter(({ operation }) => operation.kind === 'command')
+  const reached = new Set(
+    commandsOf(service).filter((each) =>
+      [each.target, nameOf(each)].some((name) => target === `${service.name}>${name}`),
+    ),
+  )
+  for (const each of reached) {
+    if (!isIdempotent(each)) return nameOf(each)
+    const callee = services.find(({ name }) => name === each.target)
+    for (const next of callee === undefined ? [] : commandsOf(callee)) reached.add(next)
+  }
+  return undefined
+}
+
 function requestTargets(
   { name: service, contract }: Service,
   filters: Target['filters'],
@@ -93,19 +117,23 @@ function describeCallEffect(
   all: readonly EdgeOperation[],
 ): string {
   const namesOf = (some: readonly EdgeOperation[]): string =>
-    [...new Set(some.map(({ target, operation }) => `${target}.${operation.name}`))].join(', ')
+    [...new Set(some.map(nameOf))].join(', ')
   const required = namesOf(calls.filter(({ policy }) => policy.fallback === undefined))
   const unkeyed = namesOf(all.filter((each) => !calls.includes(each) && !isIdempotent(each)))
   return [
     required === ''
       ? 'Calls over the limit use their fallback.'
-      : `There is no fallback for ${required}, so a request that needs a call over the limit fails. A pause fails all of them. Events, jobs and sagas retry later, but a saga's timeout keeps running.`,
+      : `There is no fallback for ${required}, so a request whose call is rejected fails. Events, jobs and sagas retry later, but a saga's timeout keeps running.`,
     required !== '' &&
       unkeyed !== '' &&
       `An event whose handler has already called ${unkeyed}, without an idempotency key, becomes a dead letter.`,
   ]
     .filter(Boolean)
     .join(' ')
+}
+
+function nameOf({ target, operation }: EdgeOperation): string {
+  return `${target}.${operation.name}`
 }
 
 function isIdempotent({ operation }: EdgeOperation): boolean {

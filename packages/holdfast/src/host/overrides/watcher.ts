@@ -10,12 +10,16 @@ import {
   ActiveOverride,
   describeLimits,
   describeSelector,
+  type OperatorOverride,
   type OperatorOverrides,
 } from '../../policy/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
 import {
+  appendStatement,
   FINGERPRINT_SQL,
   mergeChanges,
+  OVERRIDE_MS_MAX,
+  OVERRIDE_TIMEOUT,
   type OverrideLog,
   readOverrideLog,
   selectInForce,
@@ -46,10 +50,10 @@ export class OverrideWatcher implements BackgroundWorker {
     this.#pollMs = context.database.exclusive ? EMBEDDED_POLL_MS : POLL_MS
     this.#loop = new BackgroundLoop(context, {
       name: 'overrides',
-      step: () => this.#read().then(() => this.#pollMs),
+      step: () => this.#step(),
       idle: {
         dueAt: (bind) =>
-          `case when ${FINGERPRINT_SQL} <> ${bind(this.#logs.get(this)?.fingerprint)} then now() end`,
+          `case when ${FINGERPRINT_SQL} <> ${bind(this.#findMissed().length > 0 ? '' : this.#logs.get(this)?.fingerprint)} then now() end`,
       },
       abandonMs: 1_000,
     })
@@ -71,6 +75,26 @@ export class OverrideWatcher implements BackgroundWorker {
 
   stop(): Promise<void> {
     return this.#loop.stop()
+  }
+
+  async #step(): Promise<number> {
+    await this.#read()
+    const missed = this.#findMissed()
+    if (missed.length > 0) {
+      await this.#context.database.queryAll(missed.map(appendStatement), OVERRIDE_TIMEOUT)
+      await this.#read()
+    }
+    return this.#pollMs
+  }
+
+  /** Returns the changes that only other shards have. An instance may later reach no shard but this one. */
+  #findMissed(): readonly OperatorOverride[] {
+    const own = this.#logs.get(this)
+    if (own === undefined || this.#logs.size === 1) return []
+    const ids = new Set(own.changes.map(({ id }) => id))
+    return mergeChanges([...this.#logs.values()]).filter(
+      ({ id, startsAtMs }) => !ids.has(id) && startsAtMs > own.nowMs - OVERRIDE_MS_MAX,
+    )
   }
 
   async #read(): Promise<void> {

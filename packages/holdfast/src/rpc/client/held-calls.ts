@@ -10,10 +10,11 @@
  *   H2. A run that has sent a command without an idempotency key, or has made more calls than a rate
  *       lends it, waits for the override if it can.
  *   H3. If a run fails after such a command, its error says that it must not start again by itself.
+ *   H4. After an override has ended a run, its remaining branches make no calls.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import { isOverridden, OVERRIDE_BORROW_MAX } from '../../policy/index.ts'
-import type { CallResult, EdgeRuntime } from './types.ts'
+import { type CallFailure, type CallResult, type EdgeRuntime, failureFromError } from './types.ts'
 
 interface Options {
   /** False for a request, whose calls must stay within the attempts that the map shows. */
@@ -25,10 +26,11 @@ interface Options {
 /** The calls of one run. */
 export class HeldCalls {
   readonly #options: Options
-  readonly #inFlight = new Set<Promise<CallResult>>()
+  readonly #inFlight = new Map<Promise<CallResult>, EdgeRuntime>()
   /** The first command without an idempotency key that may have taken effect. */
-  #unkeyed: string | undefined
+  #unkeyed: EdgeRuntime | undefined
   #passed = 0
+  #endedWith: unknown
 
   constructor(options: Options) {
     this.#options = options
@@ -36,33 +38,44 @@ export class HeldCalls {
 
   /** Makes one call. Each invocation of `send` must use the same idempotency key. */
   async call(runtime: EdgeRuntime, send: () => Promise<CallResult>): Promise<CallResult> {
-    for (;;) {
+    for (let previous: HoldfastError | undefined; ;) {
+      if (this.#endedWith !== undefined) throw this.#endedWith
       const result = await this.#track(runtime, send())
+      // The run was stopped while it was still trying to get past the override.
+      if (previous !== undefined && 'error' in result && result.class === 'cancelled')
+        return failureFromError(runtime, { attempt: result.attempts }, previous, {
+          effect: result.error.effect,
+          class: result.class,
+        })
       if (!isHeld(result) || (result.kind === 'unknown' && !runtime.isIdempotent)) return result
-      const others = await Promise.all(this.#inFlight)
+      previous = result.error
+      const others = await Promise.all(this.#inFlight.keys())
       if (this.#options.isBackground && !others.every(isHeld)) continue
       const mustWait = this.#unkeyed !== undefined || this.#passed >= OVERRIDE_BORROW_MAX
       if (!mustWait || (await this.#options.wait?.()) !== true) return result
     }
   }
 
-  /** Returns the error with which the run has to end, given what it has thrown (H3). */
-  toRunError(thrown: unknown): unknown {
-    if (this.#unkeyed === undefined || !isOverridden(thrown)) return thrown
+  /** Ends the run with what it has thrown, and returns the error to report instead (H3, H4). */
+  end(thrown: unknown): unknown {
+    if (!isOverridden(thrown)) return thrown
+    this.#endedWith = thrown
+    const unkeyed = this.#unkeyed ?? [...this.#inFlight.values()].find((each) => !each.isIdempotent)
+    if (unkeyed === undefined) return thrown
     return new HoldfastError('HF_OVERRIDE_UNSAFE_RETRY', {
-      detail: `it has already called ${this.#unkeyed}, which has no idempotency key`,
+      detail: `it has already called ${unkeyed.name}, which has no idempotency key`,
       cause: thrown,
       retryHint: 'never',
     })
   }
 
   async #track(runtime: EdgeRuntime, sending: Promise<CallResult>): Promise<CallResult> {
-    this.#inFlight.add(sending)
+    this.#inFlight.set(sending, runtime)
     try {
       const result = await sending
       if (!isHeld(result)) this.#passed += 1
       if (!runtime.isIdempotent && (result.kind === 'ok' || result.kind === 'unknown'))
-        this.#unkeyed ??= runtime.name
+        this.#unkeyed ??= runtime
       return result
     } finally {
       this.#inFlight.delete(sending)
@@ -70,6 +83,6 @@ export class HeldCalls {
   }
 }
 
-function isHeld(result: CallResult): boolean {
+function isHeld(result: CallResult): result is CallFailure {
   return 'error' in result && isOverridden(result.error)
 }

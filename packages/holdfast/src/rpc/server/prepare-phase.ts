@@ -63,7 +63,7 @@ export async function runPreparePhase(
       createPrepareContext({ input, ...incoming.files?.toContext() }, call, timed, scope) as never,
     )
   } catch (error) {
-    throw toPrepareError(held.toRunError(error))
+    throw toPrepareError(held.end(error))
   }
 }
 
