@@ -61,8 +61,6 @@ export function findUnkeyedBehind(
   service: Service,
   target: string,
 ): string | undefined {
-  const commandsOf = ({ uses }: Service): EdgeOperation[] =>
-    uses.flatMap(edgeOperations).filter(({ operation }) => operation.kind === 'command')
   const reached = new Set(
     commandsOf(service).filter((each) =>
       [each.target, nameOf(each)].some((name) => target === `${service.name}>${name}`),
@@ -116,8 +114,6 @@ function describeCallEffect(
   calls: readonly EdgeOperation[],
   all: readonly EdgeOperation[],
 ): string {
-  const namesOf = (some: readonly EdgeOperation[]): string =>
-    [...new Set(some.map(nameOf))].join(', ')
   const required = namesOf(calls.filter(({ policy }) => policy.fallback === undefined))
   const unkeyed = namesOf(all.filter((each) => !calls.includes(each) && !isIdempotent(each)))
   return [
@@ -130,6 +126,14 @@ function describeCallEffect(
   ]
     .filter(Boolean)
     .join(' ')
+}
+
+function commandsOf({ uses }: Service): EdgeOperation[] {
+  return uses.flatMap(edgeOperations).filter(({ operation }) => operation.kind === 'command')
+}
+
+function namesOf(calls: readonly EdgeOperation[]): string {
+  return [...new Set(calls.map(nameOf))].join(', ')
 }
 
 function nameOf({ target, operation }: EdgeOperation): string {

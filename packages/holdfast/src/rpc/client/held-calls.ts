@@ -12,7 +12,7 @@
  *   H3. If a run fails after such a command, its error says that it must not start again by itself.
  *   H4. After an override has ended a run, its remaining branches make no calls.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { isOverridden, OVERRIDE_BORROW_MAX } from '../../policy/index.ts'
 import { type CallFailure, type CallResult, type EdgeRuntime, failureFromError } from './types.ts'
 
@@ -30,7 +30,7 @@ export class HeldCalls {
   /** The first command without an idempotency key that may have taken effect. */
   #unkeyed: EdgeRuntime | undefined
   #passed = 0
-  #endedWith: unknown
+  #endedWith: HoldfastError | undefined
 
   constructor(options: Options) {
     this.#options = options
@@ -58,7 +58,7 @@ export class HeldCalls {
 
   /** Ends the run with what it has thrown, and returns the error to report instead (H3, H4). */
   end(thrown: unknown): unknown {
-    if (!isOverridden(thrown)) return thrown
+    if (!isHoldfastError(thrown) || !isOverridden(thrown)) return thrown
     this.#endedWith = thrown
     const unkeyed = this.#unkeyed ?? [...this.#inFlight.values()].find((each) => !each.isIdempotent)
     if (unkeyed === undefined) return thrown
