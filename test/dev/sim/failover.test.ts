@@ -8,9 +8,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { service, sql as sqlDatabase, subscribe, system } from 'holdfast'
 import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
-import { bank, smallSystem } from './small-system.ts'
+import { audit, bank, bankService, smallSystem } from './small-system.ts'
 
 const SEEDS = 4
 const DEPOSITS = 40
@@ -21,7 +22,10 @@ interface DepositRun {
   readonly lost: readonly (readonly number[])[]
 }
 
-async function runDeposits(options: Partial<SimulateOptions>): Promise<DepositRun> {
+async function runDeposits(
+  options: Partial<SimulateOptions>,
+  subject = smallSystem,
+): Promise<DepositRun> {
   const lost: number[][] = []
   const done: number[] = []
   const result = await simulate(smallSystem, {
@@ -82,11 +86,31 @@ test('a failover is deterministic and appears in the fault coverage of the datab
 })
 
 test('a failover combined with other faults leaves nothing stuck', async () => {
-  const { result } = await runDeposits({
-    standby: { bank: '300ms', audit: '50ms' },
-    faults: ['failover', 'crash', 'db-connection-lost', 'sql-error', 'response-loss', 'duplicate'],
-    seeds: 5,
+  // A failover can lose a deposit whose event was delivered. Its retry then emits an event with a new ID.
+  const migrations = new URL('./audit/migrations/', import.meta.url)
+  const auditService = service(audit, sqlDatabase({ migrations }), {
+    handlers: {},
+    subscriptions: [
+      subscribe(bank.deposited, async ({ tx, event: { id, cents } }) => {
+        await tx.query('insert into seen values ($1, $2) on conflict do nothing', [id, cents])
+      }),
+    ],
   })
+  const { result } = await runDeposits(
+    {
+      standby: { bank: '300ms', audit: '50ms' },
+      faults: [
+        'failover',
+        'crash',
+        'db-connection-lost',
+        'sql-error',
+        'response-loss',
+        'duplicate',
+      ],
+      seeds: 5,
+    },
+    system('small', { services: [bankService, auditService] }),
+  )
 
   assert.deepEqual(
     result.violations.map(({ check, detail }) => `${check}: ${detail}`),

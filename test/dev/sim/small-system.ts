@@ -20,7 +20,8 @@ export const bank = contract('bank', {
 /** The audit service's contract, which is empty because the service only consumes events. */
 export const audit = contract('audit', {})
 
-const bankService = service(
+/** The bank alone. */
+export const bankService = service(
   bank,
   sql({ migrations: new URL('./bank/migrations/', import.meta.url) }),
   {

@@ -1,6 +1,7 @@
 /**
  * The list of sagas, newest first.
  */
+import { useStatus } from '../api/status.ts'
 import type { SagaSummary } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
 import { EmptyState } from '../components/empty-state.tsx'
@@ -11,6 +12,7 @@ import { Card, Page } from '../components/page.tsx'
 import { Pager } from '../components/pager.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { RelativeTime, ServiceName } from '../components/values.tsx'
+import { countOf } from '../format.ts'
 import { oneOf, pageUrl, useAddress } from '../router.ts'
 import { SagaStatus } from './saga/saga-status.tsx'
 
@@ -64,6 +66,7 @@ const COLUMNS: readonly Column<SagaSummary>[] = [
 /** All filters are in the address. */
 export function SagasPage() {
   const { parameters } = useAddress()
+  const { stuckSagas } = useStatus().counts
   const { service, name, id, cursor } = parameters
   const status = oneOf(parameters['status'], STATUSES)
   const query = useQuery('GET /api/sagas', { service, name, id, cursor, status })
@@ -89,6 +92,11 @@ export function SagasPage() {
         <ServiceFilter />
         <SelectFilter name="status" label="Status" options={[['', 'Any status'], ...options]} />
         <LinkedFilter name="name" label="Saga" />
+        {stuckSagas > 0 && status !== 'stuck' && (
+          <a href={pageUrl('sagas', { status: 'stuck' })}>
+            Show {countOf(stuckSagas, 'stuck saga')}
+          </a>
+        )}
       </div>
       <Loaded query={query}>
         {({ items, next }) => (

@@ -73,7 +73,7 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
   ],
   Operate: [
     { page: 'overrides', label: 'Overrides', icon: 'pause', key: 'w', count: 'overrides' },
-    { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q' },
+    { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q', count: 'lateQueues' },
     { page: 'sagas', label: 'Sagas', icon: 'saga', key: 's', count: 'stuckSagas', detail: 'saga' },
     { page: 'dead-letters', label: 'Dead letters', icon: 'mail', key: 'd', count: 'deadLetters' },
     {

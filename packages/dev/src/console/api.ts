@@ -265,6 +265,8 @@ export interface Status {
   readonly counts: {
     readonly deadLetters: number
     readonly stuckSagas: number
+    /** The queues in which a job has been due for over a minute. */
+    readonly lateQueues: number
     readonly firingAlerts: number
     /** In the last hour. */
     readonly unknownOutcomes: number

@@ -38,10 +38,15 @@ export function traceStatements<T>(statements: readonly Statement[], work: Promi
 const PREAMBLE = /^(begin isolation level|(release )?savepoint hf_|select \w+\.enter_bucket\()/
 
 function startStatementSpan(parent: Span, statements: readonly Statement[]): Span | undefined {
-  const texts = statements
-    .filter(({ text, isSetting }) => isSetting !== true && !PREAMBLE.test(text))
-    .map(({ text }) => sanitizeSql(text))
-  const name = summarize(texts.at(-1) ?? '')
+  const shown = statements.filter(
+    ({ text, isSetting }) => isSetting !== true && !PREAMBLE.test(text),
+  )
+  const texts = shown.map(({ text }) => sanitizeSql(text))
+  // The framework can add a query of its own after the application's statement.
+  const main = shown.findLastIndex(
+    ({ text, isApplication }) => isApplication || /^commit/i.test(text),
+  )
+  const name = summarize(texts.at(main) ?? '')
   return parent.child({
     name,
     kind: 'client',

@@ -1,7 +1,7 @@
 /**
  * An arrow of the map: all edges of one kind between two nodes. Clicking it selects the least healthy.
  */
-import type { LiveMap, MapArrow } from '../../api/types.ts'
+import type { LiveMap, MapArrow, Override } from '../../api/types.ts'
 import { StatusIcon, toneOf } from '../../components/badge.tsx'
 import { Icon } from '../../components/icon.tsx'
 import { formatDuration, formatRate } from '../../format.ts'
@@ -66,9 +66,7 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       {overrides[0] === undefined ? (
         <span class="declared truncate">{describeLimits(edges)}</span>
       ) : (
-        <span class="truncate text-fault">
-          {overrides[0].limits} {overrides[0].tenant && `(${overrides[0].tenant})`}
-        </span>
+        <span class="truncate text-fault">{describeOverride(overrides[0])}</span>
       )}
       <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
         {isUnhealthy && <span class="visually-hidden">{arrow.health}: </span>}
@@ -76,6 +74,11 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       </span>
     </a>
   )
+}
+
+function describeOverride({ limits, tenant, caller }: Override): string {
+  const filters = [tenant, caller].filter(Boolean).join(', ')
+  return filters === '' ? limits : `${filters}: ${limits}`
 }
 
 function describeTraffic({ observed, kind }: MapArrow): string {

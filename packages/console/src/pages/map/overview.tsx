@@ -5,6 +5,7 @@ import { useStatus } from '../../api/status.ts'
 import type { LiveMap, MapEdge, MapFinding, Observed } from '../../api/types.ts'
 import { StatusIcon, toneOf } from '../../components/badge.tsx'
 import { EmptyState } from '../../components/empty-state.tsx'
+import { useOverrides } from '../../components/override-notes.tsx'
 import { Card, Facts } from '../../components/page.tsx'
 import { TextWithCode } from '../../components/values.tsx'
 import { countOf, formatCount, formatEdge, formatRate } from '../../format.ts'
@@ -49,7 +50,9 @@ export function Overview({ map }: { map: LiveMap }) {
 }
 
 function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
-  const { stuckSagas, firingAlerts } = useStatus().counts
+  const { stuckSagas, lateQueues, firingAlerts } = useStatus().counts
+  // Other overrides are drawn on their edges.
+  const overrides = useOverrides('job', 'saga')
   const { urlWith } = useAddress()
   const unhealthy = byUrgency(edges).filter(({ health }) => /failing|degraded/.test(health))
   const others = [
@@ -69,6 +72,20 @@ function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
           },
         ]
       : []),
+    ...(lateQueues > 0
+      ? [
+          {
+            status: 'degraded',
+            url: pageUrl('jobs'),
+            text: `${countOf(lateQueues, 'queue')} with jobs that have waited over a minute`,
+          },
+        ]
+      : []),
+    ...overrides.map(({ subject, limits }) => ({
+      status: 'paused',
+      url: pageUrl('overrides'),
+      text: `${subject}: ${limits}`,
+    })),
     ...(firingAlerts > 0
       ? [{ status: 'burning', url: pageUrl('slos'), text: countOf(firingAlerts, 'burning SLO') }]
       : []),
@@ -87,7 +104,7 @@ function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
   return (
     <ul class="list scrolls">
       {others.map(({ status, url, text }) => (
-        <li key={url}>
+        <li key={text}>
           <StatusIcon status={status} />
           <div>
             <a class="row-link" href={url}>

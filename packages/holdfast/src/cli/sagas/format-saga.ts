@@ -49,6 +49,7 @@ export function formatSummary(saga: InService<SagaSummary>): string {
     const label = isOverrideText(step.lastError ?? '') ? 'held' : 'failing'
     lines.push(`${paint('yellow', label)}  ${escapeText(`${description}: ${step.lastError}`)}`)
   }
+  if (isPaused && lines.length > 1) lines.push('Nothing is retried until `holdfast sagas resume`.')
   return lines.join('\n    ')
 }
 
