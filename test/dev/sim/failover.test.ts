@@ -28,7 +28,7 @@ async function runDeposits(
 ): Promise<DepositRun> {
   const lost: number[][] = []
   const done: number[] = []
-  const result = await simulate(smallSystem, {
+  const result = await simulate(subject, {
     seeds: SEEDS,
     faults: ['failover'],
     workload: async (world) => {
