@@ -242,8 +242,9 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     counts: {
       deadLetters: sum(databases.flatMap(({ outbox }) => outbox.map((each) => each.deadLetters))),
       stuckSagas: sum(databases.flatMap(({ sagas }) => sagas.map((each) => each.stuck))),
-      lateQueues: databases.flatMap(({ jobs }) => jobs).filter(({ ageMs }) => ageMs > MINUTE_MS)
-        .length,
+      lateQueues: databases
+        .flatMap(({ jobs = [] }) => jobs)
+        .filter(({ ageMs }) => ageMs > MINUTE_MS).length,
       firingAlerts: listSlos(context).filter(({ status }) => status === 'burning').length,
       unknownOutcomes: countUnknownOutcomes(storage, nowAtMs - HOUR_MS),
       faults: faults?.size ?? 0,
