@@ -38,17 +38,12 @@ export class HeldCalls {
 
   /** Makes one call. Each invocation of `send` must use the same idempotency key. */
   async call(runtime: EdgeRuntime, send: () => Promise<CallResult>): Promise<CallResult> {
-    for (let previous: HoldfastError | undefined; ;) {
+    for (let previous: CallFailure | undefined; ;) {
       if (this.#endedWith !== undefined) throw this.#endedWith
-      const result = await this.#track(runtime, send())
-      // The run was stopped while it was still trying to get past the override.
-      if (previous !== undefined && 'error' in result && result.class === 'cancelled')
-        return failureFromError(runtime, { attempt: result.attempts }, previous, {
-          effect: result.error.effect,
-          class: result.class,
-        })
-      if (!isHeld(result) || (result.kind === 'unknown' && !runtime.isIdempotent)) return result
-      previous = result.error
+      const result = combine(runtime, previous, await this.#track(runtime, send()))
+      if (!isHeld(result) || result.class === 'cancelled') return result
+      if (result.kind === 'unknown' && !runtime.isIdempotent) return result
+      previous = result
       const others = await Promise.all(this.#inFlight.keys())
       if (this.#options.isBackground && !others.every(isHeld)) continue
       const mustWait = this.#unkeyed !== undefined || this.#passed >= OVERRIDE_BORROW_MAX
@@ -81,6 +76,23 @@ export class HeldCalls {
       this.#inFlight.delete(sending)
     }
   }
+}
+
+/**
+ * Returns the result of a call that was sent again. It keeps an unknown effect (C3 in `client-pipeline.ts`),
+ * and a call that is canceled meanwhile has still failed because of the override.
+ */
+function combine(
+  runtime: EdgeRuntime,
+  previous: CallFailure | undefined,
+  result: CallResult,
+): CallResult {
+  if (previous === undefined || !('error' in result)) return result
+  const { error } = result.class === 'cancelled' ? previous : result
+  return failureFromError(runtime, { attempt: result.attempts }, error, {
+    effect: previous.kind === 'unknown' ? 'unknown' : result.error.effect,
+    class: result.class,
+  })
 }
 
 function isHeld(result: CallResult): result is CallFailure {
