@@ -29,11 +29,10 @@ export function findRepeatedRequest(evidence: Evidence): Finding | undefined {
   const expected = without === 'the last fault' && passing ? groupCopies(passing) : undefined
   const found = [...groupCopies(failing)].flatMap(([name, copies]) => {
     const count = countDeliveries(copies)
-    // Without a run to compare, equal requests may be separate intents unless they share a trace.
+    // Without a run to compare, equal requests may be separate intents unless they share an origin.
     const isRepeated = expected
       ? count > Math.max(1, countDeliveries(expected.get(name) ?? []))
-      : count > 1 &&
-        copies.every(({ traceId }) => traceId !== undefined && traceId === copies[0].traceId)
+      : count > 1 && haveOneOrigin(copies, failing)
     if (!isRepeated) return []
     const write = findWriteOfEach(copies, evidence)
     const usual = countDeliveries(expected?.get(name) ?? [])
@@ -64,6 +63,15 @@ export function findRepeatedRequest(evidence: Evidence): Finding | undefined {
     operation,
     write,
   )
+}
+
+/** A client's retry starts a new trace, but has the same idempotency key. */
+function haveOneOrigin(copies: Copies, { calls }: History): boolean {
+  const origins = copies.map(({ traceId }) => {
+    const first = calls.find((each) => traceId !== undefined && each.traceId === traceId)
+    return first?.key === undefined ? traceId : `${first.edge} ${first.request} ${first.key}`
+  })
+  return origins.every((each) => each !== undefined && each === origins[0])
 }
 
 /** A handler that looks for an earlier copy is idempotent only until two copies overlap. */
