@@ -49,13 +49,12 @@ export function Overview({ map }: { map: LiveMap }) {
   )
 }
 
-function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
+/** Returns what needs attention, apart from edges. */
+function useOtherProblems(nodes: LiveMap['nodes']) {
   const { stuckSagas, lateQueues, firingAlerts } = useStatus().counts
   // Other overrides are drawn on their edges.
   const overrides = useOverrides('job', 'saga')
-  const { urlWith } = useAddress()
-  const unhealthy = byUrgency(edges).filter(({ health }) => /failing|degraded/.test(health))
-  const others = [
+  return [
     ...nodes
       .filter(({ outage }) => outage !== null)
       .map(({ name, health, outage }) => ({
@@ -90,6 +89,12 @@ function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
       ? [{ status: 'burning', url: pageUrl('slos'), text: countOf(firingAlerts, 'burning SLO') }]
       : []),
   ]
+}
+
+function Problems({ map: { nodes, edges } }: { map: LiveMap }) {
+  const { urlWith } = useAddress()
+  const unhealthy = byUrgency(edges).filter(({ health }) => /failing|degraded/.test(health))
+  const others = useOtherProblems(nodes)
   if (unhealthy.length + others.length === 0) {
     const isIdle = edges.every(({ health }) => health === 'idle')
     return (
