@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type Call,
   command,
@@ -20,6 +19,7 @@ import {
 } from 'holdfast'
 import { type OverrideOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { sleep } from '../../dev/sim/small-system.ts'
 
 const Plan = z.enum(['three', 'thirty', 'parallel', 'text first', 'text late', 'text elsewhere'])
 const Work = z.object({ plan: Plan })
