@@ -21,7 +21,15 @@ import { type OverrideOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../dev/sim/small-system.ts'
 
-const Plan = z.enum(['three', 'thirty', 'parallel', 'text first', 'text late', 'text elsewhere'])
+const Plan = z.enum([
+  'three',
+  'thirty',
+  'parallel',
+  'text first',
+  'text late',
+  'text elsewhere',
+  'text wrapped',
+])
 const Work = z.object({ plan: Plan })
 const Nothing = z.object({})
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
@@ -46,6 +54,10 @@ const counts = { texts: 0, finds: 0, finished: 0 }
 async function follow(plan: z.infer<typeof Plan>, call: Call): Promise<void> {
   if (plan === 'text elsewhere') await call(toAgent.notify, {})
   if (plan === 'text first') await call(toSms.send, {})
+  if (plan === 'text wrapped')
+    await follow('text first', call).catch((cause: unknown) => {
+      throw new Error('the customer was not found', { cause })
+    })
   if (plan === 'parallel') await Promise.all([1, 2, 3].map(() => call(toCrm.find, {})))
   if (plan === 'text late')
     await Promise.all([call(toCrm.find, {}), sleep(30).then(() => call(toSms.send, {}))])
@@ -182,6 +194,7 @@ for (const target of ['desk>crm', 'crm']) {
 
 for (const [operation, plan] of [
   ['announce', 'text first'],
+  ['announce', 'text wrapped'],
   ['enqueue', 'text elsewhere'],
   ['start', 'text elsewhere'],
 ] as const) {

@@ -12,7 +12,12 @@
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
-import { type Code, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import {
+  type Code,
+  findHoldfastError,
+  HoldfastError,
+  isHoldfastError,
+} from '../base/errors/index.ts'
 import { ConnectionWaitError } from './connection-share.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
@@ -87,21 +92,14 @@ export function databaseError(error: unknown): HoldfastError {
 
 const DATABASE_CODES = /^HF_(DB_|LEASE_LOST|PROJECTION_NOT_READY)/
 
-/** Maximum depth to which a `cause` chain is followed. */
-const CAUSE_DEPTH_MAX = 8
-
 /**
  * Finds the database error in a thrown value's `cause` chain, because libraries such as Drizzle
  * wrap it in their own errors. Returns `undefined` if there is none. If the error was wrapped, the
  * result's `cause` is the thrown value. A statement can also fail because it read a half-built table.
  */
 export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
-  let error = thrown
-  for (let depth = 0; depth < CAUSE_DEPTH_MAX && error instanceof Error; depth += 1) {
-    if (isHoldfastError(error)) break
-    error = error.cause
-  }
-  if (!isHoldfastError(error)) return undefined
+  const error = findHoldfastError(thrown)
+  if (error === undefined) return undefined
   if (!DATABASE_CODES.test(error.code) && !(error instanceof ConnectionWaitError)) return undefined
   if (error === thrown) return error
   const { code, detail, effect, data } = error

@@ -95,3 +95,16 @@ export class HoldfastError extends Error {
 export function isHoldfastError(value: unknown, code?: Code): value is HoldfastError {
   return value instanceof HoldfastError && (code === undefined || value.code === code)
 }
+
+/** Maximum depth to which a `cause` chain is followed. */
+const CAUSE_DEPTH_MAX = 8
+
+/** Returns the first `HoldfastError` among an error and its causes. */
+export function findHoldfastError(thrown: unknown): HoldfastError | undefined {
+  let error = thrown
+  for (let depth = 0; depth < CAUSE_DEPTH_MAX && error instanceof Error; depth += 1) {
+    if (isHoldfastError(error)) break
+    error = error.cause
+  }
+  return isHoldfastError(error) ? error : undefined
+}

@@ -8,6 +8,7 @@ export {
   type ExternalResponse,
   type HoldfastErrorOptions,
   HoldfastError,
+  findHoldfastError,
   isHoldfastError,
   type RetryHint,
 } from './error.ts'

@@ -29,7 +29,12 @@ import {
   type JobStatus,
   type JobTransactionOptions,
 } from '../../model/index.ts'
-import { type CallFactory, createPrepareContext, HeldCalls } from '../../rpc/index.ts'
+import {
+  type CallFactory,
+  createPrepareContext,
+  HeldCalls,
+  OverrideWaiter,
+} from '../../rpc/index.ts'
 import {
   currentContext,
   captureContext,
@@ -98,7 +103,6 @@ type Ending =
 const TRANSACTION_MS = { default: 5_000, max: 60_000 }
 const CONFLICTS = { roundsMax: 30, delayMs: 500 }
 const CONNECT_TIMEOUT_MS = 30_000
-const OVERRIDE_POLL_MS = 1_000
 
 /** One attempt. Call `run` once. */
 export class Attempt {
@@ -113,10 +117,8 @@ export class Attempt {
   readonly #abandoned = Promise.withResolvers<void>()
   readonly #cancelTimers: (() => void)[] = []
   readonly #interruptions = new Set<Interruption>()
-  readonly #held = new HeldCalls({ isBackground: true, wait: () => this.#waitForOverride() })
-  #overrideWait: Promise<boolean> | undefined
-  /** The time that calls have waited for overrides, which does not count against the timeout. */
-  #heldMs = 0
+  readonly #held = new HeldCalls({ isBackground: true, wait: () => this.#waiter.wait() })
+  readonly #waiter: OverrideWaiter
   #phase: 'loading' | 'running' | 'returned' | 'abandoned' = 'loading'
   #ending: Ending | undefined
   #progress: string | null = null
@@ -130,6 +132,10 @@ export class Attempt {
     this.options = options
     this.confirmedMs = options.claimedMs
     this.#commits = claimed.commits
+    this.#waiter = new OverrideWaiter(
+      serviceContext.world.timers,
+      () => !this.#isOver && this.#interruptions.size === 0,
+    )
     this.#operation = startBackgroundOperation(serviceContext, {
       kind: 'jobs',
       operation: jobOperation(job),
@@ -201,7 +207,9 @@ export class Attempt {
     const { job, claimed } = this.options
     this.#phase = 'running'
     devHooks.onValues?.(currentContext()?.trace, { input: context.input })
-    this.#timeOutAfter(job.timeoutMs)
+    this.#cancelTimers.push(
+      this.#waiter.timeOutAfter(job.timeoutMs, () => this.interrupt('timeout')),
+    )
     this.#report('started', Math.max(0, claimed.waitedMs))
     // The function was declared for this job's schemas, contract and database.
     const returned = new Promise((resolve) => resolve(job.run(context as never))).finally(
@@ -217,26 +225,6 @@ export class Attempt {
     }
     if (this.#interruptions.size > 0) throw this.#interruptedError()
     return value
-  }
-
-  #timeOutAfter(ms: number): void {
-    const heldMs = this.#heldMs
-    this.#after(ms, () =>
-      this.#heldMs > heldMs ? this.#timeOutAfter(this.#heldMs - heldMs) : this.interrupt('timeout'),
-    )
-  }
-
-  /** Concurrent calls share one wait, so that its time counts once. */
-  #waitForOverride(): Promise<boolean> {
-    const canContinue = (): boolean => !this.#isOver && this.#interruptions.size === 0
-    if (!canContinue()) return Promise.resolve(false)
-    return (this.#overrideWait ??= new Promise((resolve) => {
-      this.#heldMs += OVERRIDE_POLL_MS
-      this.options.serviceContext.world.timers.after(OVERRIDE_POLL_MS, () => {
-        this.#overrideWait = undefined
-        resolve(canContinue())
-      })
-    }))
   }
 
   /** Completes the job, or returns what else its function has asked for. */

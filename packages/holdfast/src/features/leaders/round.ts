@@ -16,10 +16,14 @@ import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { type Leader, leaderOperation } from '../../model/index.ts'
-import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
+import {
+  type CallFactory,
+  createPrepareContext,
+  HeldCalls,
+  OverrideWaiter,
+} from '../../rpc/index.ts'
 import { errorTypeOf } from '../../telemetry/index.ts'
-import { Deadline } from '../../base/time/index.ts'
-import { withDeadline } from '../../base/world/index.ts'
+import { TimedSignal } from '../../base/world/index.ts'
 import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
 import { restrictCalls } from './restrict-calls.ts'
 
@@ -80,15 +84,25 @@ async function prepare(
     term.resign(error)
     return error
   }
-  const timed = withDeadline(world.timers, leader.timeoutMs, resign, term.signal)
+  let isOver = false
+  const timed = new TimedSignal({ reason: resign }, term.signal)
+  const waiter = new OverrideWaiter(world.timers, () => !isOver && term.isHeld() && !timed.aborted)
+  timed.attachTimer({ cancel: waiter.timeOutAfter(leader.timeoutMs, () => timed.onTime()) })
+  const held = new HeldCalls({ isBackground: true, wait: () => waiter.wait() })
   const claim = { scope: leaderOperation(service.name, leader.name), id: progress.round }
-  const call = restrictCalls(calls.bind(timed, undefined, claim), leader, term)
-  const deadline = Deadline.in(world.clock, leader.timeoutMs)
+  const call = restrictCalls(calls.bind(timed, undefined, claim, held), leader, term)
+  const endMs = world.clock.monotonicMs() + leader.timeoutMs
+  const deadline = {
+    remainingMs: () => Math.max(0, endMs + waiter.waitedMs - world.clock.monotonicMs()),
+  }
   const context = createPrepareContext(subject, call, timed, { serviceContext, deadline })
   try {
     // The handler was declared for this cursor schema.
     return await leader.handler.prepare(context as never)
+  } catch (error) {
+    throw held.end(error)
   } finally {
+    isOver = true
     timed.release()
   }
 }

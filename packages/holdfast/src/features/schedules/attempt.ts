@@ -9,7 +9,7 @@ import { findDatabaseError } from '../../db/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { scheduleOperation } from '../../model/index.ts'
-import { type CallFactory, createPrepareContext } from '../../rpc/index.ts'
+import { type CallFactory, createPrepareContext, HeldCalls } from '../../rpc/index.ts'
 import { type TelemetryEvent } from '../../telemetry/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { formatTimestamp, type TimedSignal, toDate, withDeadline } from '../../base/world/index.ts'
@@ -88,13 +88,18 @@ async function runPhases(
   let prepared: unknown
   if (prepare !== undefined) {
     const scope = `schedule:${scheduleOperation(serviceContext.service.name, declared.name)}`
-    const call = calls.bind(timed, undefined, { scope, id: formatTimestamp(state.slotMs) })
+    const held = new HeldCalls({ isBackground: true })
+    const call = calls.bind(timed, undefined, { scope, id: formatTimestamp(state.slotMs) }, held)
     const context = createPrepareContext({ slot: toDate(state.slotMs) }, call, timed, {
       serviceContext,
       deadline,
     })
     // The casts are safe because the handler was declared for this contract and database.
-    prepared = await untilAborted(timed.signal, () => prepare(context as never))
+    prepared = await untilAborted(timed.signal, () => prepare(context as never)).catch(
+      (error: unknown) => {
+        throw held.end(error)
+      },
+    )
   }
   if (deadline.hasPassed()) throw timeout(declared)
   const completed = completeAttempt(declared, state)

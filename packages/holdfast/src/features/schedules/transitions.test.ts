@@ -158,3 +158,23 @@ test('a failing backfill backs off, and then yields to the regular slots', () =>
     backfill: null,
   })
 })
+
+test('an override does not use up the attempts of a backfill', () => {
+  const declared = declare()
+  let state = startBackfill(initialState(declared, 95 * MINUTE), [0], 95 * MINUTE) ?? assert.fail()
+  for (let minute = 96; minute < 116; minute += 1) {
+    const failure = { nowMs: minute * MINUTE, jitter: 1, error: 'HF_OVERRIDE_ACTIVE' }
+    state = failAttempt(declared, start(declared, state, minute), failure)
+  }
+  assert.deepEqual(run(declared, [116], state), [0, 110])
+})
+
+test('only an operator retries a slot that an override has stopped after a command without a key', () => {
+  const failure = { nowMs: 10 * MINUTE, jitter: 1, error: 'HF_OVERRIDE_UNSAFE_RETRY' }
+  const stop = (declared: DeclaredSchedule): ScheduleState =>
+    failAttempt(declared, start(declared, initialState(declared, 0), 10), failure)
+  const [latest, all] = [declare(), declare({ missed: 'all' })]
+  assert.deepEqual(run(latest, [19, 20], stop(latest)), [20])
+  assert.deepEqual(run(all, [19, 20], stop(all)), [])
+  assert.deepEqual(run(all, [21], requestRun(stop(all), 21 * MINUTE)), [10, 20])
+})

@@ -11,10 +11,13 @@
  *       that declares them has responded to a challenge (ADR 0039).
  *   R5. After CRASHES_MAX attempts in a row have not finished, the schedule is parked: it makes one
  *       attempt per hour, or when an operator requests one.
+ *   R6. An attempt that an override rejects is not counted. If it has called a command without an
+ *       idempotency key, only an operator can retry its slot.
  */
 import type { Schedule } from '../../model/index.ts'
 import type { CronSlots } from '../../base/time/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
+import { isOverrideText } from '../../policy/index.ts'
 
 /** A row of `hf.schedule`. The columns are described in `tables.ts`. */
 export interface ScheduleState {
@@ -64,6 +67,10 @@ const PARKED_MS = 3_600_000
 
 const BACKOFF_BASE_MS = 1_000
 const BACKOFF_CAP_MS = 300_000
+const OVERRIDE_RECHECK_MS = 10_000
+
+/** The start of the year 9999, for an attempt that only an operator can make due. */
+const NEVER_MS = 253_370_764_800_000
 
 /** Returns the state of a new schedule. It has missed nothing. */
 export function initialState(
@@ -193,18 +200,33 @@ function endBackfill(slots: CronSlots, state: ScheduleState): ScheduleState {
   return { ...state, ...pending(slots.nextAfter(sinceMs)), backfill: null }
 }
 
-/** Releases the claim of a failed attempt and sets the time of the retry. `jitter` is in [0, 1). */
+/** Releases the claim of a failed attempt and sets the time of the retry. `jitter` is in [0, 1), and `error` begins with its code. */
 export function failAttempt(
   { missed, slots }: DeclaredSchedule,
   state: ScheduleState,
   { nowMs, jitter, error }: { readonly nowMs: number; readonly jitter: number; error: string },
 ): ScheduleState {
-  const backoffMs = exponentialBackoffMs(BACKOFF_BASE_MS, state.attempts - 1, BACKOFF_CAP_MS)
-  const retryMs = nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
+  const isOverridden = isOverrideText(error)
+  // One attempt remains, which marks the slot as started.
+  const attempts = isOverridden ? Math.max(1, state.attempts - 1) : state.attempts
+  const backoffMs = isOverridden
+    ? OVERRIDE_RECHECK_MS
+    : exponentialBackoffMs(BACKOFF_BASE_MS, state.attempts - 1, BACKOFF_CAP_MS)
+  const retryMs = error.startsWith('HF_OVERRIDE_UNSAFE_RETRY')
+    ? NEVER_MS
+    : nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
   // A backoff must not delay a slot that replaces the failing one.
   const isKept = missed === 'all' || state.backfill !== null
   const nextMs = isKept ? retryMs : Math.min(retryMs, slots.nextAfter(state.slotMs))
-  return { ...state, claim: null, nextMs, lastError: error, challengedMs: null, crashes: 0 }
+  return {
+    ...state,
+    claim: null,
+    nextMs,
+    attempts,
+    lastError: error,
+    challengedMs: null,
+    crashes: 0,
+  }
 }
 
 /** Makes a run due now: the pending slot if it is due or failing, and otherwise an extra slot. */

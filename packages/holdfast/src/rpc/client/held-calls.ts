@@ -12,7 +12,7 @@
  *   H3. If a run fails after such a command, its error says that it must not start again by itself.
  *   H4. After an override has ended a run, its remaining branches make no calls.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { findHoldfastError, HoldfastError } from '../../base/errors/index.ts'
 import { isOverridden, OVERRIDE_BORROW_MAX } from '../../policy/index.ts'
 import { type CallFailure, type CallResult, type EdgeRuntime, failureFromError } from './types.ts'
 
@@ -53,10 +53,11 @@ export class HeldCalls {
 
   /** Ends the run with what it has thrown, and returns the error to report instead (H3, H4). */
   end(thrown: unknown): unknown {
-    if (!isHoldfastError(thrown) || !isOverridden(thrown)) return thrown
-    this.#endedWith = thrown
+    const rejection = findRejection(thrown)
+    if (rejection === undefined) return thrown
+    this.#endedWith = rejection
     const unkeyed = this.#unkeyed ?? [...this.#inFlight.values()].find((each) => !each.isIdempotent)
-    if (unkeyed === undefined) return thrown
+    if (unkeyed === undefined) return rejection
     return new HoldfastError('HF_OVERRIDE_UNSAFE_RETRY', {
       detail: `it has already called ${unkeyed.name}, which has no idempotency key`,
       cause: thrown,
@@ -93,6 +94,12 @@ function combine(
     effect: previous.kind === 'unknown' ? 'unknown' : result.error.effect,
     class: result.class,
   })
+}
+
+/** Finds an override's error, also if the application has wrapped it in an error of its own. */
+function findRejection(thrown: unknown): HoldfastError | undefined {
+  const error = findHoldfastError(thrown)
+  return isOverridden(error) || error?.code === 'HF_OVERRIDE_UNSAFE_RETRY' ? error : undefined
 }
 
 function isHeld(result: CallResult): result is CallFailure {

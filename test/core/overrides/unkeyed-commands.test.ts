@@ -1,0 +1,142 @@
+/**
+ * An override does not repeat a command without an idempotency key in a batch of events, a schedule or a leader.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  type Call,
+  command,
+  contract,
+  edge,
+  event,
+  leader,
+  query,
+  schedule,
+  type Service,
+  service,
+  sql,
+  subscribe,
+  system,
+  withPrepare,
+} from 'holdfast'
+import { type Scenario, simulate } from 'holdfast-dev/sim'
+import { z } from 'zod'
+
+const Item = z.object({ id: z.int() })
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+const desk = contract('desk', {
+  announce: command({ input: z.object({ count: z.int() }) }),
+  announced: event({ payload: Item, orderingKey: ({ id }) => `${id % 20}` }),
+  text: command({ input: Item }),
+  find: query({ input: Item, output: z.boolean() }),
+})
+const agent = contract('agent', {})
+const toDesk = edge(desk, { deadline: '2s', only: ['text', 'find'] })
+const base = { uses: [toDesk], handlers: {} }
+
+const seen: Record<'texts' | 'finished', number[]> = { texts: [], finished: [] }
+const range = (from: number, to: number) =>
+  Array.from({ length: to - from }, (_, index) => from + index)
+
+const deskService = service(desk, database, {
+  handlers: {
+    announce({ input, emit }) {
+      for (const id of range(0, input.count)) emit.announced({ id })
+    },
+    text: ({ input }) => void seen.texts.push(input.id),
+    find: () => true,
+  },
+})
+
+async function notify(call: Call, id: number): Promise<void> {
+  await call(toDesk.text, { id })
+  await call(toDesk.find, { id })
+}
+
+/** Pauses `find` for 30 seconds. Returns the IDs that were seen until 15 seconds after that, sorted. */
+async function runPaused(agentService: Service, options: Pick<Scenario, 'broker'> = {}) {
+  Object.assign(seen, { texts: [], finished: [] })
+  let result: typeof seen | undefined
+  await simulate(system('office', { services: [deskService, agentService] }), {
+    ...options,
+    seeds: 1,
+    faults: [],
+    async workload(w) {
+      const expiry = w.override('agent>desk.find', { pause: true, for: '30s' })
+      await w.sleep('5s')
+      await w.client(desk).announce({ count: 60 })
+      await expiry
+      await w.sleep('15s')
+      // A dead letter is a violation, which the simulator replays.
+      result ??= {
+        texts: seen.texts.toSorted((a, b) => a - b),
+        finished: seen.finished.toSorted((a, b) => a - b),
+      }
+    },
+  })
+  return result ?? assert.fail('the workload did not finish')
+}
+
+for (const ack of ['broker', 'end-to-end'] as const) {
+  test(`the events of a failed batch are not prepared twice, and keep their order (ack: ${ack})`, async () => {
+    // Each key has three events. The first passes, the second is stopped, and the third waits behind it.
+    const subscription = subscribe(
+      desk.announced,
+      {
+        prepare: async ({ event: { id }, call }) => (id < 20 ? undefined : notify(call, id)),
+        run: ({ event: { id } }) => void seen.finished.push(id),
+      },
+      { ack },
+    )
+    const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
+    assert.deepEqual(await runPaused(subscriber, { broker: 'reliable' }), {
+      texts: range(20, 40),
+      finished: range(0, 20),
+    })
+  })
+}
+
+test('a schedule does not retry the slot, and runs later slots after the override', async () => {
+  const scheduled = service(agent, database, {
+    ...base,
+    schedules: [
+      schedule(
+        'remind',
+        { cron: '*/12 * * * * *' },
+        withPrepare(
+          ({ call, slot }) => notify(call, slot.getTime()),
+          ({ slot }) => void seen.finished.push(slot.getTime()),
+        ),
+      ),
+    ],
+  })
+  const { texts, finished } = await runPaused(scheduled)
+  assert.deepEqual(texts, [...new Set(texts)])
+  assert.ok(texts.length > finished.length, 'the override has stopped a slot')
+  assert.equal(finished.at(-1), texts.at(-1))
+})
+
+test('a leader waits at the rejected call for longer than its timeout, and can then still read', async () => {
+  const led = service(agent, database, {
+    ...base,
+    leaders: [
+      leader(
+        'poller',
+        { every: '8s', timeout: '5s', cursor: z.int(), uses: [toDesk.text, toDesk.find] },
+        withPrepare(
+          async ({ call, cursor = 0, read }) => {
+            await notify(call, cursor)
+            await read((tx) => tx.query('select 1'))
+          },
+          ({ cursor = 0 }) => {
+            seen.finished.push(cursor)
+            return cursor + 1
+          },
+        ),
+      ),
+    ],
+  })
+  const { texts, finished } = await runPaused(led)
+  assert.deepEqual(texts, finished)
+  assert.ok(finished.includes(2), 'the leader has continued')
+})
