@@ -144,7 +144,7 @@ function describeImpact(sources: Sources, { sinceMs, untilMs }: Period): string[
     return [objective.name, describeObjective(objective), `${total}`, `${bad}${note}`, rate]
   })
   return [
-    'These numbers count all traffic in whole minutes, regardless of trace sampling.',
+    'These numbers count all traffic in whole minutes, regardless of trace sampling. A call also counts as failed if an override rejected it, or if its fallback served the request.',
     table(
       ['Edge', 'Total', 'Failed', 'Succeeded', 'Unknown outcome', 'p99'],
       requests,

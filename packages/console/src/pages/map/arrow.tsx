@@ -36,6 +36,7 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
   const edges = edgesOf(map, arrow)
   const [first] = byUrgency(edges)
   const overrides = edges.flatMap((each) => each.overrides)
+  const overrideCount = new Set(overrides.map(({ id }) => id)).size
   const isUnhealthy = arrow.health === 'failing' || arrow.health === 'degraded'
   return (
     <a
@@ -66,7 +67,9 @@ export function ArrowLabel({ map, arrow, isSelected }: ArrowProps) {
       {overrides[0] === undefined ? (
         <span class="declared truncate">{describeLimits(edges)}</span>
       ) : (
-        <span class="truncate text-fault">{describeOverride(overrides[0])}</span>
+        <span class="truncate text-fault">
+          {overrideCount > 1 ? `${overrideCount} overrides` : describeOverride(overrides[0])}
+        </span>
       )}
       <span class={`observed truncate ${isUnhealthy ? `text-${toneOf(arrow.health)}` : ''}`}>
         {isUnhealthy && <span class="visually-hidden">{arrow.health}: </span>}

@@ -38,7 +38,7 @@ import { stopClockAtBreakpoints } from './breakpoints.ts'
 import { recordValues } from './record-values.ts'
 import type { DevTarget } from './target.ts'
 import { loadEnvFile } from './env-file.ts'
-import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
+import { createHoldFilter, formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
 import { withHostCheck } from './host-check.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
@@ -200,9 +200,11 @@ function callBoth<Args extends unknown[]>(
 }
 
 function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): TelemetryListener {
+  const isRepeatedHold = createHoldFilter()
   return (event) => {
     log(event)
     if (asJson) return printJson(toLogRecord(event))
+    if (isRepeatedHold(event, nodeClock.monotonicMs())) return
     const line = formatEvent(event, nodeClock.wallMs())
     if (line !== undefined) print(line)
   }

@@ -24,6 +24,20 @@ export function formatEvent(event: TelemetryEvent, wallMs: number): string | und
   return description === undefined ? undefined : formatLine(event.service, description, wallMs)
 }
 
+const HOLD_REMINDER_MS = 30_000
+
+/** Held events are offered many times per second. Returns a test for the reports that add nothing. */
+export function createHoldFilter(): (event: TelemetryEvent, nowMs: number) => boolean {
+  const printedAtMs = new Map<string, number>()
+  return (event, nowMs) => {
+    if (event.type !== 'event.delivery_failed' || !isOverrideText(event.error)) return false
+    const subscription = `${event.edge} ${event.event}`
+    if (nowMs - (printedAtMs.get(subscription) ?? -Infinity) < HOLD_REMINDER_MS) return true
+    printedAtMs.set(subscription, nowMs)
+    return false
+  }
+}
+
 /** Returns the line for a request to the public port that matches no route. */
 export function formatUnknownRoute(method: string, path: string, wallMs: number): string {
   const request = escapeText(`${method} ${path}`).padEnd(30)

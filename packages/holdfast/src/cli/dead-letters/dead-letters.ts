@@ -242,7 +242,12 @@ function printDead(cause: FailureCause): void {
 /** These events need no operator action. They are delivered once their consumer is fixed. */
 function printFailing(cause: FailureCause): void {
   printSummary(cause, 'failing')
-  print(paint('dim', '    Not dead-lettered. Delivery is retried until the consumer is fixed.'))
+  print(
+    paint(
+      'dim',
+      '    They are being retried, and can become dead letters. Events of the last minute are not counted.',
+    ),
+  )
   print(paint('dim', `    holdfast dead-letters show ${escapeText(cause.oldestId)}`))
 }
 

@@ -27,7 +27,7 @@ export async function runList(folder: string, { json }: Options): Promise<void> 
   for (const note of notes) print(note)
 }
 
-/** Prints the overrides of jobs or sagas above a list of them, because they explain why work is waiting. */
+/** Prints the overrides of jobs or sagas above a command's output, because they explain why work is waiting. */
 export async function printOverridesOf(
   system: System,
   kind: OverrideTarget['kind'],
@@ -40,7 +40,10 @@ export async function printOverridesOf(
       .filter((name) => only === undefined || name.slice(service.name.length + 1) === only.name)
     if (names.length === 0) continue
     const { overrides } = await runOnService(system, service, 'overrides.list', {})
-    for (const each of overrides) if (names.includes(each.target)) printOverride(each)
+    for (const each of overrides.filter(({ target }) => names.includes(target))) {
+      printOverride(each)
+      print('    This override applies until it expires, or until `holdfast overrides clear`.')
+    }
   }
 }
 

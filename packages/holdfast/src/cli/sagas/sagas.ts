@@ -81,7 +81,7 @@ export async function runShow(
   folder: string,
   options: OutputOptions,
 ): Promise<void> {
-  const [{ service }, details] = await runOnSaga(folder, given, 'sagas.show', {
+  const [{ service }, details] = await runOnSaga({ folder, given }, options, 'sagas.show', {
     id,
     withInputs: true,
   })
@@ -100,7 +100,7 @@ export async function runRetry(
   const { id, folder } = readSelection('saga', operands, options)
   if (id === undefined && assume !== undefined) throw usage('--assume needs the ID of one saga')
   if (id === undefined) return changeAll('retry', given, folder, options)
-  const [saga, failing] = await runOnSaga(folder, given, 'sagas.retry', {
+  const [saga, failing] = await runOnSaga({ folder, given }, options, 'sagas.retry', {
     id,
     assume,
     ...authorOf(options),
@@ -134,7 +134,7 @@ export async function runCancel(
 ): Promise<void> {
   const { id, folder } = readSelection('saga', operands, options)
   if (id === undefined) return changeAll('cancel', given, folder, options)
-  const [saga, result] = await runOnSaga(folder, given, 'sagas.cancel', {
+  const [saga, result] = await runOnSaga({ folder, given }, options, 'sagas.cancel', {
     id,
     ...authorOf(options),
   })
@@ -154,6 +154,7 @@ async function changeAll(
   const error = options.error ?? (action === 'retry' ? '' : undefined)
   const system = await loadSystem(folder)
   const { service, name } = await findSaga(system, given)
+  if (!json) await printOverridesOf(system, 'saga', { service, name })
   const filter = { name, status, tenant, error, limit: COUNT_MAX + 1 }
   const { sagas } = await runOnService(system, service, 'sagas.search', filter)
   if (sagas.length > COUNT_MAX) throw usage(`over ${COUNT_MAX} sagas match. Narrow the filter`)
@@ -186,7 +187,7 @@ export async function runAbandon(
   folder: string,
   options: ChangeOptions,
 ): Promise<void> {
-  const [saga, steps] = await runOnSaga(folder, given, 'sagas.abandon', {
+  const [saga, steps] = await runOnSaga({ folder, given }, options, 'sagas.abandon', {
     id,
     ...authorOf(options),
   })
@@ -209,8 +210,8 @@ export async function runSetPaused(
   const { id, folder } = readSelection('saga', operands, options)
   const parameters = { id, all, ...authorOf(options) }
   const [saga, result] = isPaused
-    ? await runOnSaga(folder, given, 'sagas.pause', parameters)
-    : await runOnSaga(folder, given, 'sagas.resume', { ...parameters, concurrency })
+    ? await runOnSaga({ folder, given }, options, 'sagas.pause', parameters)
+    : await runOnSaga({ folder, given }, options, 'sagas.resume', { ...parameters, concurrency })
   const control = { ...saga, isPaused, maxConcurrency: concurrency ?? null }
   if (options.json) return printJson({ ...control, id: id ?? null })
   if (id === undefined) return print(formatControl(control))
@@ -218,15 +219,16 @@ export async function runSetPaused(
   print(`${formatTitle({ ...saga, id })}  ${isPaused ? 'paused' : 'resumed'}${note}`)
 }
 
-/** Runs an operation on the service that has the saga name `given`. */
+/** Runs an operation on the service that has the saga name `given`, after printing the saga's overrides. */
 async function runOnSaga<Name extends keyof OperationResults>(
-  folder: string,
-  given: string,
+  { folder, given }: { readonly folder: string; readonly given: string },
+  { json }: OutputOptions,
   operation: Name,
   parameters: object,
 ): Promise<readonly [SagaName, OperationResults[Name]]> {
   const system = await loadSystem(folder)
   const { service, name } = await findSaga(system, given)
+  if (!json) await printOverridesOf(system, 'saga', { service, name })
   const result = await runOnService(system, service, operation, { name, ...parameters })
   return [{ service: service.name, name }, result]
 }

@@ -98,7 +98,7 @@ const SOURCE = 'hf.saga as saga left join hf.saga_control as control using (name
 const IS_PAUSED = `(saga.expires_at is null and (saga.is_paused or coalesce(control.is_paused, false)))`
 const IS_OVERDUE = `(wake_at < now() - interval '5 minutes' and updated_at < now() - interval '5 minutes'
   and not ${IS_PAUSED})`
-const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it waits for a concurrency limit.`
+const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it waits for an override or a concurrency limit.`
 
 const ACTIVE_STEPS = '$.steps[*] ? (@.status == "running" || @.status == "compensating")'
 
