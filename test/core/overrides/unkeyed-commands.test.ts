@@ -9,6 +9,7 @@ import {
   contract,
   edge,
   event,
+  HoldfastError,
   leader,
   query,
   schedule,
@@ -27,10 +28,14 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const desk = contract('desk', {
   announce: command({ input: z.object({ count: z.int() }) }),
   announced: event({ payload: Item, orderingKey: ({ id }) => `${id % 20}` }),
+  posted: event({ payload: Item }),
   text: command({ input: Item }),
   find: query({ input: Item, output: z.boolean() }),
 })
 const agent = contract('agent', {})
+const clerk = contract('clerk', {
+  notify: command({ input: Item, idempotencyKey: ({ id }) => `${id}` }),
+})
 const toDesk = edge(desk, { deadline: '2s', only: ['text', 'find'] })
 const base = { uses: [toDesk], handlers: {} }
 
@@ -42,6 +47,7 @@ const deskService = service(desk, database, {
   handlers: {
     announce({ input, emit }) {
       for (const id of range(0, input.count)) emit.announced({ id })
+      for (const id of range(0, 12)) emit.posted({ id })
     },
     text: ({ input }) => void seen.texts.push(input.id),
     find: () => true,
@@ -62,16 +68,17 @@ async function runPaused(agentService: Service, options: Pick<Scenario, 'broker'
     seeds: 1,
     faults: [],
     async workload(w) {
-      const expiry = w.override('agent>desk.find', { pause: true, for: '30s' })
+      const expiry = w.override('desk.find', { pause: true, for: '30s' })
       await w.sleep('5s')
       await w.client(desk).announce({ count: 60 })
       await expiry
       await w.sleep('15s')
-      // A dead letter is a violation, which the simulator replays.
       result ??= {
         texts: seen.texts.toSorted((a, b) => a - b),
         finished: seen.finished.toSorted((a, b) => a - b),
       }
+      // Otherwise the simulator would wait for the events behind the dead letters.
+      throw new Error('the observation has ended')
     },
   })
   return result ?? assert.fail('the workload did not finish')
@@ -139,4 +146,41 @@ test('a leader waits at the rejected call for longer than its timeout, and can t
   const { texts, finished } = await runPaused(led)
   assert.deepEqual(texts, finished)
   assert.ok(finished.includes(2), 'the leader has continued')
+})
+
+test('a message that is requeued does not run its dead letters again', async () => {
+  const failures = new Map<number, number>()
+  const subscription = subscribe(desk.posted, {
+    async prepare({ event: { id }, call }) {
+      if (id < 8) return notify(call, id)
+      failures.set(id, (failures.get(id) ?? 0) + 1)
+      if ((failures.get(id) ?? 0) <= 3)
+        throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'an outage' })
+    },
+    run: ({ event: { id } }) => void seen.finished.push(id),
+  })
+  const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
+  assert.deepEqual(await runPaused(subscriber, { broker: 'reliable' }), {
+    texts: range(0, 8),
+    finished: range(8, 12),
+  })
+})
+
+test('a leader stops if its callee cannot safely start again', async () => {
+  const toClerk = edge(clerk, { deadline: '5s', only: 'all' })
+  const led = service(clerk, database, {
+    uses: [toDesk, toClerk],
+    handlers: { notify: { prepare: ({ call, input }) => notify(call, input.id), run: () => {} } },
+    leaders: [
+      leader(
+        'poller',
+        { every: '8s', cursor: z.int(), uses: [toClerk.notify] },
+        withPrepare(
+          ({ call, cursor = 0 }) => call(toClerk.notify, { id: cursor }),
+          ({ cursor = 0 }) => cursor + 1,
+        ),
+      ),
+    ],
+  })
+  assert.deepEqual((await runPaused(led)).texts, [0, 1])
 })

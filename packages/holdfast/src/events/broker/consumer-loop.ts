@@ -184,7 +184,7 @@ export class ConsumerLoop {
     const decoded = [received, ...(received.following ?? [])].flatMap((each) =>
       this.#decode(queue, each),
     )
-    const wanted = received.redeliveries === 0 ? decoded : await parking.withoutSkipped(decoded)
+    const wanted = received.redeliveries === 0 ? decoded : await parking.withoutDeadLetters(decoded)
     const blocked = new Set(await parking.findBlockedKeys(wanted.map(({ key }) => key)))
     const envelopes = await parking.parkOverridden(wanted)
     const unblocked = envelopes.filter(({ key }) => !blocked.has(key))

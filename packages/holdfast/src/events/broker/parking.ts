@@ -84,14 +84,21 @@ export class Parking {
     })
   }
 
-  /** Removes the events that were parked before, and that an operator has skipped since. */
-  async withoutSkipped(envelopes: readonly Envelope[]): Promise<readonly Envelope[]> {
+  /**
+   * Removes the events that were parked before and are dead letters, or that an operator has skipped
+   * since. The lock has the same purpose as in `PARK`.
+   */
+  async withoutDeadLetters(envelopes: readonly Envelope[]): Promise<readonly Envelope[]> {
     const { rows } = await this.#serviceContext.database.query<{ id: string }>(
-      `select id from unnest($2::text[]) as given (id) where ${isSkippedSql('$1::text', 'given.id')}`,
-      [this.#queue.edge, envelopes.map(({ id }) => id)],
+      `with dead as (
+         select id from hf.outbox
+         where edge = $1 and partition = $3 and id = any($2::text[]) and due_at = 'infinity' for key share)
+       select id from dead union all
+       select id from unnest($2::text[]) as given (id) where ${isSkippedSql('$1::text', 'given.id')}`,
+      [this.#queue.edge, envelopes.map(({ id }) => id), this.#queue.partition],
     )
-    const skipped = new Set(rows.map(({ id }) => id))
-    return envelopes.filter(({ id }) => !skipped.has(id))
+    const dead = new Set(rows.map(({ id }) => id))
+    return envelopes.filter(({ id }) => !dead.has(id))
   }
 
   /** Parks a message. Without a `failure`, the relay makes its first attempt when its key is free. */

@@ -59,7 +59,7 @@ import {
   EVENTS_PATH,
   header,
   HeldCalls,
-  isTurnedAway,
+  isDependencyUnavailable,
   problemReply,
   publicClientId,
   readDeadlineMs,
@@ -550,18 +550,6 @@ async function runPrepare(
   } finally {
     timed.release()
   }
-}
-
-/**
- * Returns true if a dependency was unreachable, too slow or unavailable, which does not indicate a
- * bad message.
- */
-function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
-  if (!isHoldfastError(cause)) return false
-  // A denial ends when the dependency is deployed with the edge.
-  if (cause.code === 'HF_CALLER_DENIED' || isTurnedAway(cause)) return true
-  const { status } = catalog[cause.code]
-  return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }
 
 function createDependencyError(cause: HoldfastError): HoldfastError {

@@ -4,6 +4,7 @@
  */
 import type { Deadline } from '../../base/time/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import type { Subscription } from '../../model/index.ts'
 import type { ActiveOverride } from '../../policy/index.ts'
 import type { OperationContext } from '../../telemetry/index.ts'
 import { HandlerSlots } from './handler-slots.ts'
@@ -20,7 +21,7 @@ export function runWithinOverrides<T>(
     serviceContext,
     deadline,
   }: { readonly serviceContext: ServiceContext; readonly deadline: Deadline },
-  events: readonly { readonly context: OperationContext }[],
+  events: readonly { readonly context: OperationContext; readonly subscription: Subscription }[],
   work: () => Promise<T>,
 ): Promise<T> {
   const { operatorOverrides: all, world } = serviceContext
@@ -34,6 +35,8 @@ export function runWithinOverrides<T>(
     if (override.startsLeft(nowMs) < length) return Promise.reject(override.toError())
   for (const each of matches) each.recordStart(nowMs)
 
+  // A prepare phase that times out because it started late would repeat its calls.
+  const waitRatio = events[0]?.subscription.handler.prepare === undefined ? 0.5 : 0.1
   // Slots are taken in a fixed order, and those of a tenant first, so that its waiters hold no others.
   const ordered = [...byOverride.keys()].toSorted((a, b) =>
     a.stored.tenant < b.stored.tenant ? -1 : 1,
@@ -43,6 +46,6 @@ export function runWithinOverrides<T>(
     if (concurrency === undefined) return next
     const slots = slotsByOverride.get(override) ?? new HandlerSlots(concurrency, world.timers)
     slotsByOverride.set(override, slots)
-    return () => slots.run(undefined, deadline.remainingMs() / 2, next)
+    return () => slots.run(undefined, deadline.remainingMs() * waitRatio, next)
   }, work)()
 }

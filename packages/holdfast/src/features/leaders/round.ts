@@ -26,6 +26,10 @@ import { errorTypeOf } from '../../telemetry/index.ts'
 import { TimedSignal } from '../../base/world/index.ts'
 import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
 import { restrictCalls } from './restrict-calls.ts'
+import { pause } from '../../base/async/index.ts'
+
+/** How often a leader that waits for an operator reports its error. */
+const REMINDER_MS = 60_000
 
 /** What every round of a leader needs. */
 export interface RoundDependencies {
@@ -62,6 +66,9 @@ export async function runRound(
     const error = findDatabaseError(thrown) ?? thrown
     operation.end(errorTypeOf(error))
     if (!isCausedByAbort(error, term.signal)) report(error)
+    // Another attempt would repeat a command, so the leader keeps its lease until an operator restarts it.
+    if (isHoldfastError(error, 'HF_OVERRIDE_UNSAFE_RETRY'))
+      while (await pause(serviceContext.world, REMINDER_MS, term.signal)) report(error)
     return isHoldfastError(error, 'HF_LEASE_LOST') ? 'fenced' : 'failed'
   }
 }

@@ -176,5 +176,15 @@ test('only an operator retries a slot that an override has stopped after a comma
   const [latest, all] = [declare(), declare({ missed: 'all' })]
   assert.deepEqual(run(latest, [19, 20], stop(latest)), [20])
   assert.deepEqual(run(all, [19, 20], stop(all)), [])
+  for (const [previous, slots] of [
+    [all, []],
+    [latest, [15]],
+  ] as const) {
+    const changed = declare({ missed: previous.missed, cron: '*/15 * * * *' })
+    assert.deepEqual(
+      run(changed, [12, 15], replaceExpression(changed, stop(previous), 11 * MINUTE)),
+      slots,
+    )
+  }
   assert.deepEqual(run(all, [21], requestRun(stop(all), 21 * MINUTE)), [10, 20])
 })

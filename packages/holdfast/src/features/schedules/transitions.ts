@@ -116,6 +116,11 @@ export function replaceExpression(
   nowMs: number,
 ): ScheduleState {
   const replaced = { ...state, cron, timeZone, challengedMs: null }
+  if (state.claim === null && isUnsafeRetry(state.lastError) && state.attempts > 0)
+    return {
+      ...replaced,
+      nextMs: state.nextMs === NEVER_MS ? NEVER_MS : slots.nextAfter(state.slotMs),
+    }
   if (state.slotMs <= nowMs || state.attempts > 0 || state.isManual)
     return { ...replaced, claim: null, nextMs: state.slotMs }
   // The new expression applies from the challenge, so that the wait loses none of its slots.
@@ -212,7 +217,7 @@ export function failAttempt(
   const backoffMs = isOverridden
     ? OVERRIDE_RECHECK_MS
     : exponentialBackoffMs(BACKOFF_BASE_MS, state.attempts - 1, BACKOFF_CAP_MS)
-  const retryMs = error.startsWith('HF_OVERRIDE_UNSAFE_RETRY')
+  const retryMs = isUnsafeRetry(error)
     ? NEVER_MS
     : nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
   // A backoff must not delay a slot that replaces the failing one.
@@ -235,6 +240,10 @@ export function requestRun(state: ScheduleState, nowMs: number): ScheduleState {
   if (state.slotMs <= nowMs) return { ...state, isManual: true }
   const slotMs = Math.max(nowMs, (state.lastSlotMs ?? 0) + 1)
   return { ...state, ...pending(slotMs), isManual: true, nextMs: nowMs }
+}
+
+function isUnsafeRetry(error: string | null): boolean {
+  return error?.startsWith('HF_OVERRIDE_UNSAFE_RETRY') === true
 }
 
 function pending(

@@ -26,9 +26,9 @@ async function callAfterUnkeyed(...results: CallResult[]) {
 test('a call that may have taken effect does not become a definite failure when it is sent again', async () => {
   const { result } = await callAfterUnkeyed(
     failure('HF_OVERRIDE_ACTIVE', 'unknown', 'short-timeout'),
-    failure('HF_CALL_NOT_SENT', 'none', 'not-sent'),
+    failure('HF_INPUT_INVALID', 'none', 'local'),
   )
-  assert.deepEqual([result.kind, result.error.code], ['unknown', 'HF_CALL_NOT_SENT'])
+  assert.deepEqual([result.kind, result.error.code], ['unknown', 'HF_INPUT_INVALID'])
 })
 
 test('H3: a run that is stopped while it tries to get past an override must not start again', async () => {
@@ -37,4 +37,24 @@ test('H3: a run that is stopped while it tries to get past an override must not 
     failure('HF_CALL_NOT_SENT', 'none', 'cancelled'),
   )
   assert.ok(isHoldfastError(held.end(result.error), 'HF_OVERRIDE_UNSAFE_RETRY'))
+})
+
+test('H5: a waiting call outlasts a restart of its callee, and a long outage leaves its run to an operator', async () => {
+  const paused = failure('HF_OVERRIDE_ACTIVE', 'none', 'local')
+  const down = failure('HF_CALL_NOT_SENT', 'none', 'not-sent')
+  const restart = await callAfterUnkeyed(
+    paused,
+    down,
+    paused,
+    failure('HF_INPUT_INVALID', 'none', 'local'),
+  )
+  assert.equal(restart.result.error.code, 'HF_INPUT_INVALID')
+
+  const { held, result } = await callAfterUnkeyed(
+    paused,
+    ...Array.from({ length: 300 }, () => down),
+  )
+  assert.ok(
+    isHoldfastError(held.end(new AggregateError([result.error])), 'HF_OVERRIDE_UNSAFE_RETRY'),
+  )
 })

@@ -11,10 +11,16 @@
  *       lends it, waits for the override if it can.
  *   H3. If a run fails after such a command, its error says that it must not start again by itself.
  *   H4. After an override has ended a run, its remaining branches make no calls.
+ *   H5. A waiting call also outlasts an outage of its callee, which is often restarted while it is paused.
+ *       If the outage is too long, the call has failed because of the override.
  */
 import { findHoldfastError, HoldfastError } from '../../base/errors/index.ts'
 import { isOverridden, OVERRIDE_BORROW_MAX } from '../../policy/index.ts'
 import { type CallFailure, type CallResult, type EdgeRuntime, failureFromError } from './types.ts'
+import { isDependencyUnavailable } from './turned-away.ts'
+
+/** The most times in a row that a waiting call finds its callee unavailable (H5). That is at least 5 minutes. */
+const OUTAGE_SENDS_MAX = 300
 
 interface Options {
   /** False for a request, whose calls must stay within the attempts that the map shows. */
@@ -38,16 +44,23 @@ export class HeldCalls {
 
   /** Makes one call. Each invocation of `send` must use the same idempotency key. */
   async call(runtime: EdgeRuntime, send: () => Promise<CallResult>): Promise<CallResult> {
+    let hasWaited = false
+    let outageSends = 0
     for (let previous: CallFailure | undefined; ;) {
       if (this.#endedWith !== undefined) throw this.#endedWith
-      const result = combine(runtime, previous, await this.#track(runtime, send()))
-      if (!isHeld(result) || result.class === 'cancelled') return result
+      const latest = await this.#track(runtime, send())
+      const isOutage = hasWaited && isUnavailable(latest)
+      outageSends = isOutage ? outageSends + 1 : 0
+      const result = combine(runtime, previous, latest, isOutage)
+      if (!isHeld(result) || result.class === 'cancelled' || outageSends >= OUTAGE_SENDS_MAX)
+        return result
       if (result.kind === 'unknown' && !runtime.isIdempotent) return result
       previous = result
       const others = await Promise.all(this.#inFlight.keys())
-      if (this.#options.isBackground && !others.every(isHeld)) continue
+      if (this.#options.isBackground && !isOutage && !others.every(isHeld)) continue
       const mustWait = this.#unkeyed !== undefined || this.#passed >= OVERRIDE_BORROW_MAX
       if (!mustWait || (await this.#options.wait?.()) !== true) return result
+      hasWaited = true
     }
   }
 
@@ -81,25 +94,33 @@ export class HeldCalls {
 
 /**
  * Returns the result of a call that was sent again. It keeps an unknown effect (C3 in `client-pipeline.ts`),
- * and a call that is canceled meanwhile has still failed because of the override.
+ * and a call that is canceled or meets an outage meanwhile has still failed because of the override.
  */
 function combine(
   runtime: EdgeRuntime,
   previous: CallFailure | undefined,
   result: CallResult,
+  isOutage: boolean,
 ): CallResult {
   if (previous === undefined || !('error' in result)) return result
-  const { error } = result.class === 'cancelled' ? previous : result
+  const { error } = isOutage || result.class === 'cancelled' ? previous : result
   return failureFromError(runtime, { attempt: result.attempts }, error, {
     effect: previous.kind === 'unknown' ? 'unknown' : result.error.effect,
     class: result.class,
   })
 }
 
-/** Finds an override's error, also if the application has wrapped it in an error of its own. */
+/** Finds an override's error, also if the application or `Promise.any` has wrapped it. */
 function findRejection(thrown: unknown): HoldfastError | undefined {
-  const error = findHoldfastError(thrown)
-  return isOverridden(error) || error?.code === 'HF_OVERRIDE_UNSAFE_RETRY' ? error : undefined
+  const branches: unknown[] = thrown instanceof AggregateError ? thrown.errors : []
+  const errors = [thrown, ...branches].map((each) => findHoldfastError(each))
+  return (
+    errors.find((each) => each?.code === 'HF_OVERRIDE_UNSAFE_RETRY') ?? errors.find(isOverridden)
+  )
+}
+
+function isUnavailable(result: CallResult): boolean {
+  return 'error' in result && !isOverridden(result.error) && isDependencyUnavailable(result.error)
 }
 
 function isHeld(result: CallResult): result is CallFailure {
