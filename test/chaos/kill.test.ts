@@ -109,7 +109,7 @@ async function checkHistory(market: Market): Promise<string> {
 class Chaos {
   readonly #market: Market
   readonly #instances: MarketInstance[] = []
-  readonly #loads: Promise<readonly string[]>[] = []
+  readonly #loads: { origin: string; conflicts: Promise<readonly string[]> }[] = []
   readonly #acknowledged: AcknowledgedOrder[] = []
   readonly #closed = new AbortController()
 
@@ -138,6 +138,10 @@ class Chaos {
   async kill(index: number): Promise<void> {
     const victim = this.#instances[index] ?? assert.fail()
     await victim.ready()
+    // A customer gives up after about 100 seconds, and on a slow machine an instance is starting for
+    // most of the time. An order therefore meets at most two kills.
+    const earlier = this.#loads.filter(({ origin }) => origin === victim.origin).slice(0, -1)
+    await Promise.all(earlier.map(({ conflicts }) => conflicts))
     await until('the backlog shrinks', async () => {
       const finished = `select count(*) from orders where status <> 'pending'`
       const [row] = await queryRows(this.#market, 'orders', finished)
@@ -174,7 +178,8 @@ class Chaos {
 
   async finishOrders(): Promise<readonly AcknowledgedOrder[]> {
     await this.#allReady()
-    assert.deepEqual((await Promise.all(this.#loads)).flat(), [], 'each key has one order')
+    const conflicts = await Promise.all(this.#loads.map((each) => each.conflicts))
+    assert.deepEqual(conflicts.flat(), [], 'each key has one order')
     return this.#acknowledged
   }
 
@@ -201,7 +206,7 @@ class Chaos {
       signal: this.#closed.signal,
       onAcknowledged: (order) => this.#acknowledged.push(order),
     }).then((report) => report.conflicts)
-    this.#loads.push(conflicts)
+    this.#loads.push({ origin, conflicts })
     return conflicts
   }
 
