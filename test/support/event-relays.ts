@@ -75,8 +75,9 @@ export class Relays {
 
   /** Makes every delayed or failed event due now, except for dead letters. */
   async makeDue(): Promise<void> {
+    // A due row may be in flight, and the relay sends it again if it changes meanwhile (`isListed`).
     await this.#database.query(
-      `update hf.outbox set due_at = clock_timestamp() where due_at < 'infinity'`,
+      `update hf.outbox set due_at = clock_timestamp() where due_at > clock_timestamp() and due_at < 'infinity'`,
     )
   }
 }

@@ -186,7 +186,14 @@ describe('holdfast sagas', { concurrency: 3 }, () => {
     await call.reached
 
     assert.match((await cli(rig, 'abandon', 'trip', 't1')).errors, /needs --reason/)
-    const { out } = await cli(rig, 'abandon', 'trip', 't1', '--reason=refunded by hand')
+    const { code, out, errors } = await cli(
+      rig,
+      'abandon',
+      'trip',
+      't1',
+      '--reason=refunded by hand',
+    )
+    assert.equal(code, 0, errors)
     call.open()
     await eventually(() => rig.count('claim-lost') + rig.count('completed') > 0)
 
