@@ -179,32 +179,6 @@ describe('holdfast sagas', { concurrency: 3 }, () => {
     )
   })
 
-  test('abandon needs a reason, names the steps that may remain, and fences the worker', async () => {
-    await using rig = await SagaRig.open(postgres, booking)
-    using call = rig.hold('charge')
-    await rig.start(booking, { id: 't1' })
-    await call.reached
-
-    assert.match((await cli(rig, 'abandon', 'trip', 't1')).errors, /needs --reason/)
-    const { code, out, errors } = await cli(
-      rig,
-      'abandon',
-      'trip',
-      't1',
-      '--reason=refunded by hand',
-    )
-    assert.equal(code, 0, errors)
-    call.open()
-    await eventually(() => rig.count('claim-lost') + rig.count('completed') > 0)
-
-    assert.match(out, /abandoned\n.*were not undone: reserve, charge/)
-    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
-    assert.equal(await rig.cancel(booking, 't1'), 'too-late')
-    const { status, audit } = await showSaga(rig.trips, 'trip', 't1')
-    assert.deepEqual([status, audit.map(({ action }) => action)], ['abandoned', ['abandon']])
-    await rig.addInstance([])
-  })
-
   test('cancel says if it has no effect yet, or comes after the compensation', async () => {
     await using rig = await SagaRig.open(postgres, booking)
     await rig.start(booking, { id: 't1', n: 1 })
@@ -346,4 +320,25 @@ describe('an operator', { concurrency: 4 }, () => {
 
     assert.match((await showSaga(rig.trips, 'trip', 't1')).stuckReason ?? '', /No instance runs it/)
   })
+})
+
+// It runs alone, because its command must finish within the deadline of the held call.
+test('abandon needs a reason, names the steps that may remain, and fences the worker', async () => {
+  await using rig = await SagaRig.open(postgres, booking)
+  assert.match((await cli(rig, 'abandon', 'trip', 't1')).errors, /needs --reason/)
+  using call = rig.hold('charge')
+  await rig.start(booking, { id: 't1' })
+  await call.reached
+
+  const { code, out, errors } = await cli(rig, 'abandon', 'trip', 't1', '--reason=refunded by hand')
+  assert.equal(code, 0, errors)
+  call.open()
+  await eventually(() => rig.count('claim-lost') + rig.count('completed') > 0)
+
+  assert.match(out, /abandoned\n.*were not undone: reserve, charge/)
+  assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
+  assert.equal(await rig.cancel(booking, 't1'), 'too-late')
+  const { status, audit } = await showSaga(rig.trips, 'trip', 't1')
+  assert.deepEqual([status, audit.map(({ action }) => action)], ['abandoned', ['abandon']])
+  await rig.addInstance([])
 })
