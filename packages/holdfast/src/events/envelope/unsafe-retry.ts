@@ -34,10 +34,12 @@ export function divideFailedBatch<E extends { readonly id: string; readonly key:
 ): FailedBatch<E> {
   const data = isHoldfastError(failure, 'HF_OVERRIDE_UNSAFE_RETRY') ? failure.data : undefined
   const ids: unknown = Reflect.get(Object(data), 'eventIds')
-  const unsafe = batch.filter(({ id }) => Array.isArray(ids) && ids.includes(id))
+  const named = batch.filter(({ id }) => Array.isArray(ids) && ids.includes(id))
+  // The consumer runs only the first event with each ID, so a duplicate says nothing about its key.
+  const unsafe = named.filter((each) => each === named.find(({ id }) => id === each.id))
   const divided: FailedBatch<E> = { unsafe, committed: [], waiting: [], others: [] }
   for (const [index, each] of batch.entries()) {
-    if (unsafe.includes(each)) continue
+    if (named.includes(each)) continue
     const blocker = unsafe.find(({ key }) => key !== '' && key === each.key)
     if (blocker === undefined) divided.others.push(each)
     else divided[index < batch.indexOf(blocker) ? 'committed' : 'waiting'].push(each)
