@@ -67,6 +67,7 @@ import {
 } from '../checks/invariants/liveness.ts'
 import { JobTester } from '../features/jobs/job-tester.ts'
 import { RunningJobs } from '../features/jobs/running-jobs.ts'
+import { retryParkedWork } from '../features/parked-work.ts'
 import { ReadReplicas } from '../features/replicas/read-replicas.ts'
 import type { SagaTests } from '../features/sagas/cases.ts'
 import { SagaTester } from '../features/sagas/saga-tester.ts'
@@ -286,6 +287,7 @@ export class Run {
       }),
       this.#jobs,
       this.#rebuilds,
+      retryParkedWork(this.#scheduler, (service) => this.#findDatabases(service)),
     ]
   }
 

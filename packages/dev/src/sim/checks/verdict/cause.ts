@@ -22,6 +22,9 @@ const WRONG_REQUEST: ReadonlySet<Code> = new Set([
 /** The faults that can make a client receive a response that the service did not send. */
 const ALTERS_RESPONSE: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
 
+/** The words with which a projection or a schedule reports that crashes have parked it. */
+export const PARKED_TEXT = 'parked for an hour, because'
+
 /** What the decision needs to know about the run. */
 export interface RunState {
   /** The names of the system's external services. */
@@ -47,10 +50,15 @@ export function isEnvironmental(chain: readonly unknown[], run: RunState): boole
   // counts as a bug in the caller, unless a fault may have altered the response.
   if (chain.some((error) => isInvalidExternalResponse(error, run)))
     return ALTERS_RESPONSE.some((kind) => run.fired.includes(kind))
-  // Without a fault, the job has exceeded its timeout or ignored its signal by itself.
-  if (chain.some((error) => isHoldfastError(error, 'HF_JOB_INTERRUPTED')))
+  // Without a fault, the handler has exceeded its timeout, ignored its signal or crashed by itself.
+  if (chain.some((error) => isHoldfastError(error, 'HF_JOB_INTERRUPTED') || isParked(error)))
     return run.fired.some((kind) => kind !== 'clock-skew')
   return chain.some((error) => isHoldfastError(error) && !isBug(error, chain))
+}
+
+/** True for a projection or a schedule that crashes have parked. */
+export function isParked(error: unknown): boolean {
+  return isHoldfastError(error) && error.detail.includes(PARKED_TEXT)
 }
 
 function isInvalidExternalResponse(error: unknown, { external }: RunState): boolean {

@@ -30,6 +30,7 @@ import { Incarnation } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
 import { rateCase } from '../case-coverage.ts'
 import type { SimulatedFeature } from '../simulated-feature.ts'
+import { retryWhenIdle } from '../parked-work.ts'
 import { COMMIT_ROWS_MAX, JOB_CASES, type JobCase, type JobCommitCoverage } from './coverage.ts'
 
 const KINDS: Readonly<Record<JobCase, FaultKind>> = {
@@ -49,9 +50,6 @@ const DOWN_MS = 200
 
 /** A pause outlasts the lease. The run then continues for a while, to see what the old attempt does. */
 const PAUSE_MS = { paused: 20_000, observed: 22_000 }
-
-/** How often the operator checks whether a database is between transactions. */
-const POLL_US = 1_000
 
 /** The parts of a run that the tester uses. */
 export interface JobTesterOptions {
@@ -221,15 +219,8 @@ export class JobTester implements SimulatedFeature {
     const { scheduler, faults, findDatabases } = this.#options
     if (this.#retried.has(id) || faults.fired.length === 0) return
     this.#retried.add(id)
-    for (const server of findDatabases(service)) {
-      const label = `retry a job on ${server.name}`
-      const run = (): void => {
-        if (server.isIdle && !server.hasUncommittedWrites)
-          server.write(JOB_SIMULATOR_SQL.retry, [id])
-        else scheduler.at({ afterUs: POLL_US, label, run })
-      }
-      scheduler.at({ afterUs: 0, label, run })
-    }
+    for (const server of findDatabases(service))
+      retryWhenIdle(scheduler, server, () => server.write(JOB_SIMULATOR_SQL.retry, [id]))
   }
 
   #explainExclusion(job: Job, name: JobCase): string | undefined {

@@ -11,15 +11,13 @@ import { createConnectionPool, type DatabaseServer } from '../../database/server
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
+import { retryWhenIdle } from '../parked-work.ts'
 import { nameFault, type StepFault, type TestedStep } from './cases.ts'
 import type { SagaCase, SagaCoverageCounter } from './coverage.ts'
 import { SagaHistory, type SagaProblem } from './history.ts'
 
 /** How long a crashed process stays down, in milliseconds. */
 const DOWN_MS = 200
-
-/** How often the operator checks whether a database is between transactions, in microseconds. */
-const POLL_US = 1_000
 
 /** What the sagas of one run share. */
 export interface SagaRunContext {
@@ -123,14 +121,10 @@ export class ObservedSaga {
     const { scheduler, faults, findDatabases } = this.context
     if (this.#wasRetried || faults.fired.length === 0) return false
     this.#wasRetried = true
-    for (const server of findDatabases(service)) {
-      const run = (): void => {
-        if (server.isIdle && !server.hasUncommittedWrites)
-          server.write(SIMULATED_RETRY, [saga, this.identity.id])
-        else scheduler.at({ afterUs: POLL_US, label: `retry ${saga} on ${server.name}`, run })
-      }
-      scheduler.at({ afterUs: POLL_US, label: `retry ${saga} on ${server.name}`, run })
-    }
+    for (const server of findDatabases(service))
+      retryWhenIdle(scheduler, server, () =>
+        server.write(SIMULATED_RETRY, [saga, this.identity.id]),
+      )
     return true
   }
 

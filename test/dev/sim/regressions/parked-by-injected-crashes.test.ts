@@ -1,0 +1,94 @@
+/**
+ * Injected crashes can park a correct projection or schedule, which was reported as its failure.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { contract, schedule, service, system } from 'holdfast'
+import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { currentExecutionContext } from '../../../../packages/dev/src/sim/kernel/current-process.ts'
+import { Incarnation } from '../../../../packages/dev/src/sim/kernel/process.ts'
+import {
+  ledger,
+  release,
+  totals,
+} from '../../../features/event-sourcing/projections/ledger/system.ts'
+import { db, INSERT_RUN } from '../../../features/schedules/jobs/system.ts'
+
+/** Crashes its process until the work has been parked. */
+class CrashLoop {
+  isParked = false
+
+  readonly onTelemetry: NonNullable<SimulateOptions['onTelemetry']> = (event) => {
+    this.isParked ||= event.type === 'error' && String(event.error).includes('is parked')
+  }
+
+  readonly run = async (): Promise<void> => {
+    if (this.isParked) return
+    const worker = currentExecutionContext()
+    assert.ok(worker instanceof Incarnation)
+    worker.process.crash('killed')
+    worker.process.start(100)
+    await new Promise(() => {})
+  }
+}
+
+/** The first of these commits belong to the start of the service, where no fault is injected. */
+const earlyCrashes = (name: string): readonly string[] =>
+  Array.from({ length: 8 }, (_, nth) => `crash:${name} at commit#${nth}`)
+
+const SCENARIOS = {
+  projection: ({ run, onTelemetry }: CrashLoop, hasFault: boolean) =>
+    simulate(release([totals(1, { onEvent: run })]), {
+      seeds: 1,
+      plan: hasFault ? earlyCrashes('ledger') : [],
+      onTelemetry,
+      workload: async (world) => {
+        const input = { id: 'a', cents: 1, owner: null }
+        await world.retryUntilResolved(() =>
+          world.client(ledger).pay.outcome(input, { idempotencyKey: 'only' }),
+        )
+      },
+      finally: {
+        'the event is applied': async ({ sql }) =>
+          assert.equal((await sql('ledger')`select from total_v1`).length, 1),
+      },
+    }),
+  schedule: ({ run, onTelemetry }: CrashLoop, hasFault: boolean) => {
+    const jobs = service(contract('jobs', {}), db, {
+      handlers: {},
+      schedules: [
+        schedule('tick', { cron: '*/4 * * * * *', timeout: '1s' }, async ({ tx, slot }) => {
+          await run()
+          await tx.query(INSERT_RUN, [slot, 'only'])
+        }),
+      ],
+    })
+    return simulate(system('scheduled', { services: [jobs] }), {
+      seeds: 1,
+      plan: hasFault ? earlyCrashes('jobs') : [],
+      onTelemetry,
+      allow: { emptyWorkload: true },
+      workload: (world) => world.sleep('30s'),
+      eventually: {
+        'a slot commits': async ({ sql }) =>
+          assert.notEqual((await sql('jobs')`select from run`).length, 0),
+      },
+    })
+  },
+}
+
+for (const [name, run] of Object.entries(SCENARIOS)) {
+  test(`a ${name} that is parked after a fault resumes, and the run passes`, async () => {
+    const loop = new CrashLoop()
+
+    const { violations } = await run(loop, true)
+
+    assert.deepEqual([loop.isParked, violations], [true, []])
+  })
+
+  test(`a ${name} that is parked without a fault is a violation`, async () => {
+    const { violations } = await run(new CrashLoop(), false)
+
+    assert.match(JSON.stringify(violations), /is parked for an hour/)
+  })
+}
