@@ -2,18 +2,13 @@
  * Injected faults can stop a process so often that correct work is parked. The simulator then
  * retries it, as an operator would.
  */
-import type { TelemetryEvent } from 'holdfast/internal'
+import { FEATURES, type TelemetryEvent } from 'holdfast/internal'
 import { isParked, PARKED_TEXT } from '../checks/verdict/cause.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import type { SimulatedFeature } from './simulated-feature.ts'
 
 const POLL_US = 1_000
-
-const RETRIES = [
-  { table: 'hf.projection', dueAt: 'retry_at' },
-  { table: 'hf.schedule', dueAt: 'next_at' },
-] as const
 
 /** Retries parked projections and schedules. The testers of jobs and sagas retry their own work. */
 export function retryParkedWork(
@@ -24,8 +19,9 @@ export function retryParkedWork(
     if (event.type !== 'error' || !isParked(event.error)) return
     for (const server of findDatabases(event.service)) {
       retryWhenIdle(scheduler, server, () => {
-        for (const { table, dueAt } of RETRIES.filter((each) => server.hasTable(each.table)))
-          server.write(`update ${table} set ${dueAt} = now() where last_error ~ $1`, [PARKED_TEXT])
+        for (const { dueWork } of FEATURES)
+          if (dueWork?.retry !== undefined && server.hasTable(dueWork.table))
+            server.write(dueWork.retry, [PARKED_TEXT])
       })
     }
   }

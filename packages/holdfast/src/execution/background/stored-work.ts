@@ -40,6 +40,8 @@ export interface DueWork {
    * which none of it becomes due again. Without it, a run ends only after every timer has fired.
    */
   readonly recurring?: { readonly stop: string }
+  /** A statement that makes the work due now if its last error matches the pattern `$1`. */
+  readonly retry?: string
 }
 
 /** A timestamp that a running process advances every few seconds. */

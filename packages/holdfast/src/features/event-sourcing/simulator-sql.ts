@@ -11,6 +11,7 @@ const PROJECTION_ATTEMPTS_MAX = 5
 /** The declared versions of projections that are being built or have a backlog. */
 export const PROJECTION_DUE_WORK: DueWork = {
   table: 'hf.projection',
+  retry: 'update hf.projection set retry_at = null where last_error ~ $1',
   query(services) {
     const labels = services.flatMap(({ projections }) => projections.map(projectionLabel))
     return `

@@ -12,5 +12,6 @@ export const SCHEDULE_DUE_WORK: DueWork = {
   query: () => `
     select concat('schedule ', name) as name, next_at as due_at, 1 as timers, null as detail, slot_at
     from hf.schedule where isfinite(next_at) and not is_paused and attempts <= ${ATTEMPTS_MAX}`,
+  retry: 'update hf.schedule set next_at = now() where claim is null and last_error ~ $1',
   recurring: { stop: `update hf.schedule set next_at = '2200-01-01'` },
 }
