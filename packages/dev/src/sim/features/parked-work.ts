@@ -19,9 +19,8 @@ export function retryParkedWork(
     if (event.type !== 'error' || !isParked(event.error)) return
     for (const server of findDatabases(event.service)) {
       retryWhenIdle(scheduler, server, () => {
-        for (const { dueWork } of FEATURES)
-          if (dueWork?.retry !== undefined && server.hasTable(dueWork.table))
-            server.write(dueWork.retry, [PARKED_TEXT])
+        for (const { table, retry } of FEATURES.flatMap(({ dueWork }) => dueWork ?? []))
+          if (retry !== undefined && server.hasTable(table)) server.write(retry, [PARKED_TEXT])
       })
     }
   }
