@@ -159,6 +159,8 @@ function outboxConfig(source) {
     nextMessagesLockInMs: 100,
     // The process is suspended between samples, which must not count as a handler timeout.
     messageProcessingTimeoutInMs: 600_000,
+    // Such a lock conflict counts as an attempt, and by default a message is abandoned after five.
+    maxAttempts: 10_000,
     enableMaxAttemptsProtection: false,
     enablePoisonousMessageProtection: false,
   }

@@ -29,6 +29,7 @@ const Plan = z.enum([
   'text late',
   'text elsewhere',
   'text wrapped',
+  'text slowly',
 ])
 const Work = z.object({ plan: Plan })
 const Nothing = z.object({})
@@ -54,6 +55,7 @@ const counts = { texts: 0, finds: 0, finished: 0 }
 async function follow(plan: z.infer<typeof Plan>, call: Call): Promise<void> {
   if (plan === 'text elsewhere') await call(toAgent.notify, {})
   if (plan === 'text first') await call(toSms.send, {})
+  if (plan === 'text slowly') await call(toSms.send, {}).then(() => sleep(8_500))
   if (plan === 'text wrapped')
     await follow('text first', call).catch((cause: unknown) => {
       throw new Error('the customer was not found', { cause })
@@ -214,6 +216,12 @@ for (const [operation, target] of [
     assert.deepEqual([during.texts, after.texts, after.finished], [0, 1, 1])
   })
 }
+
+test('a slow prepare phase does not time out and repeat because it waited for its turn', async () => {
+  const target = 'agent<desk.announced'
+  const { after, found } = await runUnder(target, { concurrency: 1 }, 'announce', 'text slowly', 4)
+  assert.deepEqual([after, found], [{ texts: 4, finds: 0, finished: 4 }, []])
+})
 
 test('a deadline is refused if a retry could repeat a command one service further down', async () => {
   const { found } = await runUnder('desk>agent', { deadline: '1s' }, 'enqueue', 'text elsewhere')

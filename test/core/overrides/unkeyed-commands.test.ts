@@ -20,8 +20,9 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
-import { type Scenario, simulate } from 'holdfast-dev/sim'
+import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { sleep } from '../../dev/sim/small-system.ts'
 
 const Item = z.object({ id: z.int() })
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
@@ -60,7 +61,7 @@ async function notify(call: Call, id: number): Promise<void> {
 }
 
 /** Pauses `find` for 30 seconds. Returns the IDs that were seen until 15 seconds after that, sorted. */
-async function runPaused(agentService: Service, options: Pick<Scenario, 'broker'> = {}) {
+async function runPaused(agentService: Service, options: SimulateOptions = {}) {
   Object.assign(seen, { texts: [], finished: [] })
   let result: typeof seen | undefined
   await simulate(system('office', { services: [deskService, agentService] }), {
@@ -100,6 +101,25 @@ for (const ack of ['broker', 'end-to-end'] as const) {
       texts: range(20, 40),
       finished: range(0, 20),
     })
+  })
+}
+
+for (const [name, ack, options] of [
+  ['no broker', 'end-to-end', {}],
+  ['ack: end-to-end', 'end-to-end', { broker: 'reliable' }],
+  ['ack: broker', 'broker', { broker: 'reliable' }],
+] as const) {
+  test(`an event that hangs does not repeat the stopped events of its batch (${name})`, async () => {
+    const subscription = subscribe(
+      desk.posted,
+      {
+        prepare: ({ event: { id }, call }) => (id === 0 ? sleep(60_000) : notify(call, id)),
+        run: () => {},
+      },
+      { ack },
+    )
+    const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
+    assert.deepEqual((await runPaused(subscriber, options)).texts, range(1, 12))
   })
 }
 
@@ -146,6 +166,21 @@ test('a leader waits at the rejected call for longer than its timeout, and can t
   const { texts, finished } = await runPaused(led)
   assert.deepEqual(texts, finished)
   assert.ok(finished.includes(2), 'the leader has continued')
+})
+
+test('the consumer reports a stopped event, because its response can be lost', async () => {
+  const subscription = subscribe(desk.posted, {
+    prepare: ({ event: { id }, call }) => notify(call, id),
+    run: () => {},
+  })
+  const reported = new Set<unknown>()
+  await runPaused(service(agent, database, { ...base, subscriptions: [subscription] }), {
+    onTelemetry(each) {
+      if (each.type === 'error' && each.service === 'agent')
+        reported.add(`${each.operation} ${each.code}`)
+    },
+  })
+  assert.deepEqual([...reported], ['agent<desk.posted HF_OVERRIDE_UNSAFE_RETRY'])
 })
 
 test('a message that is requeued does not run its dead letters again', async () => {

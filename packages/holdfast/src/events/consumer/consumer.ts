@@ -85,7 +85,7 @@ import { upcastPayload } from '../envelope/upcast.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 import { runWithinOverrides } from './overrides.ts'
 import { isOverridden } from '../../policy/index.ts'
-import { toUnsafeRetryError, type UnsafeEvents } from '../envelope/unsafe-retry.ts'
+import { UnsafeEvents } from './unsafe-events.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
@@ -101,7 +101,7 @@ interface DeliveryContext {
   readonly dependencies: CallFactory
   /** The context of the first event that failed, in which the failure is reported. */
   failed?: OperationContext
-  unsafe?: UnsafeEvents
+  readonly unsafe: UnsafeEvents
 }
 
 /** A validated event of a delivery, ready for its handler. */
@@ -126,14 +126,15 @@ export async function receive(
   dependencies: CallFactory = createServiceCallFactory(serviceContext),
   accessControl: AccessControl = new AccessControl(serviceContext),
 ): Promise<WireResponse> {
-  const { clock, random } = serviceContext.world
+  const { clock, random, timers } = serviceContext.world
   const parent = parseTraceparent(request.headers[header.traceparent])
   const trace = childTrace(random, parent)
   let operation = EVENTS_PATH
   let accepted: DeliveryContext | undefined
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
-    const delivery = { serviceContext, deadline, signal: request.signal, dependencies }
+    const unsafe = new UnsafeEvents()
+    const delivery = { serviceContext, deadline, signal: request.signal, dependencies, unsafe }
     accepted = delivery
     const sent = await readRequest(delivery, request)
     accessControl.assertMayDeliver(request, sent)
@@ -154,7 +155,8 @@ export async function receive(
     // The ID of a topic's message can depend on its payload.
     const receivedEvents = deduplicate(parsed, ({ envelope }) => envelope.id)
     let duplicates = 0
-    await runInKeyOrder(receivedEvents, concurrencyOf(delivery, receivedEvents), async (group) => {
+    const concurrency = concurrencyOf(delivery, receivedEvents)
+    const handlers = runInKeyOrder(receivedEvents, concurrency, async (group) => {
       const [first] = group
       const ready =
         first?.subscription.principal === undefined
@@ -163,11 +165,11 @@ export async function receive(
       const count = await consumeAndReport(delivery, ready)
       duplicates += count
     })
+    await unsafe.waitFor(handlers, timers, deadline)
     return buildAckResponse(duplicates === receivedEvents.length)
   } catch (error) {
     const context = accepted?.failed ?? { operation, trace, deadline: undefined }
-    const failure = accepted?.unsafe === undefined ? error : toUnsafeRetryError(accepted.unsafe)
-    return runInContext(context, () => buildErrorResponse(serviceContext, failure, context))
+    return runInContext(context, () => buildErrorResponse(serviceContext, error, context))
   }
 }
 
@@ -297,8 +299,10 @@ async function consumeAndReport(
   } catch (error) {
     delivery.failed ??= shared
     if (isHoldfastError(error, 'HF_OVERRIDE_UNSAFE_RETRY')) {
-      delivery.unsafe ??= { error, ids: [] }
-      delivery.unsafe.ids.push(...first.ids)
+      delivery.unsafe.add(error, first.ids)
+      // If the response is lost, the event is delivered again, and this is the only record of why.
+      const { operation = EVENTS_PATH, trace } = shared
+      reportError(serviceContext, operation, error, { traceId: trace.traceId })
     }
     for (const span of spans) span?.end(toFailure(error).code)
     throw error

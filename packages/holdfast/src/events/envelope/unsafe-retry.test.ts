@@ -8,10 +8,7 @@ test('a duplicate with another key does not show that the events before it have 
   const stopped = { id: '1', key: 'a' }
   const untried = { id: '2', key: 'b' }
   assert.deepEqual(
-    divideFailedBatch(
-      [stopped, untried, { id: '1', key: 'b' }],
-      toUnsafeRetryError({ error, ids: ['1'] }),
-    ),
+    divideFailedBatch([stopped, untried, { id: '1', key: 'b' }], toUnsafeRetryError(error, ['1'])),
     { unsafe: [stopped], committed: [], waiting: [], others: [untried] },
   )
 })

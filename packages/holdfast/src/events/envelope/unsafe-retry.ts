@@ -4,14 +4,8 @@
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 
-/** The error of one such event, and the IDs of all of them in a delivery. */
-export interface UnsafeEvents {
-  readonly error: HoldfastError
-  readonly ids: string[]
-}
-
-/** Returns the failure of the whole delivery. */
-export function toUnsafeRetryError({ error, ids }: UnsafeEvents): HoldfastError {
+/** Returns the failure of a whole delivery, given the error of one such event and the IDs of all. */
+export function toUnsafeRetryError(error: HoldfastError, ids: readonly string[]): HoldfastError {
   const { code, detail, retryHint } = error
   return new HoldfastError(code, { detail, retryHint, cause: error, data: { eventIds: ids } })
 }
