@@ -17,13 +17,20 @@ import { db, INSERT_RUN } from '../../../features/schedules/jobs/system.ts'
 /** Crashes its process until the work has been parked. */
 class CrashLoop {
   isParked = false
+  /** The simulated time from the last crash to the next run. */
+  parkedMs: number | undefined
+  #crashedAtMs = 0
 
   readonly onTelemetry: NonNullable<SimulateOptions['onTelemetry']> = (event) => {
     this.isParked ||= event.type === 'error' && String(event.error).includes('is parked')
   }
 
   readonly run = async (): Promise<void> => {
-    if (this.isParked) return
+    if (this.isParked) {
+      this.parkedMs ??= Date.now() - this.#crashedAtMs
+      return
+    }
+    this.#crashedAtMs = Date.now()
     const worker = currentExecutionContext()
     assert.ok(worker instanceof Incarnation)
     worker.process.crash('killed')
@@ -84,6 +91,7 @@ for (const [name, run] of Object.entries(SCENARIOS)) {
     const { violations } = await run(loop, true)
 
     assert.deepEqual([loop.isParked, violations], [true, []])
+    assert.ok((loop.parkedMs ?? Infinity) < 600_000, 'it did not have to wait for an hour')
   })
 
   test(`a ${name} that is parked without a fault is a violation`, async () => {
