@@ -17,6 +17,7 @@ import {
   contract,
   event,
   voidSchema,
+  type HandlerExecutor,
   service,
   sql,
   system,
@@ -200,12 +201,17 @@ export type Consume = (step: Step) => void
 export function eventSystem(
   consume: Consume = () => {},
   subscription: SubscriptionOptions = {},
+  prepareNoted?: () => Promise<void>,
 ): {
   readonly system: System
   readonly orders: Service
   readonly inventory: Service
 } {
   const write = 'insert into seen (key, n) values ($1, $2)'
+  const note = async ({ tx, event: step }: { tx: HandlerExecutor; event: Step }): Promise<void> => {
+    await tx.query(write, ['', step.n])
+    consume(step)
+  }
   const ordersService = service(orders, db, { handlers: { touch: () => {} } })
   const inventoryService = service(inventory, db, {
     handlers: {},
@@ -219,10 +225,10 @@ export function eventSystem(
         },
         subscription,
       ),
-      subscribe(orders.noted, async ({ tx, event: step }) => {
-        await tx.query(write, ['', step.n])
-        consume(step)
-      }),
+      subscribe(
+        orders.noted,
+        prepareNoted === undefined ? note : { prepare: prepareNoted, run: note },
+      ),
     ],
   })
   const mailService = service(mail, db, {

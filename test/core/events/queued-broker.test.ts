@@ -9,6 +9,7 @@ import {
   type Queues,
   createRelay,
   listDeadLetters,
+  redrive,
   skip,
 } from '../../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
@@ -36,7 +37,7 @@ const KEYS = ['a', 'b', 'c', 'd', 'e']
 interface Fixture {
   readonly world: ManualWorld
   readonly broker: MemoryBroker
-  readonly emit: (steps: readonly Step[]) => Promise<void>
+  readonly emit: (steps: readonly Step[], name?: 'placed' | 'noted') => Promise<void>
   readonly consumer: Database
   readonly emitter: Database
   readonly telemetry: ReturnType<typeof createTestContext>['telemetry']
@@ -54,6 +55,8 @@ async function withBroker(
     aheadMs = 0,
     isTrusted = true,
     redeliveries = 0,
+    combinesMessages = false,
+    prepareNoted,
   }: {
     readonly ack: Acknowledgement
     readonly outcomeOf?: (ordinal: number) => MessageOutcome
@@ -64,6 +67,9 @@ async function withBroker(
     readonly isTrusted?: boolean
     /** The number of earlier redeliveries to add to each message. */
     readonly redeliveries?: number
+    /** True if the broker can deliver several messages as one, as Kafka does. */
+    readonly combinesMessages?: boolean
+    readonly prepareNoted?: () => Promise<void>
   },
   work: (all: Fixture) => Promise<void>,
 ): Promise<void> {
@@ -72,7 +78,7 @@ async function withBroker(
   const [emitter, consumer] = [await eventDatabase(first), await eventDatabase(second)]
   const world = manualWorld({ float: 0.5 })
   const broker = new MemoryBroker(world, outcomeOf)
-  const { system, orders, inventory } = eventSystem(consume, { ack })
+  const { system, orders, inventory } = eventSystem(consume, { ack }, prepareNoted)
   const { clock } = world
   const ahead = { ...world, clock: { ...clock, wallMs: () => clock.wallMs() + aheadMs } }
   const contexts = [
@@ -84,14 +90,15 @@ async function withBroker(
       const queues = broker.queues()
       const take: Queues['take'] = async (...all) => {
         const taken = await queues.take(...all)
-        return taken && { ...taken, redeliveries: taken.redeliveries + redeliveries }
+        const combined = combinesMessages ? { following: [] } : {}
+        return taken && { ...taken, ...combined, redeliveries: taken.redeliveries + redeliveries }
       }
       return startService(serviceContext, { ...queues, take, isTrusted })
     }),
   )
   try {
-    const emit = async (steps: readonly Step[]): Promise<void> =>
-      emitSteps(contexts[0], 'placed', steps)
+    const emit: Fixture['emit'] = async (steps, name = 'placed') =>
+      emitSteps(contexts[0], name, steps)
     await work({ world, broker, emit, consumer, emitter, telemetry: contexts[1].telemetry })
   } finally {
     let isStopped = false
@@ -383,26 +390,58 @@ test('I7: a message that has held its queue for long is parked instead of requeu
   })
 })
 
-test('I8: a skipped dead letter has no effect when its message is delivered again', async () => {
-  let isFixed = false
-  const consume = (step: Step): void => (isFixed ? undefined : failBadKeys(step))
-  await withBroker({ ack: 'broker', consume, redeliveries: 1 }, async (all) => {
-    const { system, orders: service } = eventSystem()
-    const context = createTestContext(
-      { system, service },
-      { world: all.world, database: all.emitter },
-    )
-    const sender = createQueuedBroker(context, all.broker.queues())
-    const time = new Date(all.world.clock.wallMs()).toISOString()
-    const messages = [1, 2].map((n) => ({ ...createMessage(n, 'bad'), time }))
-    await sender.deliverAll?.('inventory', messages.slice(0, 1), 1_000)
-    await until(all.world, async () => (await countDeadLetters(all.consumer)) === 1)
-    await skip(all.consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
-    isFixed = true
+for (const [how, options] of [
+  ['again', { redeliveries: 1 }],
+  ['in another group', { combinesMessages: true }],
+] as const) {
+  test(`I8: a skipped dead letter has no effect when its message is delivered ${how}`, async () => {
+    let isFixed = false
+    const consume = (step: Step): void => (isFixed ? undefined : failBadKeys(step))
+    await withBroker({ ack: 'broker', consume, ...options }, async (all) => {
+      const { system, orders: service } = eventSystem()
+      const context = createTestContext(
+        { system, service },
+        { world: all.world, database: all.emitter },
+      )
+      const sender = createQueuedBroker(context, all.broker.queues())
+      const time = new Date(all.world.clock.wallMs()).toISOString()
+      const messages = [1, 2].map((n) => ({ ...createMessage(n, 'bad'), time }))
+      await sender.deliverAll?.('inventory', messages.slice(0, 1), 1_000)
+      await until(all.world, async () => (await countDeadLetters(all.consumer)) === 1)
+      await skip(all.consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
+      isFixed = true
 
-    await sender.deliverAll?.('inventory', messages, 1_000)
+      await sender.deliverAll?.('inventory', messages, 1_000)
 
-    await until(all.world, () => all.broker.storedCount === 0)
-    assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
+      await until(all.world, () => all.broker.storedCount === 0)
+      assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
+    })
   })
-})
+}
+
+for (const ack of ['broker', 'end-to-end'] as const) {
+  test(`an event that an override has stopped runs again only when it is redriven (ack: ${ack})`, async () => {
+    let runs = 0
+    const prepareNoted = async (): Promise<void> => {
+      runs += 1
+      if (runs <= 2)
+        throw new HoldfastError('HF_OVERRIDE_UNSAFE_RETRY', { detail: 'it sent a text' })
+    }
+    await withBroker({ ack, prepareNoted, outcomeOf: () => 'doubled' }, async (all) => {
+      const outbox = ack === 'broker' ? all.consumer : all.emitter
+      await all.emit([{ key: '', n: 1 }], 'noted')
+
+      for (const expected of [1, 2]) {
+        await until(
+          all.world,
+          async () => (await countDeadLetters(outbox)) === 1 && all.broker.storedCount === 0,
+        )
+        assert.equal(runs, expected)
+        await redrive(outbox, { edge: EDGE }, { by: 'test', reason: 'it may repeat' })
+      }
+
+      await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
+      assert.equal(runs, 3)
+    })
+  })
+}

@@ -20,7 +20,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
-import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../dev/sim/small-system.ts'
 
@@ -61,7 +61,7 @@ async function notify(call: Call, id: number): Promise<void> {
 }
 
 /** Pauses `find` for 30 seconds. Returns the IDs that were seen until 15 seconds after that, sorted. */
-async function runPaused(agentService: Service, options: SimulateOptions = {}) {
+async function runPaused(agentService: Service, options: Pick<Scenario, 'broker'> = {}) {
   Object.assign(seen, { texts: [], finished: [] })
   let result: typeof seen | undefined
   await simulate(system('office', { services: [deskService, agentService] }), {
@@ -168,22 +168,7 @@ test('a leader waits at the rejected call for longer than its timeout, and can t
   assert.ok(finished.includes(2), 'the leader has continued')
 })
 
-test('the consumer reports a stopped event, because its response can be lost', async () => {
-  const subscription = subscribe(desk.posted, {
-    prepare: ({ event: { id }, call }) => notify(call, id),
-    run: () => {},
-  })
-  const reported = new Set<unknown>()
-  await runPaused(service(agent, database, { ...base, subscriptions: [subscription] }), {
-    onTelemetry(each) {
-      if (each.type === 'error' && each.service === 'agent')
-        reported.add(`${each.operation} ${each.code}`)
-    },
-  })
-  assert.deepEqual([...reported], ['agent<desk.posted HF_OVERRIDE_UNSAFE_RETRY'])
-})
-
-test('a message that is requeued does not run its dead letters again', async () => {
+test('an outage for some events of a message does not run its stopped events again', async () => {
   const failures = new Map<number, number>()
   const subscription = subscribe(desk.posted, {
     async prepare({ event: { id }, call }) {

@@ -56,6 +56,10 @@ export async function runRestored(folder: string, options: Options): Promise<voi
     const own = services.filter((each) => each.service === service.name)
     if (own[0]?.shard === undefined || own.some(({ state }) => state === 'incomplete')) continue
     shardProblems.push(...(await checkOwners(system, service, options)))
+    if (parksEvents(system, service))
+      shardProblems.push(
+        `${service.name}/${own[0].shard} stores the failed and held events of all shards. If it lost commits, also reconcile the tenants of the other shards.`,
+      )
   }
   if (options.json) return printJson({ services, shardProblems })
   for (const each of services) {
@@ -66,6 +70,22 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   }
   for (const problem of shardProblems) print(problem)
   if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
+}
+
+/** True if the service keeps the only copy of events that it cannot handle yet. */
+function parksEvents(system: System, { name }: Service): boolean {
+  const { nats, redisUrl, natsServersByService, redisUrlsByService } = readConfig(
+    process.env,
+    system,
+  )
+  // Kafka's positions are restored with the parked events, so it delivers the lost ones again.
+  const broker = nats ?? redisUrl ?? natsServersByService.get(name) ?? redisUrlsByService.get(name)
+  return (
+    broker !== undefined &&
+    system.eventEdges.some(
+      ({ source, target, ack }) => target === name && source !== name && ack === 'broker',
+    )
+  )
 }
 
 /** Describes how the shards disagree about owners. The command fails if the service could not start. */

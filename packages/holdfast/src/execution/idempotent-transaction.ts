@@ -35,7 +35,7 @@ import {
   storeResponseStatement,
   lockClaims,
   findRecord,
-  findRecordWithTimeout,
+  findRecordsWithTimeout,
 } from './inbox.ts'
 import { currentShareClaim, type Transaction, type TransactionOptions } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
@@ -281,11 +281,7 @@ export async function findStoredResponse(
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<CommandResponse | undefined> {
-  const record = await findRecordWithTimeout(
-    serviceContext.database,
-    keyClaim,
-    buildTransactionOptions(serviceContext, timeoutMs),
-  )
+  const [record] = await findRecords(serviceContext, [keyClaim], timeoutMs)
   return record === undefined ? undefined : toStoredResponse(record, keyClaim)
 }
 
@@ -295,8 +291,18 @@ export async function isKeyUsed(
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<boolean> {
+  const [record] = await findRecords(serviceContext, [keyClaim], timeoutMs)
+  return record !== undefined
+}
+
+/** Returns the committed row of each claim, or `undefined` in its place. */
+export function findRecords(
+  serviceContext: ServiceContext,
+  claims: readonly Claim[],
+  timeoutMs: number,
+): Promise<readonly (InboxRecord | undefined)[]> {
   const options = buildTransactionOptions(serviceContext, timeoutMs)
-  return (await findRecordWithTimeout(serviceContext.database, keyClaim, options)) !== undefined
+  return findRecordsWithTimeout(serviceContext.database, claims, options)
 }
 
 async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse> {

@@ -192,25 +192,25 @@ export async function findRecord(
 }
 
 /**
- * Works like `findRecord`, but outside a transaction. Throws HF_DB_LOCK_TIMEOUT after waiting
- * `lockTimeoutMs` for the lock.
+ * Works like `findRecord` for each claim, in one round trip outside a transaction. Throws
+ * HF_DB_LOCK_TIMEOUT after waiting `lockTimeoutMs` for a lock.
  */
-export async function findRecordWithTimeout(
+export async function findRecordsWithTimeout(
   database: Pick<Database, 'queryAll'>,
-  keyClaim: Claim,
+  claims: readonly Claim[],
   timeouts: { readonly timeoutMs: number; readonly lockTimeoutMs: number },
-): Promise<InboxRecord | undefined> {
+): Promise<readonly (InboxRecord | undefined)[]> {
   const { timeoutMs, lockTimeoutMs } = timeouts
   const setLockTimeout = {
     text: `select set_config('lock_timeout', $1, true)`,
     params: [String(Math.ceil(lockTimeoutMs))],
     isSetting: true,
   }
-  const results = await database.queryAll([setLockTimeout, findRecordStatement(keyClaim)], {
+  const results = await database.queryAll([setLockTimeout, ...claims.map(findRecordStatement)], {
     timeoutMs,
   })
   // The select list determines the row type.
-  return toRecord((results.at(-1)?.rows ?? []) as readonly InboxRow[])
+  return results.slice(-claims.length).map(({ rows }) => toRecord(rows as readonly InboxRow[]))
 }
 
 interface InboxRow {

@@ -12,6 +12,7 @@ import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
 import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
 import { runCli } from '../../../support/command-line.ts'
+import { freshPostgresUrl } from '../../../support/databases.ts'
 import { carts as contract, cartsEdge as carts, shop } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 
@@ -116,6 +117,22 @@ describe('shards that were restored to different times', () => {
   const customer = customerIn(0)
   const REWIND_SOURCE = `update hf.shard_bucket set state = 'owned' where bucket = 0;
     update hf.shard_route set shard = 'a', epoch = 1 where bucket = 0`
+
+  test('with a broker, `restored` warns that the first shard had the parked events of all', async () => {
+    const args = ['restored', 'examples/market', '--service=cart', '--yes']
+    const shards = {
+      HOLDFAST_SHARDS_CART: 'a,b',
+      DATABASE_URL: await freshPostgresUrl(),
+      DATABASE_URL_CART: await freshPostgresUrl(),
+      DATABASE_URL_CART__B: await freshPostgresUrl(),
+    }
+
+    const direct = await runCli(args, shards)
+    const brokered = await runCli(args, { ...shards, HOLDFAST_REDIS_URL: 'redis://127.0.0.1:1' })
+
+    assert.match(brokered.out, /cart\/a stores the failed and held events of all shards/)
+    assert.doesNotMatch(direct.out, /held events/)
+  })
 
   test('the start refuses an outdated owner until `restored` has closed its copy', async () => {
     await using rig = await Rig.create()

@@ -23,7 +23,8 @@
  *   I6. The queue determines the producer. A message with an event of another edge or producer is
  *       forged, and is neither delivered nor parked.
  *   I7. A message holds its queue for at most two delivery timeouts. Its remaining events are then
- *       parked, and the relay separates the slow ones from the others.
+ *       parked, and the relay separates the slow ones from the others. They are parked at once if an
+ *       override has rejected one.
  *   I8. A redelivery does not bring back an event that an operator has skipped.
  */
 import { type Code, HoldfastError } from '../../base/errors/index.ts'
@@ -49,13 +50,14 @@ import type { Queues, ReceivedMessage } from './queues.ts'
 import { backoffMs, delayMs, isUnavailable, OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { isOverridden } from '../../policy/index.ts'
-import { divideFailedBatch } from '../envelope/unsafe-retry.ts'
 
 /** The longest wait for the next message. A lost pull request goes unnoticed for this long. */
 const TAKE_WAIT_MS = 5_000
 
 /** The timeout of one delivery, which is the same as over HTTP. */
 const DELIVERY_TIMEOUT_MS = 10_000
+
+const FROM_QUEUE = { timeoutMs: DELIVERY_TIMEOUT_MS, holdsQueue: true }
 
 /** The interval between keep-alive signals while a message is being processed. */
 const KEEP_ALIVE_INTERVAL_MS = 5_000
@@ -163,7 +165,7 @@ export class ConsumerLoop {
     const response =
       redeliveries > CRASHES_MAX
         ? problemReply(createCrashError(redeliveries))
-        : await this.#inbox.deliver({ type, body, source, timeoutMs: DELIVERY_TIMEOUT_MS })
+        : await this.#inbox.deliver({ type, body, source, ...FROM_QUEUE })
     this.#queues.reply(replyTo, encodeConsumerAck(response))
   }
 
@@ -184,28 +186,30 @@ export class ConsumerLoop {
     const decoded = [received, ...(received.following ?? [])].flatMap((each) =>
       this.#decode(queue, each),
     )
-    const wanted = received.redeliveries === 0 ? decoded : await parking.withoutDeadLetters(decoded)
+    // A broker that combines messages can divide them differently next time, and counts only the first part as redelivered.
+    const isNew = received.redeliveries === 0 && received.following === undefined
+    const wanted = isNew ? decoded : await parking.withoutDeadLetters(decoded)
     const blocked = new Set(await parking.findBlockedKeys(wanted.map(({ key }) => key)))
     const envelopes = await parking.parkOverridden(wanted)
     const unblocked = envelopes.filter(({ key }) => !blocked.has(key))
     let remaining = envelopes
+    let hasMetOverride = false
     const isPoison = received.redeliveries > REDELIVERIES_MAX
     const deliverOne = async (each: Envelope): Promise<HoldfastError | undefined> =>
       isPoison ? createCrashError(received.redeliveries) : this.#deliver(queue, [each])
     if (unblocked.length > 1 && !isPoison) {
       const failure = await this.#deliver(queue, unblocked)
       if (failure !== undefined && shouldRequeue(failure)) return failure
+      hasMetOverride = isCausedByOverride(failure)
       // If the batch failed, the events are delivered one at a time to find the one that caused it.
-      remaining =
-        failure === undefined
-          ? envelopes.filter(({ key }) => blocked.has(key))
-          : await parkUnsafe(parking, envelopes, failure, blocked)
+      if (failure === undefined) remaining = envelopes.filter(({ key }) => blocked.has(key))
     }
     for (const each of remaining) {
-      const isDeferred = blocked.has(each.key) || hold.hasPassed()
+      const isDeferred = blocked.has(each.key) || hasMetOverride || hold.hasPassed()
       const failure = isDeferred ? undefined : await deliverOne(each)
       if (failure === undefined && !isDeferred) continue
       if (failure !== undefined && shouldRequeue(failure)) return failure
+      hasMetOverride ||= isCausedByOverride(failure)
       await parking.park(each, failure)
       if (each.key !== '') blocked.add(each.key)
     }
@@ -235,7 +239,7 @@ export class ConsumerLoop {
       type: isSingle ? EVENT_MEDIA_TYPE : BATCH_MEDIA_TYPE,
       body: isSingle ? writeEnvelope(first, source) : writeEnvelopes(messages, source),
       source,
-      timeoutMs: DELIVERY_TIMEOUT_MS,
+      ...FROM_QUEUE,
       traceparent: isSingle ? first.traceparent : undefined,
     })
     if (!isAcknowledged(response)) return responseToError(first, name, response)
@@ -295,19 +299,8 @@ export class ConsumerLoop {
   }
 }
 
-/** Parks the events that a failed batch must not repeat, and blocks their keys. Returns those that remain. */
-async function parkUnsafe(
-  parking: Parking,
-  envelopes: readonly Envelope[],
-  failure: HoldfastError,
-  blocked: Set<string>,
-): Promise<readonly Envelope[]> {
-  const { unsafe, waiting, others } = divideFailedBatch(envelopes, failure)
-  for (const each of unsafe) {
-    await parking.park(each, failure)
-    if (each.key !== '') blocked.add(each.key)
-  }
-  return [...waiting, ...others]
+function isCausedByOverride(failure: HoldfastError | undefined): boolean {
+  return isOverridden(failure) || failure?.code === 'HF_OVERRIDE_UNSAFE_RETRY'
 }
 
 /**

@@ -5,6 +5,7 @@
 import { assert } from '../../base/errors/index.ts'
 import type { WireHandler, WireResponse } from '../../base/world/index.ts'
 import { header, EVENTS_PATH } from '../../rpc/index.ts'
+import { HOLDS_QUEUE_HEADER } from '../envelope/envelope.ts'
 
 /** One or more encoded CloudEvents and their media type. */
 export interface EncodedEvents {
@@ -14,6 +15,8 @@ export interface EncodedEvents {
   readonly source: string
   readonly timeoutMs: number
   readonly traceparent?: string | undefined
+  /** True if other messages wait in a broker's queue until this delivery has ended. */
+  readonly holdsQueue?: boolean
 }
 
 /** Calls the service's inbox handler, which becomes available when its server starts. */
@@ -32,6 +35,7 @@ export class LocalDelivery {
     source,
     timeoutMs,
     traceparent,
+    holdsQueue = false,
   }: EncodedEvents): Promise<WireResponse> {
     assert(this.#handle !== undefined, 'the inbox must be opened before events are delivered')
     return this.#handle({
@@ -44,6 +48,7 @@ export class LocalDelivery {
         [header.deadline]: String(timeoutMs),
         [header.caller]: source,
         ...(traceparent === undefined ? {} : { [header.traceparent]: traceparent }),
+        ...(holdsQueue ? { [HOLDS_QUEUE_HEADER]: 'true' } : {}),
       },
       readBody: () => body,
       signal: new AbortController().signal,

@@ -71,6 +71,7 @@ import {
   EVENT_MEDIA_TYPE,
   BATCH_MEDIA_TYPE,
   type Envelope,
+  HOLDS_QUEUE_HEADER,
   readBinary,
   readEnvelope,
   readEnvelopes,
@@ -85,7 +86,7 @@ import { upcastPayload } from '../envelope/upcast.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 import { runWithinOverrides } from './overrides.ts'
 import { isOverridden } from '../../policy/index.ts'
-import { UnsafeEvents } from './unsafe-events.ts'
+import { prepareIfNew } from './prepare-if-new.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
@@ -99,9 +100,10 @@ interface DeliveryContext {
   readonly deadline: Deadline
   readonly signal: AbortSignal
   readonly dependencies: CallFactory
+  /** True if other messages wait in a broker's queue until this delivery has ended. */
+  readonly holdsQueue: boolean
   /** The context of the first event that failed, in which the failure is reported. */
   failed?: OperationContext
-  readonly unsafe: UnsafeEvents
 }
 
 /** A validated event of a delivery, ready for its handler. */
@@ -126,15 +128,15 @@ export async function receive(
   dependencies: CallFactory = createServiceCallFactory(serviceContext),
   accessControl: AccessControl = new AccessControl(serviceContext),
 ): Promise<WireResponse> {
-  const { clock, random, timers } = serviceContext.world
+  const { clock, random } = serviceContext.world
   const parent = parseTraceparent(request.headers[header.traceparent])
   const trace = childTrace(random, parent)
   let operation = EVENTS_PATH
   let accepted: DeliveryContext | undefined
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
-    const unsafe = new UnsafeEvents()
-    const delivery = { serviceContext, deadline, signal: request.signal, dependencies, unsafe }
+    const holdsQueue = HOLDS_QUEUE_HEADER in request.headers
+    const delivery = { serviceContext, deadline, signal: request.signal, dependencies, holdsQueue }
     accepted = delivery
     const sent = await readRequest(delivery, request)
     accessControl.assertMayDeliver(request, sent)
@@ -155,8 +157,7 @@ export async function receive(
     // The ID of a topic's message can depend on its payload.
     const receivedEvents = deduplicate(parsed, ({ envelope }) => envelope.id)
     let duplicates = 0
-    const concurrency = concurrencyOf(delivery, receivedEvents)
-    const handlers = runInKeyOrder(receivedEvents, concurrency, async (group) => {
+    await runInKeyOrder(receivedEvents, concurrencyOf(delivery, receivedEvents), async (group) => {
       const [first] = group
       const ready =
         first?.subscription.principal === undefined
@@ -165,7 +166,6 @@ export async function receive(
       const count = await consumeAndReport(delivery, ready)
       duplicates += count
     })
-    await unsafe.waitFor(handlers, timers, deadline)
     return buildAckResponse(duplicates === receivedEvents.length)
   } catch (error) {
     const context = accepted?.failed ?? { operation, trace, deadline: undefined }
@@ -298,12 +298,6 @@ async function consumeAndReport(
     )
   } catch (error) {
     delivery.failed ??= shared
-    if (isHoldfastError(error, 'HF_OVERRIDE_UNSAFE_RETRY')) {
-      delivery.unsafe.add(error, first.ids)
-      // If the response is lost, the event is delivered again, and this is the only record of why.
-      const { operation = EVENTS_PATH, trace } = shared
-      reportError(serviceContext, operation, error, { traceId: trace.traceId })
-    }
     for (const span of spans) span?.end(toFailure(error).code)
     throw error
   }
@@ -426,15 +420,13 @@ async function consume(
   const [first] = receivedEvents
   assert(first !== undefined, 'a delivery must contain at least one message')
   const scope = `event:${first.envelope.edge}`
-  const { prepare } = first.subscription.handler
-  const claim = { scope, id: first.envelope.id }
-  if (
-    prepare !== undefined &&
-    (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
-  )
-    return new Set()
-  const prepared =
-    prepare && (await runInContext(first.context, () => runPrepare(delivery, first, claim)))
+  const phase =
+    first.subscription.handler.prepare === undefined
+      ? { prepared: undefined }
+      : await prepareIfNew(serviceContext, first.envelope, deadline.remainingMs(), (claim) =>
+          runInContext(first.context, () => runPrepare(delivery, first, claim)),
+        )
+  if (phase === undefined) return new Set()
   if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
   const ids = receivedEvents.flatMap((each) => each.ids)
   const selectNew = (claimed: ReadonlySet<string>): readonly ReceivedEvent[] =>
@@ -447,7 +439,7 @@ async function consume(
         const newEvents = selectNew(newIds)
         return newEvents.length === 0
           ? Promise.resolve([])
-          : runHandler(serviceContext, tx, newEvents, prepared)
+          : runHandler(serviceContext, tx, newEvents, phase.prepared)
       },
     )
   const bindCall = (): Call => delivery.dependencies.bind(delivery.signal)

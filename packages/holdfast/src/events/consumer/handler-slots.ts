@@ -19,25 +19,31 @@ interface Waiter {
 
 /** The slots of one subscription. Its queue is bounded by the limit on deliveries in flight. */
 export class HandlerSlots {
-  readonly #concurrency: number
+  /** Handlers that are running count against a new value. */
+  concurrency: number
   readonly #timers: Timers
   readonly #heldByAccount = new Map<string | undefined, number>()
   readonly #waiters = new Set<Waiter>()
   #held = 0
 
   constructor(concurrency: number, timers: Timers) {
-    this.#concurrency = concurrency
+    this.concurrency = concurrency
     this.#timers = timers
   }
 
   /**
    * Runs `work` while it has a slot.
    *
-   * @throws HF_OVERLOADED (effect none) if it gets none within `waitMsMax`.
+   * @throws HF_OVERLOADED (effect none) if it gets none within `waitMsMax`, or else the result of `toError`.
    */
-  async run<T>(account: string | undefined, waitMsMax: number, work: () => Promise<T>): Promise<T> {
+  async run<T>(
+    account: string | undefined,
+    waitMsMax: number,
+    work: () => Promise<T>,
+    toError?: () => Error,
+  ): Promise<T> {
     if (this.#hasSlotFor(account)) this.#count(account, 1)
-    else await this.#wait(account, waitMsMax)
+    else await this.#wait(account, waitMsMax, toError)
     try {
       return await work()
     } finally {
@@ -46,7 +52,7 @@ export class HandlerSlots {
     }
   }
 
-  #wait(account: string | undefined, waitMsMax: number): Promise<void> {
+  #wait(account: string | undefined, waitMsMax: number, toError?: () => Error): Promise<void> {
     return new Promise((resolve, reject) => {
       const admit = (): void => {
         cancel()
@@ -57,9 +63,9 @@ export class HandlerSlots {
       const waiter = { account, admit }
       const cancel = this.#timers.after(waitMsMax, () => {
         this.#waiters.delete(waiter)
-        const detail = `the subscription's concurrency is ${this.#concurrency}, and the event did not get its turn within ${Math.ceil(waitMsMax)} ms`
+        const detail = `the subscription's concurrency is ${this.concurrency}, and the event did not get its turn within ${Math.ceil(waitMsMax)} ms`
         const fix = 'Make the handler faster, raise its `concurrency`, or add instances.'
-        reject(new HoldfastError('HF_OVERLOADED', { detail, fix }))
+        reject(toError?.() ?? new HoldfastError('HF_OVERLOADED', { detail, fix }))
       })
       this.#waiters.add(waiter)
     })
@@ -74,9 +80,9 @@ export class HandlerSlots {
   }
 
   #hasSlotFor(account: string | undefined): boolean {
-    const accountMax = Math.max(1, Math.floor(ACCOUNT_RATIO * this.#concurrency))
+    const accountMax = Math.max(1, Math.floor(ACCOUNT_RATIO * this.concurrency))
     const isAccountFull = account !== undefined && this.#heldBy(account) >= accountMax
-    return this.#held < this.#concurrency && !isAccountFull
+    return this.#held < this.concurrency && !isAccountFull
   }
 
   #heldBy(account: string | undefined): number {

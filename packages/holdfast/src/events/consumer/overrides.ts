@@ -9,7 +9,17 @@ import type { ActiveOverride } from '../../policy/index.ts'
 import type { OperationContext } from '../../telemetry/index.ts'
 import { HandlerSlots } from './handler-slots.ts'
 
-const slotsByOverride = new WeakMap<ActiveOverride, HandlerSlots>()
+/** The key is shared with the override that replaces this one. */
+const slotsByOverride = new WeakMap<ActiveOverride['inFlight'], HandlerSlots>()
+
+/** How long a limited tenant's event waits for its turn while other tenants' events wait behind it. */
+const QUEUE_WAIT_MS = 25
+
+interface Delivery {
+  readonly serviceContext: ServiceContext
+  readonly deadline: Deadline
+  readonly holdsQueue: boolean
+}
 
 /**
  * Runs one invocation of a handler within the overrides of its events.
@@ -17,10 +27,7 @@ const slotsByOverride = new WeakMap<ActiveOverride, HandlerSlots>()
  * @throws HF_OVERRIDE_ACTIVE, HF_OVERLOADED (effect none)
  */
 export function runWithinOverrides<T>(
-  {
-    serviceContext,
-    deadline,
-  }: { readonly serviceContext: ServiceContext; readonly deadline: Deadline },
+  { serviceContext, deadline, holdsQueue }: Delivery,
   events: readonly { readonly context: OperationContext; readonly subscription: Subscription }[],
   work: () => Promise<T>,
 ): Promise<T> {
@@ -44,8 +51,17 @@ export function runWithinOverrides<T>(
   return ordered.reduce((next, override) => {
     const { concurrency } = override.stored.limits
     if (concurrency === undefined) return next
-    const slots = slotsByOverride.get(override) ?? new HandlerSlots(concurrency, world.timers)
-    slotsByOverride.set(override, slots)
-    return () => slots.run(undefined, deadline.remainingMs() * waitRatio, next)
+    const slots =
+      slotsByOverride.get(override.inFlight) ?? new HandlerSlots(concurrency, world.timers)
+    slotsByOverride.set(override.inFlight, slots)
+    slots.concurrency = concurrency
+    return () => {
+      const waitMs = deadline.remainingMs() * waitRatio
+      if (override.stored.tenant === '') return slots.run(undefined, waitMs, next)
+      // HF_OVERLOADED would slow the retries of all tenants.
+      return slots.run(undefined, holdsQueue ? QUEUE_WAIT_MS : waitMs, next, () =>
+        override.toError(),
+      )
+    }
   }, work)()
 }

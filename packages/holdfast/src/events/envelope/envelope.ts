@@ -25,6 +25,9 @@ export const EVENT_MEDIA_TYPE = 'application/cloudevents+json'
 /** The media type of several CloudEvents as JSON. */
 export const BATCH_MEDIA_TYPE = 'application/cloudevents-batch+json'
 
+/** Marks a delivery within the process, for which a broker's queue waits. */
+export const HOLDS_QUEUE_HEADER = 'holdfast-holds-queue'
+
 /** The maximum number of events in one request. */
 const EVENTS_MAX = 1_000
 

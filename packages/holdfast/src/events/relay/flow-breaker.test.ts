@@ -150,3 +150,18 @@ test('tenants that an operator has paused do not defer the others', () => {
     undefined,
   )
 })
+
+test('G6: paused tenants slow each other, but not the retries or the dead letters of another tenant', () => {
+  const { breaker, fail } = setUp()
+  const paused = new HoldfastError('HF_OVERRIDE_ACTIVE', { detail: 'paused', retryAfterMs: 1_000 })
+  const pauseOf = (account: string) => breaker.pauseMsOf(flowOf({ event: PLACED, account }))
+
+  for (let n = 0; n < 10; n += 1) breaker.recordFailure(message(0, `paused-${n}`), paused)
+  breaker.recordFailure(retry(0, 'paused-0'), paused)
+  fail('acme', 1)
+
+  assert.deepEqual(
+    [pauseOf('paused-1'), pauseOf('acme'), breaker.isSuspect(PLACED)],
+    [1_000, 0, false],
+  )
+})

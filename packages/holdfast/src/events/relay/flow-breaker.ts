@@ -19,6 +19,7 @@
  *       are failing.
  *   G4. Retries fail at most 100 times per second in a flow, and 3 times per second in a suspect type.
  *   G5. A tenant or user whose failed and slow deliveries take over a tenth of the time is deferred.
+ *   G6. The flows that an override rejects count as a separate type, so they slow only each other.
  *
  * Sources: flows as in fair queuing (Demers, Keshav and Shenker, 1989), and common-cause failures in
  * reliability engineering (IEC 61508-6, annex D). ADR 0078 has the rejected alternatives.
@@ -87,13 +88,12 @@ export class FlowBreaker {
   /** Records that a message was delivered. */
   recordSuccess({ headers }: Pick<MessageRef, 'headers'>): void {
     const nowMs = this.#clock.monotonicMs()
-    const type = this.#typeState(headers.event)
-    if (type.ids.size >= MESSAGES_MIN) type.clearedUntilMs = nowMs + CLEARED_MS
-    type.deliveredAtMs = nowMs
-    type.pausedUntilMs = -Infinity
-    type.ids.clear()
-    type.flows.clear()
-    if (this.#flows.size > 0) this.#flows.get(flowOf(headers).name)?.ids.clear()
+    clearType(this.#typeState(headers.event), nowMs)
+    clearType(this.#typeState(overriddenType(headers.event)), nowMs)
+    const own = this.#flows.size > 0 ? this.#flows.get(flowOf(headers).name) : undefined
+    if (own === undefined) return
+    own.ids.clear()
+    own.failure = undefined
   }
 
   /** Records that the consumer failed to process a message. */
@@ -101,20 +101,20 @@ export class FlowBreaker {
     const nowMs = this.#clock.monotonicMs()
     const flow = flowOf(headers)
     const own = this.#flowState(flow)
-    const type = this.#typeState(flow.event)
+    const typeName = typeAfter(failure, flow.event)
+    const type = this.#typeState(typeName)
     own.failure = failure
     type.failure = failure
     if (!hasFailed) addBounded(own.ids, id)
     // A message that was already waiting when another one succeeded is no evidence against the type.
     if (!hasFailed || ageMs < nowMs - type.deliveredAtMs) {
       addBounded(type.ids, id)
-      // Paused tenants must not make the others wait (G3).
-      if (!isOverridden(failure)) addBounded(type.flows, flow.name)
+      addBounded(type.flows, flow.name)
     }
     if (!hasFailed) return
     own.pausedUntilMs = Math.max(own.pausedUntilMs, nowMs) + PAUSE_MS.flow
     if (isOverridden(failure)) own.pausedUntilMs = nowMs + PAUSE_MS.overriddenFlow
-    if (!this.isSuspect(flow.event)) return
+    if (!this.isSuspect(typeName)) return
     const retryAfterMs = isHoldfastError(failure) ? (failure.retryAfterMs ?? 0) : 0
     type.pausedUntilMs = Math.max(
       Math.max(type.pausedUntilMs, nowMs) + PAUSE_MS.suspectType,
@@ -154,7 +154,8 @@ export class FlowBreaker {
   /** Returns the time until the flow's next retry, in milliseconds (G4). */
   pauseMsOf({ name, event }: Flow): number {
     const nowMs = this.#clock.monotonicMs()
-    const states = [this.#flows.get(name), this.#types.get(event)]
+    const own = this.#flows.get(name)
+    const states = [own, this.#types.get(typeAfter(own?.failure, event))]
     return Math.max(0, ...states.map((each) => (each?.pausedUntilMs ?? nowMs) - nowMs))
   }
 
@@ -177,6 +178,23 @@ export class FlowBreaker {
     this.#types.set(event, state)
     return state
   }
+}
+
+/** Returns the type that a flow belongs to after this failure (G6). */
+function typeAfter(failure: unknown, event: string): string {
+  return isOverridden(failure) ? overriddenType(event) : event
+}
+
+function overriddenType(event: string): string {
+  return `${event} overridden`
+}
+
+function clearType(type: TypeState, nowMs: number): void {
+  if (type.ids.size >= MESSAGES_MIN) type.clearedUntilMs = nowMs + CLEARED_MS
+  type.deliveredAtMs = nowMs
+  type.pausedUntilMs = -Infinity
+  type.ids.clear()
+  type.flows.clear()
 }
 
 function noFailures(): Failures {
