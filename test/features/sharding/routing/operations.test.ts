@@ -121,12 +121,12 @@ describe('shards that were restored to different times', () => {
   test('with a broker, `restored` warns that the first shard had the parked events of all', async () => {
     const args = ['restored', 'examples/market', '--service=cart', '--yes']
     const shards = {
-      HOLDFAST_SHARDS_CART: 'a,b',
       DATABASE_URL: await freshPostgresUrl(),
       DATABASE_URL_CART: await freshPostgresUrl(),
       DATABASE_URL_CART__B: await freshPostgresUrl(),
     }
 
+    await runCli(['migrate', 'examples/market', '--service=cart'], shards)
     const direct = await runCli(args, shards)
     const brokered = await runCli(args, { ...shards, HOLDFAST_REDIS_URL: 'redis://127.0.0.1:1' })
 
