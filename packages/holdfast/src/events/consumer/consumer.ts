@@ -86,6 +86,7 @@ import { upcastPayload } from '../envelope/upcast.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 import { runWithinOverrides } from './overrides.ts'
 import { isOverridden } from '../../policy/index.ts'
+import { toUnsafeRetryError, type UnsafeEvents } from '../envelope/unsafe-retry.ts'
 import { prepareIfNew } from './prepare-if-new.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
@@ -104,6 +105,7 @@ interface DeliveryContext {
   readonly holdsQueue: boolean
   /** The context of the first event that failed, in which the failure is reported. */
   failed?: OperationContext
+  unsafe?: UnsafeEvents
 }
 
 /** A validated event of a delivery, ready for its handler. */
@@ -169,7 +171,8 @@ export async function receive(
     return buildAckResponse(duplicates === receivedEvents.length)
   } catch (error) {
     const context = accepted?.failed ?? { operation, trace, deadline: undefined }
-    return runInContext(context, () => buildErrorResponse(serviceContext, error, context))
+    const failure = accepted?.unsafe === undefined ? error : toUnsafeRetryError(accepted.unsafe)
+    return runInContext(context, () => buildErrorResponse(serviceContext, failure, context))
   }
 }
 
@@ -298,6 +301,10 @@ async function consumeAndReport(
     )
   } catch (error) {
     delivery.failed ??= shared
+    if (isHoldfastError(error, 'HF_OVERRIDE_UNSAFE_RETRY')) {
+      delivery.unsafe ??= { error, ids: [] }
+      delivery.unsafe.ids.push(...first.ids)
+    }
     for (const span of spans) span?.end(toFailure(error).code)
     throw error
   }

@@ -2,7 +2,7 @@
  * Decides whether an event's prepare phase may run.
  *
  * An override can stop the phase after a command without an idempotency key. The event then becomes
- * a dead letter, but it can still arrive again: after its batch has failed, after a lost response, or
+ * a dead letter, but it can still arrive again: after a response that was lost or late, or
  * as a copy that a broker has kept. The inbox therefore records that it was stopped. A redrive gives
  * the event a new `ageFrom`, to which that record does not apply.
  */
