@@ -445,3 +445,25 @@ for (const ack of ['broker', 'end-to-end'] as const) {
     })
   })
 }
+
+for (const ack of ['broker', 'end-to-end'] as const) {
+  test(`stopped events become dead letters at once even if the stop cannot be recorded (ack: ${ack})`, async () => {
+    let runs = 0
+    const prepareNoted = async (): Promise<void> => {
+      runs += 1
+      throw new HoldfastError('HF_OVERRIDE_UNSAFE_RETRY', { detail: 'it sent a text' })
+    }
+    await withBroker({ ack, prepareNoted }, async (all) => {
+      await all.consumer.transaction({ timeoutMs: 5_000 }, (tx) =>
+        tx.query('alter table hf.inbox add constraint no_stop_records check (status <> 409)'),
+      )
+      const steps = [1, 2, 3].map((n) => ({ key: '', n }))
+
+      await all.emit(steps, 'noted')
+
+      const outbox = ack === 'broker' ? all.consumer : all.emitter
+      await until(all.world, async () => (await countDeadLetters(outbox)) === steps.length)
+      assert.equal(runs, steps.length)
+    })
+  })
+}
