@@ -457,13 +457,13 @@ for (const ack of ['broker', 'end-to-end'] as const) {
       await all.consumer.transaction({ timeoutMs: 5_000 }, (tx) =>
         tx.query('alter table hf.inbox add constraint no_stop_records check (status <> 409)'),
       )
-      const steps = [1, 2, 3].map((n) => ({ key: '', n }))
+      const batch = [1, 2, 3].map((n) => ({ key: '', n }))
 
-      await all.emit(steps, 'noted')
+      await all.emit(batch, 'noted')
 
       const outbox = ack === 'broker' ? all.consumer : all.emitter
-      await until(all.world, async () => (await countDeadLetters(outbox)) === steps.length)
-      assert.equal(runs, steps.length)
+      await until(all.world, async () => (await countDeadLetters(outbox)) === batch.length)
+      assert.equal(runs, batch.length)
     })
   })
 }
