@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listOverrideTargets } from 'holdfast/internal'
 import { simulate } from 'holdfast-dev/sim'
-import { scaleSeeds } from '../support/seeds.ts'
+import { byLevel } from '../support/level.ts'
 import { scenario } from './combined.sim.ts'
 import { combined, declareSystem } from './system.ts'
 import { createTenants } from './tenants.ts'
@@ -14,7 +14,7 @@ test('random overrides during faults lose and repeat nothing', async () => {
   const { violations } = await simulate(combined, {
     ...scenario,
     previousVersion: declareSystem(1),
-    seeds: scaleSeeds(2),
+    seeds: byLevel({ push: 1, full: 2 }),
     async workload(w) {
       const overrides = combined.services
         .flatMap(listOverrideTargets)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { scaleSeeds } from '../support/seeds.ts'
+import { byLevel } from '../support/level.ts'
 import { scenario } from './combined.sim.ts'
 import { combined, declareSystem } from './system.ts'
 
@@ -12,7 +12,7 @@ test('all features work together during faults, moves and a deploy', async () =>
   const { violations, faultsFired } = await simulate(combined, {
     ...scenario,
     previousVersion: declareSystem(1),
-    seeds: scaleSeeds(4),
+    seeds: byLevel({ push: 1, full: 4 }),
   })
 
   assert.deepEqual(violations, [])

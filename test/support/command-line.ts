@@ -1,8 +1,8 @@
-/**
- * Runs the `holdfast` CLI in a child process, without blocking the test process.
- */
+/** Runs the `holdfast` CLI from source, in the test's process or in a new one. */
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 
 /** The exit code and output of a command. */
 export interface CliResult {
@@ -11,19 +11,90 @@ export interface CliResult {
   readonly errors: string
 }
 
-/** Runs `holdfast` from source. Fails the test if the output contains a stack trace. */
+type Environment = Readonly<Record<string, string>>
+
+const MAIN = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
+
+/** Separates a command's output from that of the test and its services. */
+const output = new AsyncLocalStorage<{ out: string; errors: string }>()
+let previousCommand: Promise<unknown> = Promise.resolve()
+
+/**
+ * Runs a command in this process, which saves the second that loading the CLI takes. Fails the test if the output
+ * contains a stack trace.
+ *
+ * Commands run one at a time, and `environment` and `cwd` apply to the whole process meanwhile. Each of the project's
+ * modules is evaluated only once. Use `spawnCli` if any of that matters, or if the command ends its process.
+ */
 export async function runCli(
   args: readonly string[],
-  environment: Readonly<Record<string, string>> = {},
+  environment: Environment = {},
+  cwd: string = '.',
+): Promise<CliResult> {
+  const command = previousCommand.then(async () => runInProcess(args, environment, cwd))
+  previousCommand = Promise.allSettled([command])
+  return withoutStackTrace(await command)
+}
+
+/** Runs a command in a new process. Fails the test if the output contains a stack trace. */
+export async function spawnCli(
+  args: readonly string[],
+  environment: Environment = {},
+  cwd: string = '.',
 ): Promise<CliResult> {
   const result = await new Promise<CliResult>((resolve) => {
     execFile(
       process.execPath,
-      ['--conditions=holdfast-src', 'packages/holdfast/src/cli/main.ts', ...args],
-      { encoding: 'utf8', env: { ...process.env, NO_COLOR: '1', ...environment } },
+      ['--conditions=holdfast-src', MAIN, ...args],
+      { cwd, encoding: 'utf8', env: { ...process.env, NO_COLOR: '1', ...environment } },
       (error, out, errors) => resolve({ code: error === null ? 0 : error.code, out, errors }),
     )
   })
+  return withoutStackTrace(result)
+}
+
+async function runInProcess(
+  args: readonly string[],
+  environment: Environment,
+  cwd: string,
+): Promise<CliResult> {
+  const { runProgram } = await import('../../packages/holdfast/src/cli/program.ts')
+  using restore = new DisposableStack()
+  const replace = <T, Key extends keyof T>(target: T, key: Key, value: T[Key]): void => {
+    restore.adopt(target[key], (original) => void (target[key] = original))
+    target[key] = value
+  }
+  restore.adopt(process.cwd(), (original) => process.chdir(original))
+  process.chdir(cwd)
+  replace(process, 'env', { ...process.env, NO_COLOR: '1', ...environment })
+  replace(process, 'argv', [process.execPath, MAIN, ...args])
+  // A command passes these flags to its own child processes.
+  replace(
+    process,
+    'execArgv',
+    process.execArgv.filter((flag) => !flag.startsWith('--test')),
+  )
+  replace(process, 'exitCode', undefined)
+  replace(process.stdout, 'write', capture(process.stdout, 'out'))
+  replace(process.stderr, 'write', capture(process.stderr, 'errors'))
+  const written = { out: '', errors: '' }
+  await output.run(written, runProgram, args)
+  return { code: process.exitCode ?? 0, ...written }
+}
+
+function capture(stream: NodeJS.WriteStream, name: 'out' | 'errors'): NodeJS.WriteStream['write'] {
+  const write = stream.write.bind(stream)
+  return (chunk: string | Uint8Array, ...rest: unknown[]): boolean => {
+    const written = output.getStore()
+    if (written === undefined) return Reflect.apply(write, stream, [chunk, ...rest])
+    written[name] += Buffer.from(chunk).toString()
+    const onWritten = rest.at(-1)
+    if (typeof onWritten === 'function') process.nextTick(onWritten)
+    return true
+  }
+}
+
+function withoutStackTrace(result: CliResult): CliResult {
   assert.doesNotMatch(
     result.out + result.errors,
     /^\s+at .*:\d+:\d+\)?$/m,

@@ -2,13 +2,17 @@
  * Decides how many test processes run at once, and how large each may grow.
  *
  * A process keeps every module that it has loaded. The simulator also keeps its PGlite instances for the next
- * simulation, at 90 MB each plus up to eight snapshots of 20 MB. Only a new process frees that memory.
+ * simulation, at 90 MB each plus up to eight snapshots of 20 MB. Only a new process frees that memory, but its
+ * first simulation takes four seconds longer, so a process is kept for as long as the machine has room.
  */
 import { availableParallelism, totalmem } from 'node:os'
 import type { Limits } from './pool.ts'
 
-/** The part of its memory budget beyond which a process takes no further file. The rest is for that file. */
+/** The part of its share of the memory beyond which a process takes no further file. The rest is for that file. */
 const REPLACE_AT = 0.4
+
+/** A larger process would save little time, and start child processes slowly. */
+const SHARE_MB_MAX = 6_000
 
 /** What a run may use. */
 interface Machine {
@@ -16,12 +20,19 @@ interface Machine {
   readonly availableMb: number
 }
 
-/** One process per core, as far as the memory allows `budgetMb` for each, and at least one. */
+/**
+ * One process per core, and a second one for jobs that mostly wait, as far as the memory allows `budgetMb` for each.
+ * There is at least one.
+ */
 export function limitsFor(budgetMb: number, machine: Machine = thisMachine()): Limits {
-  const fitting = Math.floor(machine.availableMb / budgetMb)
+  const { cores, availableMb } = machine
+  const processes = Math.max(1, Math.min(2 * cores, Math.floor(availableMb / budgetMb)))
+  const concurrency = Math.min(cores, processes)
+  const shareMb = Math.max(budgetMb, Math.min(availableMb / processes, SHARE_MB_MAX))
   return {
-    concurrency: Math.max(1, Math.min(machine.cores, fitting)),
-    replaceAboveMb: budgetMb * REPLACE_AT,
+    concurrency,
+    waitingConcurrency: processes - concurrency,
+    replaceAboveMb: shareMb * REPLACE_AT,
   }
 }
 

@@ -17,6 +17,8 @@ export interface Job {
   readonly env: Readonly<Record<string, string>>
   /** True if the file needs a process of its own. */
   readonly isIsolated: boolean
+  /** True if the job uses so little CPU time that it does not need a core of its own. */
+  readonly isMostlyWaiting?: boolean
 }
 
 /** The outcome of a job, or of a process that failed between jobs. It passed if it has no failures. */
@@ -24,20 +26,26 @@ export interface Result {
   readonly label: string
   readonly passed: number
   readonly failures: readonly string[]
-  readonly durationMs: number
+  readonly slowTests: readonly { readonly name: string; readonly wallMs: number }[]
+  readonly wallMs: number
+  /** Includes the servers and commands that the process has started. It is 0 if the process died. */
+  readonly cpuMs: number
   /** The most memory that the process has used so far, without its child processes. It is 0 if the process died. */
   readonly peakMb: number
 }
 
 /** The bounds of a pool. */
 export interface Limits {
+  /** The number of processes that take any job. */
   readonly concurrency: number
+  /** The number of further processes, which take only jobs that mostly wait. */
+  readonly waitingConcurrency: number
   /** A process whose resident memory exceeds this after a file is replaced. */
   readonly replaceAboveMb: number
 }
 
 /** What a process sends when it has finished a file. */
-export interface FileReport extends Pick<Result, 'passed' | 'failures' | 'peakMb'> {
+export interface FileReport extends Omit<Result, 'label' | 'wallMs'> {
   readonly residentMb: number
 }
 
@@ -54,25 +62,34 @@ const FILE_TIMEOUT_MS = 20 * 60_000
 /** Covers the removal of several hundred test databases, which takes minutes on a loaded machine. */
 const EXIT_TIMEOUT_MS = 5 * 60_000
 
-/** Starts the jobs in order, at most `concurrency` at once, and calls `report` as each one ends. */
+/** Starts the jobs in order, within the limits, and calls `report` as each one ends. */
 export async function runJobs(
   jobs: readonly Job[],
-  { concurrency, replaceAboveMb }: Limits,
+  { concurrency, waitingConcurrency, replaceAboveMb }: Limits,
   report: (result: Result) => void,
 ): Promise<void> {
   const queue = [...jobs]
-  const drain = async (): Promise<void> => {
-    for (let job = queue.shift(); job !== undefined; job = queue.shift()) {
-      await runProcess(job, queue, replaceAboveMb, report)
+  const drain = async (index: number): Promise<void> => {
+    const take: TakeJob = (matches = () => true) => {
+      // Jobs that wait run beside each other, and not beside as many busy jobs as there are cores.
+      const isWaitingOnly = index >= concurrency || queue.some((job) => job.isMostlyWaiting)
+      const at = queue.findIndex((job) => matches(job) && (!isWaitingOnly || job.isMostlyWaiting))
+      return at === -1 ? undefined : queue.splice(at, 1)[0]
+    }
+    for (let job = take(); job !== undefined; job = take()) {
+      await runProcess(job, take, replaceAboveMb, report)
     }
   }
-  await Promise.all(Array.from({ length: concurrency }, drain))
+  await Promise.all(Array.from({ length: concurrency + waitingConcurrency }, (_, n) => drain(n)))
 }
+
+/** Removes the first matching job from the queue. */
+type TakeJob = (matches?: (job: Job) => boolean) => Job | undefined
 
 /** Runs `first` in a new process, followed by the jobs in the queue that can share it, until it is too large. */
 function runProcess(
   first: Job,
-  queue: Job[],
+  take: TakeJob,
   replaceAboveMb: number,
   report: (result: Result) => void,
 ): Promise<void> {
@@ -94,7 +111,7 @@ function runProcess(
   let timer = killAfter(FILE_TIMEOUT_MS)
   const finish = (outcome: Omit<FileReport, 'residentMb'>): void => {
     const label = current?.label ?? `the process that started with ${first.label}`
-    report({ ...outcome, label, durationMs: performance.now() - startedMs })
+    report({ ...outcome, label, wallMs: performance.now() - startedMs })
   }
 
   child.on('message', (outcome: FileReport) => {
@@ -103,10 +120,7 @@ function runProcess(
     finish(outcome)
     hasFailures ||= outcome.failures.length > 0
     const isReusable = !first.isIsolated && outcome.residentMb <= replaceAboveMb
-    const index = queue.findIndex(
-      (job) => isReusable && !job.isIsolated && isDeepStrictEqual(job.env, first.env),
-    )
-    current = index === -1 ? undefined : queue.splice(index, 1)[0]
+    current = take((job) => isReusable && !job.isIsolated && isDeepStrictEqual(job.env, first.env))
     startedMs = performance.now()
     clearTimeout(timer)
     timer = killAfter(current === undefined ? EXIT_TIMEOUT_MS : FILE_TIMEOUT_MS)
@@ -124,7 +138,7 @@ function runProcess(
           ? 'after its last file. Look for an open handle, or for an error in the output above'
           : 'before the file finished'
       const failures = [`The test process ${cause} ${when}.`]
-      if (!isExpected) finish({ passed: 0, failures, peakMb: 0 })
+      if (!isExpected) finish({ passed: 0, failures, slowTests: [], cpuMs: 0, peakMb: 0 })
       resolve()
     })
   })

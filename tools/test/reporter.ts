@@ -1,16 +1,22 @@
 /** The `node:test` reporter of `worker.ts`. It sends one report for each file to the pool. */
 import type { TestEvent } from 'node:test/reporters'
 import { inspect } from 'node:util'
+import { readCpuMs } from './cpu-time.ts'
 import type { FileReport } from './pool.ts'
 
 /** Level 0 is the worker's enclosing test. */
 const FILE_NESTING = 1
+
+/** A test that takes longer is listed below its file. */
+const SLOW_TEST_MS = 5_000
 
 /** Counts passed tests and collects failures. A skipped test and a file without tests are failures. */
 async function* reporter(events: AsyncIterable<TestEvent>): AsyncGenerator<string> {
   const names: string[] = []
   let passed = 0
   let failures: string[] = []
+  let slowTests: FileReport['slowTests'] = []
+  let reportedCpuMs = 0
   for await (const { type, data } of events) {
     if (type === 'test:start') names.splice(data.nesting, Infinity, data.name)
     // Node reports an error that is thrown after its test has ended in this way.
@@ -25,15 +31,21 @@ async function* reporter(events: AsyncIterable<TestEvent>): AsyncGenerator<strin
       const isFromChild = 'failureType' in error && error.failureType === 'subtestsFailed'
       if (!isFromChild) failures.push(`${name}\n${inspect(error.cause ?? error)}`)
     } else if (data.details.type !== 'suite') passed += 1
+    const { duration_ms: wallMs } = data.details
+    if (data.details.type !== 'suite' && wallMs > SLOW_TEST_MS)
+      slowTests = [...slowTests, { name, wallMs }]
 
     if (data.nesting < FILE_NESTING) yield failures.map((failure) => `${failure}\n`).join('')
     if (data.nesting !== FILE_NESTING) continue
     if (passed === 0 && failures.length === 0) failures.push('The file has no tests.')
     const residentMb = process.memoryUsage.rss() / 2 ** 20
     const peakMb = process.resourceUsage().maxRSS / 2 ** 10
-    process.send?.({ passed, failures, residentMb, peakMb } satisfies FileReport)
+    const cpuMs = Math.max(0, readCpuMs() - reportedCpuMs)
+    reportedCpuMs += cpuMs
+    process.send?.({ passed, failures, slowTests, cpuMs, residentMb, peakMb } satisfies FileReport)
     passed = 0
     failures = []
+    slowTests = []
   }
 }
 

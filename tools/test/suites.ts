@@ -7,12 +7,8 @@ import { dirname, join } from 'node:path'
 import type { Job } from './pool.ts'
 import { postgresServers, type Server } from './servers.ts'
 
-/** Without saved durations, files start in this order. Slow folders come first, so that all processes finish at about the same time. */
 const TEST_GLOBS = [
-  'test/chaos/**/*.test.ts',
   'examples/**/*.test.ts',
-  'test/injected-bugs/*.test.ts',
-  'test/dev/sim/**/*.test.ts',
   'test/**/*.test.ts',
   'bench/*.test.ts',
   'bench/!(peers)/*.test.ts',
@@ -28,6 +24,9 @@ export const SUITES = ['unit', 'sim', 'integration'] as const
 
 /** The name of a suite. */
 export type Suite = (typeof SUITES)[number]
+
+/** `.ci/run`, or `.ci/run --full`. */
+export type Level = 'push' | 'full'
 
 /** A job, and the servers that must be installed for it. */
 export interface SuiteJob extends Job {
@@ -82,17 +81,20 @@ export function allTestFiles(): readonly string[] {
   return [...new Set(TEST_GLOBS.flatMap((glob) => globSync(glob, { exclude }).toSorted()))]
 }
 
-/** The jobs of a suite in `.ci/run`, or in `.ci/run --full`. */
-export function suiteJobs(suite: Suite, level: 'push' | 'full'): readonly SuiteJob[] {
-  const files = allTestFiles().filter((file) => file !== CLUSTER_TEST)
-  if (level === 'full') return files.flatMap((file) => jobsFor(file, suite))
-  return files
-    .filter((file) => !FULL_ONLY.includes(file))
-    .flatMap((file) => jobsFor(file, suite).slice(0, EVERY_VERSION.test(file) ? undefined : 1))
+/** The jobs of a suite. Both levels have the same files, and each test takes its size from the level. */
+export function suiteJobs(suite: Suite, level: Level): readonly SuiteJob[] {
+  return allTestFiles()
+    .filter((file) => file !== CLUSTER_TEST)
+    .flatMap((file) => jobsFor(file, suite, level))
 }
 
 /** The runs of a file in a suite: none, one, or one for each PostgreSQL version, newest first. */
-export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
+export function jobsFor(file: string, suite: Suite, level: Level): readonly SuiteJob[] {
+  const jobs = allJobsFor(file, suite)
+  return level === 'full' || EVERY_VERSION.test(file) ? jobs : jobs.slice(0, 1)
+}
+
+function allJobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const needs = needsOf(file, new Set())
   const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
@@ -161,14 +163,6 @@ const ONE_VERSION = new RegExp(
 /** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
 const EVERY_VERSION =
   /^test\/conformance\/(database|inbox|lease|migrate|round)|planner|events\/cost/
-
-/** Slow files that run only with `--full`. Other files must cover the basic behavior of their features. */
-export const FULL_ONLY: readonly string[] = readFileSync(
-  new URL('full-only.txt', import.meta.url),
-  'utf8',
-)
-  .trim()
-  .split('\n')
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =

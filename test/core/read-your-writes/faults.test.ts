@@ -7,14 +7,14 @@ import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { ReplicaSet } from '../../../packages/holdfast/src/features/replicas/router.ts'
 import { InboxWatcher } from '../../../packages/holdfast/src/rpc/server/receipts/inbox-watcher.ts'
 import { buildBlog } from '../../support/read-model/system.ts'
-import { scaleSeeds } from '../../support/seeds.ts'
+import { byLevel } from '../../support/level.ts'
 
 /** Two users post and read. `missed` counts the unmarked responses that lack the post. */
 async function postAndRead(options: Partial<Scenario> & { seeds?: number }, isSharded = false) {
   const { blog, web } = buildBlog({ isSharded })
   const counts = { fresh: 0, missed: 0 }
   const { violations } = await simulate(blog, {
-    seeds: scaleSeeds(12),
+    seeds: byLevel({ push: 3, full: 12 }),
     ...options,
     workload: (w) =>
       w.concurrently(2, async (user) => {

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RandomStream } from '../../../packages/dev/src/sim/kernel/prng.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
-import { scaleSeeds } from '../../support/seeds.ts'
+import { byLevel } from '../../support/level.ts'
 import type { Schedule, Step } from './schedule.ts'
 import { judgePglite, simulateSchedule } from './simulate-schedule.ts'
 
 selectSimulatorPrograms()
 
-const SCHEDULES = scaleSeeds(40)
+const SCHEDULES = byLevel({ push: 10, full: 40 })
 
 const SETUP = [
   'create table item (id int primary key, n int); insert into item values (1, 0), (2, 0)',

@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import { command, contract, service, sql, type SqlExecutor, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { scaleSeeds } from '../../support/seeds.ts'
+import { byLevel } from '../../support/level.ts'
 
 /** About one seed in eight shows the race. */
 const SEEDS = 60
@@ -57,7 +57,7 @@ const variants = [
 for (const [variant, isSafe] of variants) {
   test(`a ${variant} booking ${isSafe ? 'never' : 'sometimes'} books a seat twice`, async () => {
     const { violations } = await simulate(halls, {
-      seeds: isSafe ? scaleSeeds(SEEDS) : SEEDS,
+      seeds: isSafe ? byLevel({ push: 3, full: SEEDS }) : SEEDS,
       faults: [],
       workload: async (world) => {
         await world.concurrently(GUESTS, async (n) =>

@@ -19,9 +19,9 @@ import {
 } from 'holdfast'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { scaleSeeds } from '../../support/seeds.ts'
+import { byLevel } from '../../support/level.ts'
 
-const SEEDS = scaleSeeds(20)
+const SEEDS = byLevel({ push: 5, full: 20 })
 const CONCURRENCY = 8
 
 const Tick = z.object({ id: z.string() })

@@ -10,7 +10,7 @@ import { z } from 'zod'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { CommitLog } from '../../../packages/dev/src/sim/features/replicas/commit-log.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
-import { scaleSeeds } from '../../support/seeds.ts'
+import { byLevel } from '../../support/level.ts'
 
 type Tickets = ReturnType<typeof buildTicketShop>['tickets']
 
@@ -158,7 +158,7 @@ test('a read that is older than its bound is reported', async (t) => {
 async function failOver(durability: 'server' | 'quorum') {
   const { tickets, shop } = buildTicketShop({ sold: 'linearizable' }, { durability })
   const options = {
-    seeds: durability === 'server' ? 30 : scaleSeeds(10),
+    seeds: durability === 'server' ? 30 : byLevel({ push: 3, full: 10 }),
     standby: { tickets: '2s' },
     workload: sellAndRead(tickets),
   } as const

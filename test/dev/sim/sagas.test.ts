@@ -20,7 +20,7 @@ import {
   scenario,
   shop,
 } from './checkout/system.ts'
-import { scaleSeeds } from '../../support/seeds.ts'
+import { byLevel } from '../../support/level.ts'
 
 const SAGA_FAULTS: readonly FaultKind[] = [
   'saga-refusal',
@@ -48,7 +48,7 @@ test('a correct saga passes, and every case of each reached step is covered', as
 test('a correct saga passes under all faults, on several instances, during a deploy', async () => {
   const { violations } = await simulate(createCheckout(), {
     ...scenario,
-    seeds: scaleSeeds(6),
+    seeds: byLevel({ push: 2, full: 6 }),
     instances: { shop: [1, 2] },
     previousVersion: createCheckout(),
   })

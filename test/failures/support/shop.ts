@@ -216,7 +216,7 @@ async function readParcels({ sql: read }: CheckContext): Promise<number[][]> {
 export async function simulateShop(
   variant: 'holdfast' | 'naive',
   options: {
-    readonly seeds: number
+    readonly seeds: number | readonly number[]
     readonly faults: readonly FaultKind[]
     readonly invariant?: InvariantName
   },

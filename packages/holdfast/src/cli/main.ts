@@ -8,9 +8,8 @@
  * `--json` prints one object, or one object per line for long-running commands. A user error never
  * prints a stack trace.
  */
-import { CommanderError } from 'commander'
-import { print, reportFailure } from './output.ts'
-import { createProgram } from './program.ts'
+import { print } from './output.ts'
+import { runProgram } from './program.ts'
 
 // A write error on stdout ends the output but not the command. A closed pipe (`holdfast dev |
 // head`) is harmless. Other errors, such as a full disk, leave a truncated file and must be
@@ -18,23 +17,10 @@ import { createProgram } from './program.ts'
 process.stdout.once('error', reportOutputError).on('error', () => undefined)
 process.stderr.on('error', () => undefined)
 
-try {
-  await (await createProgram()).parseAsync(process.argv)
-} catch (error) {
-  if (error instanceof CommanderError) handleUsageError(error)
-  else reportFailure(error, process.argv.includes('--json'))
-}
+await runProgram(process.argv.slice(2))
 
 function reportOutputError({ code, message }: NodeJS.ErrnoException): void {
   if (code === 'EPIPE') return
   process.exitCode = 3
   print(`the output is incomplete: ${message}`, process.stderr)
-}
-
-/**
- * Commander has already printed the error, so this only sets the exit code. Printing help is not an
- * error.
- */
-function handleUsageError(error: CommanderError): void {
-  if (error.exitCode !== 0) process.exitCode = 2
 }

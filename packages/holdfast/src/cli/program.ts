@@ -4,7 +4,7 @@
  * This package has the commands for operating a system. The others come from `holdfast-dev`.
  */
 import { readFileSync } from 'node:fs'
-import { Command } from 'commander'
+import { Command, CommanderError } from 'commander'
 import { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 import { addDeadLetterCommands } from './dead-letters/dead-letter-commands.ts'
 import { addDevCommands } from './dev-commands.ts'
@@ -16,6 +16,18 @@ import { addKafkaCommands } from './kafka/kafka-commands.ts'
 import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
 import { addOverrideCommands } from './overrides/override-commands.ts'
+import { reportFailure } from './output.ts'
+
+/** Runs the command that `args` name. If it fails, prints why and sets the exit code. */
+export async function runProgram(args: readonly string[]): Promise<void> {
+  try {
+    await (await createProgram()).parseAsync(args, { from: 'user' })
+  } catch (error) {
+    // Commander prints its own errors. It also throws after printing help, which is not an error.
+    if (!(error instanceof CommanderError)) reportFailure(error, args.includes('--json'))
+    else if (error.exitCode !== 0) process.exitCode = 2
+  }
+}
 
 /** Creates the `holdfast` command with all of its subcommands. */
 export async function createProgram(): Promise<Command> {
