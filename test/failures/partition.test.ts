@@ -33,7 +33,7 @@ test('events wait in the outbox and arrive once and in order after the partition
 test('a call across a cut link ends within its deadline with an unknown outcome', async () => {
   const waits: { readonly durationMs: number; readonly kind: string }[] = []
   const isReached = () => waits.some(({ kind }) => kind === 'unknown')
-  const result = await findProtectedRun({ recorded: 4, searchUpTo: 25, isReached }, (seeds) =>
+  const result = await findProtectedRun({ recorded: 8, searchUpTo: 25, isReached }, (seeds) =>
     simulate(holdfastShop(), {
       seeds,
       faults,

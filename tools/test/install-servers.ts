@@ -170,6 +170,8 @@ if (import.meta.main) {
     'prometheus',
     'kubernetes-server',
     'docker-compose',
+    'python3',
+    'go',
   ] as const
   installServers(servers)
   for (const server of servers) console.log(`${server.padEnd(18)} ${findServer(server)}`)

@@ -5,11 +5,12 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { readDurations, saveDurations, sortLongestFirst } from './durations.ts'
 import { failureModeFiles, failureModes } from './failure-modes.ts'
 import { limitsFor } from './limits.ts'
+import { partOf, PARTS } from './parts.ts'
 import { type Result, runJobs } from './pool.ts'
-import { CLUSTER_TEST, FULL_ONLY, jobsFor, SLOW, suiteJobs, SUITES } from './suites.ts'
+import { allTestFiles, CLUSTER_TEST, jobsFor, SLOW, suiteJobs, SUITES } from './suites.ts'
+import { readTimings, schedule, writeTimings } from './timings.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
 after(() => rmSync(directory, { recursive: true }))
@@ -32,22 +33,36 @@ async function run(
     isIsolated: false,
   }))
   const results: Result[] = []
-  await runJobs(jobs, { concurrency: 1, replaceAboveMb }, (result) => results.push(result))
+  await runJobs(jobs, { concurrency: 1, waitingConcurrency: 0, replaceAboveMb }, (result) =>
+    results.push(result),
+  )
   return results
 }
 
-const exitCodeOf = (source: string) =>
-  spawnSync(process.execPath, ['tools/test/run.ts', 'unit', writeTestFile('main', source)]).status
+/** Runs the runner in the temporary folder, so that it saves its timings there. */
+function exitCodeOf(source: string, ...flags: readonly string[]): number | null {
+  const args = [
+    join(import.meta.dirname, 'run.ts'),
+    'unit',
+    ...flags,
+    writeTestFile('main', source),
+  ]
+  return spawnSync(process.execPath, args, { cwd: directory }).status
+}
 
 const runsOf = (file: string) =>
   SUITES.flatMap((suite) =>
-    jobsFor(file, suite).map(({ servers }) => [suite, ...servers].join(' ').replace(/-\d+/, '')),
+    jobsFor(file, suite, 'full').map(({ servers }) =>
+      [suite, ...servers].join(' ').replace(/-\d+/, ''),
+    ),
   )
 
 const jobsOf = (level: 'push' | 'full') => SUITES.flatMap((suite) => suiteJobs(suite, level))
 
-const concurrency = (cores: number, availableMb: number) =>
-  limitsFor(1_000, { cores, availableMb }).concurrency
+function processesFor(cores: number, availableMb: number): readonly number[] {
+  const { concurrency, waitingConcurrency } = limitsFor(1_000, { cores, availableMb })
+  return [concurrency, waitingConcurrency]
+}
 
 const kindsOf = (file: string) => [...new Set(runsOf(file))]
 
@@ -81,22 +96,72 @@ test('a process that has grown too large is replaced, and its peak memory is rep
 })
 
 test('the number of processes is limited by the cores and by the available memory', () => {
-  assert.equal(concurrency(2, 16_000), 2)
-  assert.equal(concurrency(16, 3_900), 3)
-  assert.equal(concurrency(16, 500), 1)
+  assert.deepEqual(processesFor(2, 16_000), [2, 2])
+  assert.deepEqual(processesFor(16, 3_900), [3, 0])
+  assert.deepEqual(processesFor(16, 500), [1, 0])
 })
 
-test('new jobs start first, and then those that took longest in earlier runs', () => {
-  const path = join(directory, 'cache', 'durations.json')
-  const jobs = ['a', 'b', 'c', 'd'].map((label) => ({ label }))
-  const order = () => sortLongestFirst(jobs, readDurations(path)).map(({ label }) => label)
+test('jobs that mostly wait start first, then new jobs, and then the longest', () => {
+  const path = join(directory, 'cache', 'timings.tsv')
+  const labels = ['short', 'long', 'new', 'waits']
+  const jobs = labels.map((label) => ({ label, file: label, env: {}, isIsolated: false }))
+  const order = () => schedule(jobs, readTimings(path)).map(({ label }) => label)
 
-  assert.deepEqual(order(), ['a', 'b', 'c', 'd'])
-  saveDurations(path, [{ label: 'a', durationMs: 1 }])
-  saveDurations(path, [{ label: 'b', durationMs: 2 }])
-  assert.deepEqual(order(), ['c', 'd', 'b', 'a'])
-  writeFileSync(path, '{"a":')
-  assert.deepEqual(order(), ['a', 'b', 'c', 'd'])
+  assert.deepEqual(order(), labels)
+  writeTimings(path, [
+    { label: 'short', wallMs: 1_000, cpuMs: 900 },
+    { label: 'long', wallMs: 9_000, cpuMs: 8_000 },
+    { label: 'waits', wallMs: 2_000, cpuMs: 100 },
+  ])
+  assert.deepEqual(order(), ['waits', 'new', 'long', 'short'])
+})
+
+test('jobs that mostly wait run side by side, and a busy job takes no additional process', async () => {
+  const started = mkdtempSync(join(directory, 'started-'))
+  // Each file ends only after two files have started.
+  const source = (label: string) => `
+    import { readdirSync, writeFileSync } from 'node:fs'
+    test('a', { timeout: 60_000 }, async ({ signal }) => {
+      writeFileSync(${JSON.stringify(join(started, label))}, String(process.pid))
+      while (!signal.aborted && readdirSync(${JSON.stringify(started)}).length < 2)
+        await new Promise((resolve) => setTimeout(resolve, 10))
+    })`
+  const jobs = ['waits1', 'waits2', 'busy1', 'busy2', 'busy3'].map((label) => ({
+    label,
+    file: writeTestFile(label, source(label)),
+    env: {},
+    isIsolated: false,
+    isMostlyWaiting: label.startsWith('waits'),
+  }))
+  const failures: string[] = []
+
+  const limits = { concurrency: 1, waitingConcurrency: 2, replaceAboveMb: Infinity }
+  await runJobs(jobs, limits, (result) => failures.push(...result.failures))
+
+  const [first, , ...busy] = jobs.map(({ label }) => readFileSync(join(started, label), 'utf8'))
+  assert.deepEqual(failures, [])
+  assert.deepEqual(busy, [first, first, first])
+})
+
+if (process.platform === 'linux') {
+  test("a file's CPU time includes its child processes, and excludes earlier files", async () => {
+    const [, busy, idle] = await run({
+      warm: `test('a', () => {})`,
+      busy: `import { execFileSync } from 'node:child_process'
+        test('b', () => execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 6e5);']))`,
+      idle: `test('c', () => {})`,
+    })
+
+    assert.ok(busy !== undefined && busy.cpuMs > 500)
+    assert.ok(idle !== undefined && idle.cpuMs < busy.cpuMs)
+  })
+}
+
+test('tests see the level of the run', () => {
+  const level = new URL('../../test/support/level.ts', import.meta.url)
+  const source = `import { isFull } from '${level.href}'; test('a', () => { if (isFull) throw new Error() })`
+
+  assert.deepEqual([exitCodeOf(source), exitCodeOf(source, '--full')], [0, 1])
 })
 
 test('each way in which a file can fail is reported, and the remaining files still run', async () => {
@@ -154,12 +219,12 @@ test('a file is assigned to the suites by its folder and its imports', () => {
   for (const file of SLOW) assert.equal(runsOf(file)[0], 'sim', file)
 })
 
-test('`.ci/run --full` runs every test file', () => {
+test('`.ci/run` runs every test file except the cluster test', () => {
   const script = readFileSync('.ci/run', 'utf8')
   // The tests of a template run in the projects that `npm run test:package` creates.
   const pathspec = ['*.test.ts', ':!packages/create-holdfast/templates']
   const tracked = execFileSync('git', ['ls-files', ...pathspec], { encoding: 'utf8' })
-  const covered = new Set(jobsOf('full').map(({ file }) => file))
+  const covered = new Set(jobsOf('push').map(({ file }) => file))
 
   assert.deepEqual(
     tracked
@@ -169,25 +234,38 @@ test('`.ci/run --full` runs every test file', () => {
     [CLUSTER_TEST],
   )
   assert.deepEqual(failureModeFiles(['Q3']), [CLUSTER_TEST])
-  assert.match(script, /step npm run test:failures -- Q3/)
+  assert.match(script, /step npm run test:failures -- --full Q3/)
   for (const command of ['test', 'run test:sim', 'run test:integration']) {
-    assert.ok(script.includes(`\nstep npm ${command} -- $full\n`), command)
+    assert.ok(script.includes(` step npm ${command}\n`), command)
   }
 })
 
-test('a push omits only the listed files, and most runs on the older PostgreSQL', () => {
-  const push = jobsOf('push')
-  const omitted = jobsOf('full').filter((job) => !push.some(({ label }) => label === job.label))
-  const files = omitted
-    .filter(({ env }) => env['TEST_POSTGRES_VERSION'] !== '15')
-    .map(({ file }) => file)
+test('a push omits only runs on the older PostgreSQL, and keeps its conformance tests', () => {
+  const push = new Set(jobsOf('push').map(({ label }) => label))
+  const omitted = jobsOf('full').filter(({ label }) => !push.has(label))
 
-  assert.deepEqual(new Set(files), new Set(FULL_ONLY))
-  assert.ok(push.some(({ label }) => label === 'test/conformance/inbox.test.ts (postgresql-15)'))
+  assert.ok(omitted.every(({ env }) => env['TEST_POSTGRES_VERSION'] === '15'))
+  assert.ok(push.has('test/conformance/inbox.test.ts (postgresql-15)'))
+})
+
+test('no test of a failure mode, a regression or a broker is left to `--full`', () => {
+  const files = allTestFiles()
+    .filter((file) => /\/(failures\/|regressions\/|conformance\/broker)/.test(file))
+    .filter((file) => /\bisFull\b/.test(readFileSync(file, 'utf8')))
+
+  assert.deepEqual(files, [])
+})
+
+test('`.ci/run --full` has a part for every test file', () => {
+  const listed = /^all_parts=\((.+)\)$/m.exec(readFileSync('.ci/run', 'utf8'))?.[1]?.split(' ')
+
+  assert.deepEqual(new Set(allTestFiles().map(partOf)), new Set(PARTS))
+  assert.deepEqual(new Set(listed?.slice(0, PARTS.length)), new Set(PARTS))
 })
 
 test('`.ci/run` and the runner reject unknown arguments', () => {
   assert.equal(spawnSync('bash', ['.ci/run', '--ful']).status, 2)
+  assert.equal(spawnSync('bash', ['.ci/run', '--full', 'core', 'cor']).status, 2)
   assert.equal(spawnSync(process.execPath, ['tools/test/run.ts', 'unit', '--ful']).status, 2)
 })
 
