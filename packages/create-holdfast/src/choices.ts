@@ -16,9 +16,9 @@ export interface Flags {
   readonly yes?: boolean
 }
 
-/** Parses the arguments. @throws CommanderError after it has printed an error or the help. */
-export function parseFlags(args: readonly string[]): Flags {
-  const command = new Command('create-holdfast')
+/** Creates the `create-holdfast` command. */
+export function createCommand(): Command {
+  return new Command('create-holdfast')
     .description('Create a Holdfast project with two services, a saga, tests and a simulation.')
     .argument('[folder]', 'a new or empty folder, whose name becomes the name of the project')
     .addOption(
@@ -29,7 +29,11 @@ export function parseFlags(args: readonly string[]): Flags {
     .option('-y, --yes', 'do not ask questions, as when there is no terminal')
     .version(VERSION)
     .exitOverride()
-    .parse(args, { from: 'user' })
+}
+
+/** Parses the arguments. @throws CommanderError after it has printed an error or the help. */
+export function parseFlags(args: readonly string[]): Flags {
+  const command = createCommand().parse(args, { from: 'user' })
   return { ...command.opts<Omit<Flags, 'folder'>>(), folder: command.args[0] }
 }
 

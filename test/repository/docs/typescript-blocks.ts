@@ -2,7 +2,7 @@
  * Type-checks the TypeScript blocks of pages, and the `@example` comments of sources.
  * "Documentation" in CONTRIBUTING.md describes the conventions.
  */
-import { basename, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { read, type Source } from '../../architecture/source.ts'
 import { findCompileErrors } from '../../support/compile.ts'
 import { type Block, blocksOf, examplesOf } from './page.ts'
@@ -81,13 +81,13 @@ function placeInService(code: string): string {
 
 type Export = readonly [name: string, origin: string]
 
-/** Returns the values that the packages export, according to their API reports. */
+/** Returns the values and types that the packages export, according to `surface.txt`. */
 function publicExports(): readonly Export[] {
-  return read('packages/*/api/*.api.md').flatMap((report) => {
-    const name = report.path.startsWith('packages/dev/') ? 'holdfast-dev' : 'holdfast'
-    const entry = `${name}/${basename(report.path, '.api.md')}`.replace('/index', '')
-    return exportsOf(report).map(([exported]): Export => [exported, entry])
-  })
+  return read('surface.txt')
+    .flatMap(({ text }) => text.split('\n\n'))
+    .filter((section) => section.startsWith('## Exported '))
+    .flatMap((section) => [...section.matchAll(/^(\S+) (\w+)$/gm)])
+    .map(([, entryPoint = '', name = '']) => [name, entryPoint])
 }
 
 function exportsOf({ path, text }: Source): readonly Export[] {

@@ -8,7 +8,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import express from 'express'
-import { entryFiles } from '../../../tools/site/api/extract.ts'
+import { entryFiles } from '../../../tools/compiler.ts'
 import { launchBrowser } from '../../support/browser.ts'
 
 const SITE = 'dist/site'

@@ -2,9 +2,8 @@
  * Reads the public API from the sources: every export of every entry point, and every type that
  * these refer to. The members of a type include the inherited ones, so that each is complete.
  */
-import { readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
-import { ts } from './compiler.ts'
+import { relative } from 'node:path'
+import { entryFiles, isOurs, isPublic, loadSources, ts } from '../../compiler.ts'
 
 /** Source text in which each reference to a documented declaration is a part of its own. */
 export type Code = readonly (string | { readonly text: string; readonly target: Declaration })[]
@@ -34,30 +33,10 @@ export interface Api {
   readonly declarations: readonly Declaration[]
 }
 
-/** Entry points that only the two packages themselves use. */
-const PRIVATE_ENTRY_POINTS = new Set(['./internal', './cli'])
-
-/** Returns the source file of each public import path. */
-export function entryFiles(): ReadonlyMap<string, string> {
-  return new Map(
-    ['packages/holdfast', 'packages/dev'].flatMap((folder) => {
-      const manifest: { name: string; exports: Record<string, { 'holdfast-src'?: string }> } =
-        JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
-      return Object.entries(manifest.exports).flatMap(([path, { 'holdfast-src': file }]) =>
-        file === undefined || PRIVATE_ENTRY_POINTS.has(path)
-          ? []
-          : [[manifest.name + path.slice(1), join(folder, file)] as const],
-      )
-    }),
-  )
-}
-
 /** Analyzes the sources. The working directory must be the repository. */
 export function extractApi(): Api {
   const files = entryFiles()
-  const { config } = ts.readConfigFile('tsconfig.json', (path) => readFileSync(path, 'utf8'))
-  const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, '.')
-  const program = ts.createProgram([...files.values()], options)
+  const program = loadSources([...files.values()])
   const checker = program.getTypeChecker()
   const extractor = new Extractor(checker)
   const entryPoints = [...files].map(([name, path]) => {
@@ -186,16 +165,6 @@ function withoutImplementation(nodes: readonly ts.Declaration[]): readonly ts.De
 
 function statementOf(node: ts.Node): ts.Node {
   return ts.isVariableDeclaration(node) ? node.parent.parent : node
-}
-
-function isOurs(node: ts.Node): boolean {
-  return !node.getSourceFile().fileName.includes('node_modules')
-}
-
-/** Members whose names start with `~` exist only for type inference. */
-function isPublic(node: ts.Declaration): boolean {
-  const isPrivate = ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private
-  return !isPrivate && !/^(#|'~)/.test(ts.getNameOfDeclaration(node)?.getText() ?? '')
 }
 
 function commentOf(node: ts.Node): string {
