@@ -29,14 +29,6 @@ export const targets: readonly Target[] = [
     bound: { atMost: 1 },
   },
   {
-    description: 'Multiplexed calls per second, relative to Moleculer with its policies',
-    benchmark: 'call',
-    metric: 'rate32',
-    subject: 'holdfast, mux',
-    reference: { subject: 'moleculer (TCP, policies)' },
-    bound: { atLeast: 1.2 },
-  },
-  {
     description: 'Transfers per second, relative to hand-written Fastify and `pg`',
     benchmark: 'transfer',
     metric: 'rate',

@@ -49,7 +49,6 @@ export const call: Benchmark = {
     subject('fastify + undici', 'peer'),
     subject('node:http + undici', 'baseline'),
     subject('holdfast', 'other'),
-    subject('holdfast, mux', 'other'),
     subject('node:https + undici, mutual TLS', 'other'),
     subject('holdfast, mutual TLS', 'other'),
     subject('moleculer (TCP, policies)', 'peer'),

@@ -30,12 +30,10 @@ serve({
 
 /** Imports only the code under test. */
 async function createCall(): Promise<Call> {
-  if (name === 'holdfast') return (await import('./echo.ts')).echoClient(port, 'http')
-  if (name === 'holdfast, mutual TLS')
-    return (await import('./echo.ts')).echoClient(port, 'http', certs)
+  if (name === 'holdfast') return (await import('./echo.ts')).echoClient(port)
+  if (name === 'holdfast, mutual TLS') return (await import('./echo.ts')).echoClient(port, certs)
   if (name === 'holdfast, telemetry')
     return (await import('./observed-echo.ts')).observedClient(port, certs ?? '')
-  if (name === 'holdfast, mux') return (await import('./echo.ts')).echoClient(port, 'mux')
   type Factory = (port: number, input: unknown, certs?: string) => Promise<Call>
   const create = await loadPeer<Factory>('call.js', 'clients', name)
   return create(Number(port), request, certs)

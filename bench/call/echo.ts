@@ -58,16 +58,11 @@ export async function startEchoServer(certs?: string): Promise<number> {
   return Number(new URL(origin).port)
 }
 
-/** Returns a function that makes one call over the given transport. */
-export async function echoClient(
-  port: string,
-  transport: 'http' | 'mux',
-  certs?: string,
-): Promise<() => Promise<unknown>> {
+/** Returns a function that makes one call. */
+export async function echoClient(port: string, certs?: string): Promise<() => Promise<unknown>> {
   const toEcho = edge(echo, {
     deadline: '5s',
     concurrency: 256,
-    transport,
     ops: { call: { maxAttempts: 2 } },
   })
   const call = createClient({

@@ -15,7 +15,6 @@ const toEcho = edge(echo, {
   only: 'all',
   deadline: '5s',
   concurrency: 256,
-  transport: 'http',
   ops: { call: { maxAttempts: 2 } },
 })
 const caller = service(contract('bench', {}), noMigrations, { uses: [toEcho], handlers: {} })

@@ -20,7 +20,6 @@ export const growth: Benchmark = {
   subjects: [
     subject('node:http + undici', 'baseline'),
     subject('holdfast', 'other'),
-    subject('holdfast, mux', 'other'),
     subject('moleculer (TCP, policies)', 'peer'),
   ],
 }

@@ -61,10 +61,12 @@ test('a value that is not a finite number fails the run', async () => {
 })
 
 test('--only selects subjects by substring and rejects a filter that matches none', () => {
-  const all = benchmark(['holdfast', 'holdfast, mux', 'fastify'].map((name) => subject(name, [])))
+  const all = benchmark(
+    ['holdfast', 'holdfast, telemetry', 'fastify'].map((name) => subject(name, [])),
+  )
 
   const names = selectSubjects(all, ['hold']).subjects.map(({ name }) => name)
 
-  assert.deepEqual(names, ['holdfast', 'holdfast, mux'])
+  assert.deepEqual(names, ['holdfast', 'holdfast, telemetry'])
   assert.throws(() => selectSubjects(all, ['hold', 'koa']), /'koa' matches no subject/)
 })

@@ -59,7 +59,6 @@ export function createCall(port: string): () => Promise<unknown> {
   const toBank = edge(bank, {
     deadline: '5s',
     concurrency: 256,
-    transport: 'http',
     ops: { transfer: { maxAttempts: 2 } },
   })
   const call = createClient({

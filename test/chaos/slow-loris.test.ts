@@ -4,19 +4,17 @@
  *
  * Each slow client may hold one connection for a bounded time and nothing else. It must receive an
  * error that explains the problem, must not slow down other clients, and must not leak resources.
- * The tests use real sockets over HTTP and over the multiplexed transport, with 20 clients that
- * send a slow body and 20 that send slow headers.
+ * The tests use real sockets, with 20 clients that send a slow body and 20 that send slow headers.
  */
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
-import type { Listener, Transport } from '../../packages/holdfast/src/base/world/index.ts'
+import type { Listener } from '../../packages/holdfast/src/base/world/index.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
 import type { TestServer } from '../support/test-server.ts'
-import { parseFrames, encodeFrame, encodeMessage, settingsFrame } from '../support/mux-frames.ts'
 import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 
 const SLOW_CLIENTS = 20
@@ -35,7 +33,6 @@ const HEAD_MS_MAX = 19_000
 interface SlowClient {
   readonly received: Buffer[]
   readonly closed: Promise<void>
-  readonly end: () => void
 }
 
 const createClients = (make: () => SlowClient): readonly SlowClient[] =>
@@ -63,17 +60,14 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     await assertNoLeaksSince(baseline, { except: ['Timeout'] })
   })
 
-  function connectSlowClient(
-    first: readonly (string | Buffer)[],
-    nextChunk: () => string | Buffer,
-  ): SlowClient {
+  function connectSlowClient(first: string, nextChunk: () => string): SlowClient {
     // The client keeps its side open after the server closes the connection.
     const address = { port: Number(new URL(listener.origin).port), host: HOST, allowHalfOpen: true }
     const socket: Socket = connect(address)
     open.add(socket)
     const received: Buffer[] = []
     const { promise, resolve } = Promise.withResolvers<void>()
-    for (const each of first) socket.write(each)
+    socket.write(first)
     const interval = setInterval(
       () => socket.writable && socket.write(nextChunk()),
       BYTE_INTERVAL_MS,
@@ -84,13 +78,13 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
       open.delete(socket)
       resolve()
     })
-    return { received, closed: promise, end: () => socket.destroy() }
+    return { received, closed: promise }
   }
 
   /**
    * Sends normal requests for `forMs`, asserts that all succeed, and returns their latencies in ms.
    */
-  async function measureLatencies(transport: Transport, forMs: number): Promise<number[]> {
+  async function measureLatencies(forMs: number): Promise<number[]> {
     const latencies: number[] = []
     const endMs = performance.now() + forMs
     while (performance.now() < endMs) {
@@ -100,7 +94,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
         path: '/payments/authorize',
         headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '2000' },
         body: Buffer.from('{"orderId":"o1","cents":500}'),
-        transport,
         signal: AbortSignal.timeout(2_000),
         responseBytesMax: 10_000,
       })
@@ -124,15 +117,15 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     ).length
   }
 
-  test('over HTTP, slow clients get a timely error and do not affect other clients', async () => {
-    const baselineMs = median(await measureLatencies('http', 1_000))
+  test('slow clients get a timely error and do not affect other clients', async () => {
+    const baselineMs = median(await measureLatencies(1_000))
     const head = `POST /payments/authorize HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n`
     const startMs = performance.now()
     const body = `${head}holdfast-deadline-ms: ${DEADLINE_MS}\r\ncontent-length: 1000\r\n\r\n{"orderId":"`
-    const bodies = createClients(() => connectSlowClient([body], () => 'a'))
-    const heads = createClients(() => connectSlowClient([head], () => 'x'))
+    const bodies = createClients(() => connectSlowClient(body, () => 'a'))
+    const heads = createClients(() => connectSlowClient(head, () => 'x'))
 
-    const underAttackMs = median(await measureLatencies('http', 2_000))
+    const underAttackMs = median(await measureLatencies(2_000))
     await Promise.all(bodies.map(({ closed }) => closed))
     const bodiesMs = performance.now() - startMs
     await Promise.all(heads.map(({ closed }) => closed))
@@ -147,44 +140,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     assert.ok(bodiesMs < DEADLINE_MS + 5_000, `slow bodies held a connection for ${bodiesMs} ms`)
     assert.ok(headsMs < HEAD_MS_MAX, `slow headers held a connection for ${headsMs} ms`)
     assert.equal(countExpired(), SLOW_CLIENTS)
-    await waitUntilIdle()
-  })
-
-  test('over a multiplexed connection, slow clients get a timely error and do not affect other clients', async () => {
-    const earlier = countExpired()
-    const baselineMs = median(await measureLatencies('mux', 1_000))
-    const upgrade =
-      'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n'
-    const head = encodeMessage(`POST\n/payments/authorize\nAapplication/json\nB${DEADLINE_MS}`)
-    const bodies = createClients(() =>
-      connectSlowClient([upgrade, settingsFrame, encodeFrame(2, 1, head)], () =>
-        encodeFrame(4, 1, 'a'),
-      ),
-    )
-    const rest = encodeFrame(2, 1, head)
-    let sent = 0
-    const heads = createClients(() => {
-      return connectSlowClient([upgrade, settingsFrame], () =>
-        rest.subarray(sent++ % 8, (sent % 8) + 1),
-      )
-    })
-
-    const underAttackMs = median(await measureLatencies('mux', 4_000))
-    await waitUntilIdle()
-
-    assert.ok(
-      underAttackMs < 3 * baselineMs + 20,
-      `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`,
-    )
-    for (const { received } of bodies) {
-      const bytes = Buffer.concat(received)
-      const frames = parseFrames(bytes.subarray(bytes.indexOf('\r\n\r\n') + 4))
-      const response = frames.find(({ type, stream }) => (type & 0x7f) === 3 && stream === 1)
-      assert.match(response?.payload.toString('latin1') ?? '', /504.*HF_DEADLINE_EXPIRED/s)
-    }
-    assert.equal(countExpired() - earlier, SLOW_CLIENTS)
-    for (const each of [...bodies, ...heads]) each.end()
-    await Promise.all([...bodies, ...heads].map(({ closed }) => closed))
     await waitUntilIdle()
   })
 })

@@ -28,24 +28,22 @@ const request: OutgoingRequest = {
   responseBytesMax: 1_000,
 }
 
-for (const transport of ['http', 'mux'] as const) {
-  test(`${transport}: a client can still connect after its upstream has been replaced 300 times`, async () => {
-    const network = httpNetwork()
-    const statuses: number[] = []
-    const listener = await network.listen({ host: HOST, port: 0 }, respondOk)
-    const { port } = new URL(listener.origin)
+test('a client can still connect after its upstream has been replaced 300 times', async () => {
+  const network = httpNetwork()
+  const statuses: number[] = []
+  const listener = await network.listen({ host: HOST, port: 0 }, respondOk)
+  const { port } = new URL(listener.origin)
 
-    for (let n = 0; n < 300; n += 1) {
-      // Leading zeros in the port produce distinct origins that all reach the same listener.
-      const origin = `http://${HOST}:${'0'.repeat(n)}${port}`
-      statuses.push((await network.send(origin, { ...request, transport })).status)
-    }
+  for (let n = 0; n < 300; n += 1) {
+    // Leading zeros in the port produce distinct origins that all reach the same listener.
+    const origin = `http://${HOST}:${'0'.repeat(n)}${port}`
+    statuses.push((await network.send(origin, request)).status)
+  }
 
-    await network.close()
-    await listener.close()
-    assert.deepEqual(new Set(statuses), new Set([200]))
-  })
-}
+  await network.close()
+  await listener.close()
+  assert.deepEqual(new Set(statuses), new Set([200]))
+})
 
 test('http: a connection is not reused after five minutes, because the instances behind a name can change', async ({
   mock,

@@ -12,13 +12,12 @@ import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.t
 import type { WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { HOST, startRawServer } from '../support/raw-socket.ts'
-import { muxRequest } from '../support/mux-pair.ts'
+import { outgoingRequest } from '../support/outgoing-request.ts'
 
 const http = httpNetwork()
 after(() => http.close())
 
-const send = (origin: string): Promise<WireResponse> =>
-  http.send(origin, muxRequest({ transport: 'http' }))
+const send = (origin: string): Promise<WireResponse> => http.send(origin, outgoingRequest())
 
 /** Starts a server that responds to every request with `text` and counts its connections. */
 async function startServer(

@@ -161,7 +161,6 @@ suite('a caller with hostile services', () => {
     contract('far', { ask: query({ input: unchecked<object>(), output: unchecked<unknown>() }) }),
     {
       deadline: `${DEADLINE_MS}ms`,
-      transport: 'http',
       ops: { ask: { maxAttempts: 1 } },
     },
   )

@@ -9,7 +9,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { createCa, eventually, type IssuedCertificate, issueFor } from '../support/test-pki.ts'
 import { ask, askOn, TlsRig, type TlsService } from '../support/tls-rig.ts'
 
-const TRANSPORTS = ['http', 'mux'] as const
 const [oldCa, newCa] = [await createCa(), await createCa()]
 
 const issueBoth = async (ca: IssuedCertificate) =>
@@ -17,10 +16,10 @@ const issueBoth = async (ca: IssuedCertificate) =>
 
 const lifetimeOf = (isPeer: boolean) => ({ lifetimeMs: isPeer ? 600_000 : 36_000_000 })
 
-/** Starts one request per transport that the server never answers, and waits until both arrive. */
+/** Starts two requests that the server never answers, and waits until both arrive. */
 async function startSlowRequests(client: TlsService, server: TlsService) {
-  const outcomes = TRANSPORTS.map(async (transport) =>
-    ask(client.network, server.origin, { callee: 'payments', transport, path: '/slow' }).catch(
+  const outcomes = Array.from({ length: 2 }, async () =>
+    ask(client.network, server.origin, { callee: 'payments', path: '/slow' }).catch(
       (error: { code: string; message: string }) =>
         /timeout/.test(error.message) ? 'timeout' : error.code,
     ),
@@ -33,14 +32,12 @@ async function startSlowRequests(client: TlsService, server: TlsService) {
 function startLoad(client: TlsService, server: TlsService) {
   const failures: string[] = []
   const state = { isRunning: true, responses: 0 }
-  const callers = Array.from({ length: 8 }, async (_, index) => {
-    const transport = TRANSPORTS[index % 2]
+  const callers = Array.from({ length: 8 }, async () => {
     while (state.isRunning) {
       const response = await ask(client.network, server.origin, {
         callee: 'payments',
-        transport,
       }).catch(String)
-      if (!response.startsWith('orders over')) failures.push(response)
+      if (response !== 'orders') failures.push(response)
       state.responses += 1
     }
   })
@@ -78,7 +75,7 @@ describe('certificate rotation', { concurrency: true }, () => {
       await eventually('calls went through', () => load.state.responses > responses + 100)
     }
 
-    // One side at a time, so that the server's GOAWAY meets a client that keeps sending.
+    // One side at a time, so that the server closes connections while the client keeps sending.
     await install(payments, second[1], [oldCa])
     await install(orders, second[0], [oldCa])
     await Promise.all([
@@ -109,7 +106,7 @@ describe('certificate rotation', { concurrency: true }, () => {
     }
     rig.slow.resolve()
 
-    assert.deepEqual(await outcomes, ['orders over http', 'orders over mux'])
+    assert.deepEqual(await outcomes, ['orders', 'orders'])
   })
 
   for (const side of ['server', 'client'] as const) {

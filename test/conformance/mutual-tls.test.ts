@@ -1,5 +1,5 @@
 /**
- * Tests who is accepted over mutual TLS, on both sides and on both transports, with real sockets.
+ * Tests who is accepted over mutual TLS, on both sides, with real sockets.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -28,69 +28,64 @@ async function listenOn(rig: TlsRig, server: Server): Promise<string> {
   return `https://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-for (const transport of ['http', 'mux'] as const) {
-  const request = { callee: 'payments', transport }
+const request = { callee: 'payments' }
 
-  test(`${transport}: the caller is the certificate's, and an http:// origin is encrypted too`, async () => {
-    await using rig = new TlsRig()
-    const orders = await rig.start('orders', ordersPair, [ca])
-    const payments = await rig.start('payments', paymentsPair, [ca])
-    using proxy = await startRecordingProxy(() => payments.origin)
-    const network = withHeaders(orders.network, () => ({ 'x-card': 'card-4242' }))
-    const headers = { 'holdfast-caller': 'ledger' }
+test("the caller is the certificate's, and an http:// origin is encrypted too", async () => {
+  await using rig = new TlsRig()
+  const orders = await rig.start('orders', ordersPair, [ca])
+  const payments = await rig.start('payments', paymentsPair, [ca])
+  using proxy = await startRecordingProxy(() => payments.origin)
+  const network = withHeaders(orders.network, () => ({ 'x-card': 'card-4242' }))
+  const headers = { 'holdfast-caller': 'ledger' }
 
-    assert.equal(
-      await ask(network, proxy.origin, { ...request, headers }),
-      `orders over ${transport}`,
-    )
-    assert.doesNotMatch(proxy.captured(), /card-4242|HTTP\/1\.1|sa\/orders/)
+  assert.equal(await ask(network, proxy.origin, { ...request, headers }), 'orders')
+  assert.doesNotMatch(proxy.captured(), /card-4242|HTTP\/1\.1|sa\/orders/)
+})
+
+test("a request never reaches another service at the callee's address", async () => {
+  await using rig = new TlsRig()
+  const { network } = await rig.start('orders', ordersPair, [ca])
+  const ledger = await rig.start('ledger', await issueFor('ledger', ca), [ca])
+  // This leaves an open connection to the address, which must not be reused.
+  await ask(network, ledger.origin, { callee: 'ledger' })
+
+  await assert.rejects(ask(network, ledger.origin, request), {
+    code: 'HF_CALL_NOT_SENT',
+    message: /the server is spiffe:.*\/ledger, expected spiffe:.*\/payments/,
   })
+  assert.equal(ledger.callers.length, 1)
+})
 
-  test(`${transport}: a request never reaches another service at the callee's address`, async () => {
-    await using rig = new TlsRig()
-    const { network } = await rig.start('orders', ordersPair, [ca])
-    const ledger = await rig.start('ledger', await issueFor('ledger', ca), [ca])
-    // This leaves an open connection to the address, which must not be reused.
-    await ask(network, ledger.origin, { transport, callee: 'ledger' })
+test('nothing is sent to a plain, foreign or expired server', async () => {
+  await using rig = new TlsRig()
+  const { network } = await rig.start('orders', ordersPair, [ca])
+  const servers = [
+    createHttpServer(),
+    createHttpsServer(await issueFor('payments', await createCa())),
+    createHttpsServer(await issueFor('payments', ca, { lifetimeMs: -1_000 })),
+    createHttpsServer(await issueFor('payments', ca, { uris: [] })),
+  ]
+  let requests = 0
 
-    await assert.rejects(ask(network, ledger.origin, request), {
-      code: 'HF_CALL_NOT_SENT',
-      message: /the server is spiffe:.*\/ledger, expected spiffe:.*\/payments/,
-    })
-    assert.equal(ledger.callers.length, 1)
-  })
+  for (const server of servers) {
+    server.on('request', (_, response) => response.end(String((requests += 1))))
+    const origin = (await listenOn(rig, server)).replace('https:', 'http:')
+    await assert.rejects(ask(network, origin, request), { code: 'HF_CALL_NOT_SENT' })
+  }
+  assert.equal(requests, 0)
+})
 
-  test(`${transport}: nothing is sent to a plain, foreign or expired server`, async () => {
-    await using rig = new TlsRig()
-    const { network } = await rig.start('orders', ordersPair, [ca])
-    const servers = [
-      createHttpServer(),
-      createHttpsServer(await issueFor('payments', await createCa())),
-      createHttpsServer(await issueFor('payments', ca, { lifetimeMs: -1_000 })),
-      createHttpsServer(await issueFor('payments', ca, { uris: [] })),
-    ]
-    let requests = 0
+test('certificates from an intermediate CA are accepted', async () => {
+  await using rig = new TlsRig()
+  const middle = await createCa(ca)
+  const start = async (name: string) => {
+    const { cert, key } = await issueFor(name, middle)
+    return rig.start(name, { cert: cert + middle.cert, key }, [ca])
+  }
+  const [orders, payments] = [await start('orders'), await start('payments')]
 
-    for (const server of servers) {
-      server.on('request', (_, response) => response.end(String((requests += 1))))
-      const origin = (await listenOn(rig, server)).replace('https:', 'http:')
-      await assert.rejects(ask(network, origin, request), { code: 'HF_CALL_NOT_SENT' })
-    }
-    assert.equal(requests, 0)
-  })
-
-  test(`${transport}: certificates from an intermediate CA are accepted`, async () => {
-    await using rig = new TlsRig()
-    const middle = await createCa(ca)
-    const start = async (name: string) => {
-      const { cert, key } = await issueFor(name, middle)
-      return rig.start(name, { cert: cert + middle.cert, key }, [ca])
-    }
-    const [orders, payments] = [await start('orders'), await start('payments')]
-
-    assert.equal(await ask(orders.network, payments.origin, request), `orders over ${transport}`)
-  })
-}
+  assert.equal(await ask(orders.network, payments.origin, request), 'orders')
+})
 
 test('a certificate from the trusted CA is rejected unless it has one identity of this system', async () => {
   await using rig = new TlsRig()
@@ -142,7 +137,7 @@ test('an external service gets ordinary HTTPS and never the client certificate',
   setDefaultCACertificates([publicCa.cert])
   rig.resources.defer(() => setDefaultCACertificates(defaults))
 
-  assert.match(await ask(network, await listenOn(rig, external), {}), /^undefined /)
+  assert.match(await ask(network, await listenOn(rig, external), {}), /^undefined$/)
   // The CA of the services says nothing about external hosts.
   const internal = await listenOn(rig, createHttpsServer(paymentsPair))
   await assert.rejects(ask(network, internal, {}), { code: 'HF_CALL_NOT_SENT' })
@@ -169,10 +164,7 @@ test('a service mounted in a server from createServer receives the verified call
   )
   const origin = await listenOn(rig, server)
 
-  assert.match(
-    await ask(orders.network, origin, { callee: 'payments', transport: 'mux' }),
-    /^orders /,
-  )
+  assert.match(await ask(orders.network, origin, { callee: 'payments' }), /^orders$/)
   assert.equal(await askOn(await rig.connect(origin, {})), '')
 })
 

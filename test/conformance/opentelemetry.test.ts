@@ -22,7 +22,7 @@ const database = sql({ migrations: new URL('../dev/sim/bank/migrations/', import
 const nothing = { input: z.object({}), output: z.int() }
 const back = contract('back', { get: query(nothing) })
 const front = contract('front', { get: query({ ...nothing, http: { route: 'GET /get' } }) })
-const toBack = edge(back, { only: 'all', deadline: '30s', transport: 'http' })
+const toBack = edge(back, { only: 'all', deadline: '30s' })
 const toFront = edge(front, { only: 'all', deadline: '60s' })
 
 async function inSpan<T>(name: string, work: () => Promise<T>): Promise<T> {

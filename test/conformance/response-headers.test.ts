@@ -1,6 +1,6 @@
 /**
- * Tests the rate limit and `server-timing` response headers. They must be the same over HTTP and
- * mux, and absent unless the service enables them. One caller sends requests to a real port until
+ * Tests the rate limit and `server-timing` response headers. They must be absent
+ * unless the service enables them. One caller sends requests to a real port until
  * its quota is exhausted.
  */
 import assert from 'node:assert/strict'
@@ -13,7 +13,7 @@ import { paymentsService, paymentsSystem, paymentsTables } from '../support/paym
 import { charge } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
 import { createTestServer, createDatabaseWithTables } from '../support/test-server.ts'
-import { muxRequest } from '../support/mux-pair.ts'
+import { outgoingRequest } from '../support/outgoing-request.ts'
 
 const http = httpNetwork()
 const database = await createDatabaseWithTables(pglite, paymentsTables)
@@ -23,21 +23,15 @@ after(async () => {
 })
 
 /** Sends `times` charges from one caller, each for a different order, and returns the responses. */
-async function sendCharges(
-  overrides: Partial<Service>,
-  transport: 'http' | 'mux',
-  times: number,
-): Promise<WireResponse[]> {
+async function sendCharges(overrides: Partial<Service>, times: number): Promise<WireResponse[]> {
   const service = { ...paymentsService(), ...overrides }
   const { handle } = createTestServer(database, { service, system: paymentsSystem(service) })
   const listener = await http.listen({ host: HOST, port: 0 }, handle)
   const responses: WireResponse[] = []
   for (let count = 0; count < times; count += 1) {
-    const body = new TextEncoder().encode(
-      JSON.stringify({ ...charge, orderId: `${transport}${count}` }),
-    )
+    const body = new TextEncoder().encode(JSON.stringify({ ...charge, orderId: `o${count}` }))
     const headers = { 'content-type': 'application/json', 'holdfast-caller': 'shop' }
-    responses.push(await http.send(listener.origin, muxRequest({ transport, headers, body })))
+    responses.push(await http.send(listener.origin, outgoingRequest({ headers, body })))
   }
   await listener.close()
   return responses
@@ -46,38 +40,36 @@ async function sendCharges(
 /** Refills one token every 100 seconds, so no token is added during a test. */
 const quota = { perSecond: 0.01, burst: 2, scope: 'instance' } as const
 
-for (const transport of ['http', 'mux'] as const) {
-  test(`${transport}: responses report the remaining quota, including when the request is rejected`, async () => {
-    const responses = await sendCharges({ quota }, transport, 3)
+test('responses report the remaining quota, including when the request is rejected', async () => {
+  const responses = await sendCharges({ quota }, 3)
 
-    assert.deepEqual(
-      responses.map(({ status, headers }) => [status, headers['ratelimit']]),
-      [
-        [201, '"caller";a=1'],
-        [201, '"caller";a=0'],
-        [429, '"caller";a=0'],
-      ],
-    )
-    for (const { headers } of responses)
-      assert.equal(headers['ratelimit-policy'], '"caller";q=2;w=200')
-  })
+  assert.deepEqual(
+    responses.map(({ status, headers }) => [status, headers['ratelimit']]),
+    [
+      [201, '"caller";a=1'],
+      [201, '"caller";a=0'],
+      [429, '"caller";a=0'],
+    ],
+  )
+  for (const { headers } of responses)
+    assert.equal(headers['ratelimit-policy'], '"caller";q=2;w=200')
+})
 
-  test(`${transport}: with serverTiming, a response reports its queue time and handler time`, async () => {
-    const [response] = await sendCharges({ serverTiming: true }, transport, 1)
+test('with serverTiming, a response reports its queue time and handler time', async () => {
+  const [response] = await sendCharges({ serverTiming: true }, 1)
 
-    const reported = response?.headers['server-timing'] ?? ''
-    const [, queueMs, handlerMs] =
-      /^queue;dur=(\d+\.\d), handler;dur=(\d+\.\d)$/.exec(reported) ?? assert.fail(reported)
-    assert.ok(Number(queueMs) >= 0 && Number(handlerMs) > 0, reported)
-  })
+  const reported = response?.headers['server-timing'] ?? ''
+  const [, queueMs, handlerMs] =
+    /^queue;dur=(\d+\.\d), handler;dur=(\d+\.\d)$/.exec(reported) ?? assert.fail(reported)
+  assert.ok(Number(queueMs) >= 0 && Number(handlerMs) > 0, reported)
+})
 
-  test(`${transport}: T1: neither header is sent unless the service enables it`, async () => {
-    const [response] = await sendCharges({}, transport, 1)
+test('T1: neither header is sent unless the service enables it', async () => {
+  const [response] = await sendCharges({}, 1)
 
-    const reported = Object.keys(response?.headers ?? {}).filter((name) =>
-      /ratelimit|timing/.test(name),
-    )
-    assert.equal(response?.status, 201)
-    assert.deepEqual(reported, [])
-  })
-}
+  const reported = Object.keys(response?.headers ?? {}).filter((name) =>
+    /ratelimit|timing/.test(name),
+  )
+  assert.equal(response?.status, 201)
+  assert.deepEqual(reported, [])
+})

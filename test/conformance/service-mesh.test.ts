@@ -35,8 +35,7 @@ async function start(resources: AsyncDisposableStack, config: MeshConfig) {
   resources.defer(
     async () => void (await Promise.all([client, network, listener].map((each) => each.close()))),
   )
-  const send = async (headers: Record<string, string>, transport: 'http' | 'mux' = 'http') =>
-    ask(client, listener.origin, { headers, transport })
+  const send = async (headers: Record<string, string>) => ask(client, listener.origin, { headers })
   return { network, origin: listener.origin, send }
 }
 
@@ -46,9 +45,9 @@ test('the caller is the last element of x-forwarded-client-cert, which the sidec
   const withHeader = async (text: string) =>
     send({ [ISTIO.header]: text, 'holdfast-caller': 'ledger' })
 
-  assert.match(await withHeader(element('orders')), /^orders /)
-  assert.match(await withHeader(`${element('ledger')},${element('orders')}`), /^orders /)
-  assert.match(await withHeader(`Subject="a,\\";URI=x";${element('orders')}`), /^orders /)
+  assert.match(await withHeader(element('orders')), /^orders$/)
+  assert.match(await withHeader(`${element('ledger')},${element('orders')}`), /^orders$/)
+  assert.match(await withHeader(`Subject="a,\\";URI=x";${element('orders')}`), /^orders$/)
   for (const forged of [
     '',
     `${element('ledger')};Subject=",${element('orders')}`,
@@ -66,7 +65,7 @@ test('Linkerd identities are read from l5d-client-id, and from no other header',
   const identity = `{service:kebab}${suffix}`
   const { send } = await start(resources, { ...ISTIO, header: 'l5d-client-id', identity })
 
-  assert.match(await send({ 'l5d-client-id': `cart-items${suffix}` }), /^cartItems /)
+  assert.match(await send({ 'l5d-client-id': `cart-items${suffix}` }), /^cartItems$/)
   assert.match(await send({ 'l5d-client-id': `a${suffix}, b${suffix}` }), REJECTED)
   assert.match(await send({ [ISTIO.header]: element('orders') }), REJECTED)
 })
@@ -77,16 +76,8 @@ test('the header is not accepted from another address, but the service can reach
 
   assert.match(await send({ [ISTIO.header]: element('orders') }), REJECTED)
   assert.match(await send({ 'holdfast-self': '0'.repeat(64) }), REJECTED)
-  assert.match(await ask(network, origin, { callee: 'payments' }), /^payments /)
+  assert.match(await ask(network, origin, { callee: 'payments' }), /^payments$/)
   assert.match(await ask(network, origin, { callee: 'orders' }), REJECTED)
-})
-
-test('a mux client falls back to HTTP, where the sidecar can see its headers', async () => {
-  await using resources = new AsyncDisposableStack()
-  const { send } = await start(resources, ISTIO)
-
-  // A mux stream has no remote address, so it would be rejected.
-  assert.match(await send({ [ISTIO.header]: element('orders') }, 'mux'), /^orders /)
 })
 
 test('an event is not dead-lettered while the consumer rejects its producer', () => {

@@ -1,5 +1,5 @@
 /**
- * Conformance suite for the `Network` interface, run against HTTP and mux on loopback and against
+ * Conformance suite for the `Network` interface, run against HTTP on loopback and against
  * the in-memory network. It also covers cases that are specific to HTTP: slow, malformed and
  * oversized input.
  *
@@ -24,14 +24,8 @@ import { sendRaw, HOST, startRawServer } from '../support/raw-socket.ts'
 const http = httpNetwork()
 after(() => http.close())
 
-const muxNetwork: Network = {
-  send: (origin, outgoing) => http.send(origin, { ...outgoing, transport: 'mux' }),
-  listen: (address, handler) => http.listen(address, handler),
-}
-
 const networks: readonly (readonly [string, Network])[] = [
   ['http', http],
-  ['mux', muxNetwork],
   ['memory', new ManualNetwork()],
 ]
 
@@ -402,4 +396,16 @@ test('a fetch handler rejects a body over the limit and omits the body of a 204 
 
   assert.equal(rejected.status, 413)
   assert.deepEqual([empty.status, await empty.text()], [204, ''])
+})
+
+test('http: h2c and WebSocket upgrade requests get an ordinary HTTP response', async () => {
+  await using peer = await startListener(http, echo)
+
+  for (const upgrade of ['h2c', 'websocket']) {
+    const received = await sendRaw(
+      peer.origin,
+      `GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade, close\r\nupgrade: ${upgrade}\r\n\r\n`,
+    )
+    assert.match(received, /^HTTP\/1\.1 200 /)
+  }
 })

@@ -38,9 +38,7 @@ export class TlsRig implements AsyncDisposable {
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, async (request) => {
       callers.push(request.caller)
       if (request.path === '/slow') await this.slow.promise
-      // Only HTTP requests have a `host` header.
-      const headers = { transport: request.headers['host'] === undefined ? 'mux' : 'http' }
-      return { status: 200, headers, body: Buffer.from(request.caller ?? '') }
+      return { status: 200, headers: {}, body: Buffer.from(request.caller ?? '') }
     })
     this.resources.defer(async () => {
       await Promise.all([network.close(), listener.close()])
@@ -71,13 +69,13 @@ export class TlsRig implements AsyncDisposable {
   }
 }
 
-/** Sends a request without retries, and returns the response as `<caller> over <transport>`. */
+/** Sends a request without retries, and returns the body of the response. */
 export async function ask(
   network: Network,
   origin: string,
   request: Partial<OutgoingRequest>,
 ): Promise<string> {
-  const { headers, body } = await network.send(origin, {
+  const { body } = await network.send(origin, {
     method: 'POST',
     path: '/',
     headers: {},
@@ -86,7 +84,7 @@ export async function ask(
     responseBytesMax: 10_000,
     ...request,
   })
-  return `${Buffer.from(body).toString()} over ${headers['transport']}`
+  return Buffer.from(body).toString()
 }
 
 /** Sends a request on an open socket. Returns the start of the response, or '' if it closes. */

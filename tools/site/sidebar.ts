@@ -39,7 +39,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
 }
 const REFERENCES = inFolder(
   'reference',
-  'api cli configuration errors findings wire-protocol mux-protocol glossary support',
+  'api cli configuration errors findings wire-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {

@@ -297,36 +297,34 @@ test('A5: a flood of names and paths is reported within bounds and hides no decl
   assert.equal(service.denials.length, UNKNOWN_CALLERS_MAX + 3)
 })
 
-for (const transport of ['http', 'mux'] as const) {
-  test(`over ${transport}, a denied call is not retried and opens no circuit`, async () => {
-    await using service = await start('payments')
-    const network = httpNetwork()
-    let requests = 0
-    const listener = await network.listen({ host: '127.0.0.1', port: 0 }, (request) => {
-      requests += 1
-      return service.handle(request)
-    })
-    const pay = edge(payments, { deadline: '60s', transport, only: ['charge', 'refund'] })
-    const call = createClient({
-      world: nodeWorld(network),
-      resolve: () => listener.origin,
-      name: 'orders',
-    })
-    try {
-      for (let n = 0; n < 40; n += 1)
-        await assert.rejects(call(pay.refund, { id: 'a' }), {
-          code: 'HF_CALLER_DENIED',
-          effect: 'none',
-        })
-
-      assert.equal(requests, 40)
-      assert.deepEqual(await call(pay.charge, { id: 'a' }), { id: 'a' })
-    } finally {
-      await listener.close()
-      await network.close()
-    }
+test('a denied call is not retried and opens no circuit', async () => {
+  await using service = await start('payments')
+  const network = httpNetwork()
+  let requests = 0
+  const listener = await network.listen({ host: '127.0.0.1', port: 0 }, (request) => {
+    requests += 1
+    return service.handle(request)
   })
-}
+  const pay = edge(payments, { deadline: '60s', only: ['charge', 'refund'] })
+  const call = createClient({
+    world: nodeWorld(network),
+    resolve: () => listener.origin,
+    name: 'orders',
+  })
+  try {
+    for (let n = 0; n < 40; n += 1)
+      await assert.rejects(call(pay.refund, { id: 'a' }), {
+        code: 'HF_CALLER_DENIED',
+        effect: 'none',
+      })
+
+    assert.equal(requests, 40)
+    assert.deepEqual(await call(pay.charge, { id: 'a' }), { id: 'a' })
+  } finally {
+    await listener.close()
+    await network.close()
+  }
+})
 
 const modeOf = (text?: string): string =>
   readConfig({ HOLDFAST_ACCESS: text }, accessSystem()).access

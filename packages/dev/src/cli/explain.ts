@@ -85,11 +85,10 @@ function withSockets(stage: ExplainedStage): ExplainedStage {
     : stage
 }
 
-/** Adds the constants of the edge's transport. An external service has no connect timeout. */
+/** Adds the constants of the HTTP client. An external service has no connect timeout. */
 function withConnection(stage: ExplainedStage, isExternal: boolean): ExplainedStage {
-  const transport = stage.numbers.find(({ name }) => name === 'edge.transport')?.value
-  if (transport !== 'http' && transport !== 'mux') return stage
-  const settings = toFixedSettings(NETWORK_CONSTANTS[transport]).filter(
+  if (stage.name !== 'transport') return stage
+  const settings = toFixedSettings(NETWORK_CONSTANTS.http).filter(
     ({ name }) => !isExternal || name !== 'connectMsMax',
   )
   return { ...stage, numbers: [...stage.numbers, ...settings] }

@@ -79,17 +79,14 @@ test("a GET on the events path reports whether the consumer's database accepts w
   assert.deepEqual([before, during], [200, 503])
 })
 
-test('a service prepares the HTTP client at startup only if it makes calls over HTTP', async () => {
+test('a service prepares the HTTP client at startup only if it makes calls', async () => {
   const bank = contract('bank', { pay: command({ input: z.object({}) }) })
   const database = sql({ migrations: new URL('file:///nowhere/') })
   const bankService = serviceOf(bank, database, { handlers: { pay: () => {} } })
-  const countPrepareCalls = async (
-    transport: 'http' | 'mux',
-    isExternal: boolean,
-  ): Promise<number> => {
+  const countPrepareCalls = async (hasEdge: boolean, isExternal: boolean): Promise<number> => {
     await using connections = await pglite.fresh()
     const shop = serviceOf(contract('shop', {}), database, {
-      uses: [edge(bank, { deadline: '1s', transport })],
+      uses: hasEdge ? [edge(bank, { deadline: '1s' })] : [],
       handlers: {},
     })
     let count = 0
@@ -116,9 +113,9 @@ test('a service prepares the HTTP client at startup only if it makes calls over 
 
   assert.deepEqual(
     [
-      await countPrepareCalls('mux', true),
-      await countPrepareCalls('http', false),
-      await countPrepareCalls('mux', false),
+      await countPrepareCalls(true, true),
+      await countPrepareCalls(true, false),
+      await countPrepareCalls(false, false),
     ],
     [1, 1, 0],
   )

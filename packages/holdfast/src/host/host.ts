@@ -18,7 +18,7 @@ import type { ServiceContext } from '../execution/context/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
 import { checkOverrides, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
-import { edgeOperations, type Use } from '../model/index.ts'
+import type { Use } from '../model/index.ts'
 import type { MigrateResult } from '../db/index.ts'
 import type { IncomingRequest, WireHandler } from '../base/world/index.ts'
 import type { Health, Phase } from './health.ts'
@@ -163,7 +163,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       const migrated = await databases.prepare()
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
-      if (callsOverHttp(options)) await world.network.prepare?.()
+      if (options.service.uses.length > 0) await world.network.prepare?.()
       await broker.receiver?.start(rpcServer.handle)
       databases.start()
       enterPhase('ready', describeMigrations(migrated))
@@ -223,14 +223,4 @@ function describeMigrations({ applied, adopted, newer }: MigrateResult): string 
  */
 function isConsumerProbe({ method, path }: IncomingRequest): boolean {
   return path === EVENTS_PATH && method === 'GET'
-}
-
-/** True if the service makes any call over HTTP. Calls to external services always use HTTP. */
-function callsOverHttp({ service, system }: HostOptions): boolean {
-  const externalNames = new Set(system.external.map(({ name }) => name))
-  return service.uses.some(
-    (edge) =>
-      externalNames.has(edge['~edge'].target) ||
-      edgeOperations(edge).some(({ policy }) => policy.edge.transport === 'http'),
-  )
 }

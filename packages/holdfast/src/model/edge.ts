@@ -13,7 +13,6 @@
  *       list is required unless the contract has just one operation.
  */
 import type { Duration } from '../base/time/index.ts'
-import type { Transport } from '../base/world/index.ts'
 import type { HandlerOutput, Command, Contract, HandlerInput, OfKind, Query } from './contract.ts'
 import type { Criticality } from './criticality.ts'
 import { deepFreeze } from './freeze.ts'
@@ -227,18 +226,6 @@ export interface BaseEdgeOptions<
    * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
   readonly criticality?: Criticality
-  /**
-   * The transport of this edge's calls. `'mux'` multiplexes them over one connection per instance,
-   * which uses less CPU but hides individual calls from proxies. It falls back to HTTP if the
-   * upstream refuses the upgrade. External services are always called over HTTP.
-   *
-   * @defaultValue 'http'
-   * @example
-   * edge(payments, { only: ['authorize'], deadline: '3s', transport: 'mux' })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
-   * //   outcome may be UNKNOWN; idempotency key: orderId; over a multiplexed connection
-   */
-  readonly transport?: Transport
   /** Options for individual operations, by operation name. @defaultValue none */
   readonly ops?: NoInfer<{ readonly [K in Only]?: OperationPolicy<Callable<C>[K]> }>
 }
@@ -284,7 +271,6 @@ const EDGE_OPTIONS: readonly string[] = [
   'preset',
   'concurrency',
   'criticality',
-  'transport',
   'ops',
 ]
 const OPERATION_OPTIONS: readonly string[] = ['deadline', 'maxAttempts', 'fallback', 'breaker']

@@ -113,7 +113,6 @@ test('G3: an option that cannot be enforced is rejected by name', () => {
     ],
     [{ concurrency: 0 }, /concurrency must be an integer from 1 to 10000, but is 0/],
     [{ criticality: 'vital' }, /'vital'/],
-    [{ transport: 'udp' }, /'udp' is not supported; use 'http' or 'mux'/],
     [{ ops: { balance: { breaker: { failureRate: 50 } } } }, /breaker\.failureRate is 50/],
     [
       { ops: { balance: { cache: { maxAge: '1s', maxEntries: 0 } } } },
@@ -129,7 +128,6 @@ test('an edge resolves every policy value and records where each was declared', 
     deadline: '2s',
     concurrency: 8,
     criticality: 'sheddable',
-    transport: 'mux',
     ops: {
       balance: {
         deadline: '1s',
@@ -156,7 +154,6 @@ test('an edge resolves every policy value and records where each was declared', 
   assert.deepEqual(balance.policy.declared, {
     deadlineMs: 'operation',
     'edge.criticality': 'edge',
-    'edge.transport': 'edge',
     'edge.bulkhead.inFlightMax': 'edge',
     'breaker.openMs': 'operation',
     'hedge.delayMs': 'operation',

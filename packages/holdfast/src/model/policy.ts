@@ -16,7 +16,6 @@
  */
 import { type Duration, durationMs } from '../base/time/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
-import type { Transport } from '../base/world/index.ts'
 import type { Command, Query } from './contract.ts'
 import { CRITICALITIES, type Criticality } from './criticality.ts'
 import { assertKnownOptions } from './options.ts'
@@ -32,10 +31,6 @@ export interface EdgePolicy {
    * current request.
    */
   readonly criticality: Criticality | undefined
-  /**
-   * The transport for calls to Holdfast services. External services are always called over HTTP.
-   */
-  readonly transport: Transport
   /** The declared timeout of the first of several attempts. See `firstAttemptLimitMs`. */
   readonly firstAttemptMs: number | undefined
   readonly budget: {
@@ -199,7 +194,6 @@ export interface EdgeDeclaration {
   readonly preset?: Preset | undefined
   readonly concurrency?: number | Concurrency | undefined
   readonly criticality?: Criticality | undefined
-  readonly transport?: Transport | undefined
 }
 
 /** The declared options of one operation. The public type, `OperationPolicy`, is stricter. */
@@ -234,8 +228,7 @@ export interface SharedPolicy {
 }
 
 const ENDPOINT_POLICY: EdgePolicy['endpoints'] = {
-  // Large enough that a few callers do not leave most of a large fleet idle. The mux transport
-  // allows 256.
+  // Large enough that a few callers do not leave most of a large fleet idle.
   endpointsMax: 100,
   decayMs: 10_000,
   penaltyMs: 5_000,
@@ -251,7 +244,7 @@ const ENDPOINT_POLICY: EdgePolicy['endpoints'] = {
 
 /** Resolves the edge-level options and records which of them were declared. */
 export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration): SharedPolicy {
-  const { concurrency, transport, preset, firstAttemptTimeout } = declaration
+  const { concurrency, preset, firstAttemptTimeout } = declaration
   if (preset !== undefined && !Object.hasOwn(presets, preset))
     throwInvalidEdge(
       target,
@@ -276,10 +269,9 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
   const { inFlight = 64, queue = usesDefaultLimit ? 192 : 16, queueTimeout } = options
   assertIntegerInRange(target, 'concurrency', inFlight, { min: 1, max: IN_FLIGHT_MAX })
   assertIntegerInRange(target, 'concurrency.queue', queue, { min: 0, max: IN_FLIGHT_MAX })
-  assertKnownValues(target, { criticality, transport })
+  assertKnownCriticality(target, criticality)
   const edge: EdgePolicy = {
     criticality,
-    transport: transport ?? 'http',
     firstAttemptMs: firstAttemptTimeout === undefined ? undefined : durationMs(firstAttemptTimeout),
     budget: { retriesMax: 10, callsPerRetry: 10, refillIntervalMs: 10_000 },
     bulkhead: {
@@ -295,7 +287,6 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
   }
   const edgePaths = {
     'edge.criticality': declaration.criticality,
-    'edge.transport': transport,
     'edge.firstAttemptMs': firstAttemptTimeout,
     'edge.bulkhead.inFlightMax': options.inFlight,
     'edge.bulkhead.queueMax': options.queue,
@@ -311,16 +302,11 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
   return { edge, deadlineMs: durationMs(deadline), attempts: presetPolicy.maxAttempts, declared }
 }
 
-function assertKnownValues(target: string, { criticality, transport }: EdgeDeclaration): void {
+function assertKnownCriticality(target: string, criticality: Criticality | undefined): void {
   if (criticality !== undefined && !CRITICALITIES.includes(criticality))
     throwInvalidEdge(
       target,
       `unknown criticality '${criticality}'. Valid values: ${CRITICALITIES.join(', ')}`,
-    )
-  if (transport !== undefined && transport !== 'mux' && transport !== 'http')
-    throwInvalidEdge(
-      target,
-      `the transport '${String(transport)}' is not supported; use 'http' or 'mux'`,
     )
 }
 

@@ -65,20 +65,6 @@ test('each value shows whether it comes from the edge, the operation or a defaul
   assert.deepEqual([from['breaker.openMs'], from['hedge.burst']], ['default', 'default'])
 })
 
-test('the transport is explained, and it is always HTTP for an external service', () => {
-  const multiplexed = edge(payments, { only: 'all', deadline: '1s', transport: 'mux' })
-  const transports = [false, true].map((isExternal) =>
-    explain(multiplexed.balance, { isExternal })
-      .find(({ name }) => name === 'transport')
-      ?.numbers.find(({ name }) => name === 'edge.transport'),
-  )
-
-  assert.deepEqual(
-    transports.map((each) => each?.value),
-    ['mux', 'http'],
-  )
-})
-
 test('fixed values are explained too, such as the fraction of the deadline for the first attempt', () => {
   const numbers = explain(pay.balance).flatMap((stage) => stage.numbers)
 

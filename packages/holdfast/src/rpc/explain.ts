@@ -9,7 +9,6 @@ import {
   type EdgeOperation,
   firstAttemptLimitMs,
   type PolicySource,
-  type ResolvedPolicy,
   type Service,
 } from '../model/index.ts'
 import { serverStages } from './server/server-pipeline.ts'
@@ -44,15 +43,13 @@ const POLICY_PATHS: Readonly<Record<string, readonly string[]>> = {
   bulkhead: ['edge.bulkhead'],
   endpoint: ['edge.endpoints'],
   headers: ['edge.criticality'],
-  transport: ['edge.transport'],
 }
 
 /** Returns the client stages of one operation on its edge, outermost first. */
 export function explain(
-  { policy: declared }: Pick<EdgeOperation, 'policy'>,
+  { policy }: Pick<EdgeOperation, 'policy'>,
   { isExternal }: { readonly isExternal: boolean } = { isExternal: false },
 ): readonly ExplainedStage[] {
-  const policy = isExternal ? withHttpTransport(declared) : declared
   const unused = [
     ...(firstAttemptLimitMs(policy, isExternal) === undefined ? [] : ['firstAttemptRatio']),
     ...(isExternal ? ['slowCallRatio'] : []),
@@ -101,11 +98,6 @@ export function explainServer({
 
 function fixedNumbers(fixed: Readonly<Record<string, number>> = {}): readonly ExplainedNumber[] {
   return Object.entries(fixed).map(([name, value]) => ({ name, value, from: 'fixed' }))
-}
-
-/** Calls to an external service always use HTTP, whatever transport the edge declares. */
-function withHttpTransport(policy: ResolvedPolicy): ResolvedPolicy {
-  return { ...policy, edge: { ...policy.edge, transport: 'http' } }
 }
 
 type PolicyValue = Omit<ExplainedNumber, 'from'>

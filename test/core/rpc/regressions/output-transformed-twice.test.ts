@@ -66,18 +66,16 @@ describe('output-transformed-twice', () => {
   after(async () => running[Symbol.asyncDispose]())
   const api = edge(prices, { only: 'all', deadline: '30s' })
 
-  for (const transport of ['http', 'mux'] as const) {
-    test(`inputs, outputs and business errors are transformed once over ${transport}`, async () => {
-      const over = edge(prices, { only: 'all', deadline: '30s', transport })
+  test('inputs, outputs and business errors are transformed once', async () => {
+    const pricesEdge = edge(prices, { only: 'all', deadline: '30s' })
 
-      assert.deepEqual(await running.call(over.echo, row), CENTS)
-      assert.deepEqual(await running.call(over.price, { id: 'a' }), CENTS)
-      assert.deepEqual(await running.call.outcome(over.charge, { id: `no-${transport}` }), {
-        kind: 'refused',
-        refusal: { code: 'tooMuch', data: CENTS },
-      })
+    assert.deepEqual(await running.call(pricesEdge.echo, row), CENTS)
+    assert.deepEqual(await running.call(pricesEdge.price, { id: 'a' }), CENTS)
+    assert.deepEqual(await running.call.outcome(pricesEdge.charge, { id: 'no-http' }), {
+      kind: 'refused',
+      refusal: { code: 'tooMuch', data: CENTS },
     })
-  }
+  })
 
   test('an event is transformed once, and a command can declare z.void()', async () => {
     assert.equal(await running.call(api.record, { id: 'a' }), undefined)

@@ -24,7 +24,7 @@ export function withHostCheck(
   const listed = [host, internalHost, advertise, ...(environment[VARIABLE] ?? '').split(',')]
   const names = new Set(listed.map((name) => name.trim().toLowerCase()))
   const isAllowed = (header: string | undefined): boolean => {
-    // A browser always sends the header. The multiplexed protocol has none.
+    // A browser always sends the header.
     if (header === undefined) return true
     const name = header.toLowerCase().replace(/:\d+$/, '')
     const isAddress = isIP(name.replace(/^\[(.*)\]$/, '$1')) !== 0

@@ -52,8 +52,6 @@ function describeBackgroundCallers({ edge, isBackgroundOnly }: CallMetrics): str
   ]
 }
 
-const TRANSPORT_NAMES = { http: 'HTTP', mux: 'a multiplexed connection' } as const
-
 /** Describes the declared options other than deadline and attempts, in pipeline order. */
 function describeOptions(policy: ResolvedPolicy): string[] {
   const { declared, cache, breaker, hedge, edge, attemptsMax } = policy
@@ -68,7 +66,6 @@ function describeOptions(policy: ResolvedPolicy): string[] {
       : [`first attempt ${formatDuration(firstAttemptMs)}`]),
     ...(hedge === undefined || attemptsMax === 1 ? [] : [hedgeText(hedge)]),
     ...(isDeclared('breaker') ? [breakerText(breaker)] : []),
-    ...(isDeclared('edge.transport') ? [`over ${TRANSPORT_NAMES[edge.transport]}`] : []),
     ...(isDeclared('edge.bulkhead') ? [`concurrency ${inFlightMax}, queue ${queueMax}`] : []),
     ...(edge.criticality === undefined ? [] : [`criticality: ${edge.criticality}`]),
   ]

@@ -12,8 +12,8 @@ export function asEndUser(network: Network, principal: AnyPrincipal): Network {
   return {
     listen: async (address, handler) => network.listen(address, handler),
     send: async (origin, request) => {
-      const { method, path, headers, body, signal, responseBytesMax, transport } = request
-      const unchanged = { method, path, body, signal, responseBytesMax, transport }
+      const { method, path, headers, body, signal, responseBytesMax } = request
+      const unchanged = { method, path, body, signal, responseBytesMax }
       return network.send(origin, { ...unchanged, headers: { ...added, ...headers } })
     },
   }

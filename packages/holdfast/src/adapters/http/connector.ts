@@ -1,5 +1,5 @@
 /**
- * The interface through which both transports open authenticated connections.
+ * The interface through which the HTTP client opens authenticated connections.
  */
 import type { Socket } from 'node:net'
 

@@ -21,7 +21,7 @@ const ORIGINS_MAX = 256
 export interface OriginPool {
   /** True while no call is in flight. */
   readonly isIdle: boolean
-  close(): void | Promise<void>
+  close(): Promise<void>
 }
 
 /** The connection pools of one client. */

@@ -7,8 +7,6 @@
  *       streamed responses have their own limits (`rpc/server/streaming`).
  *   L2. After `close`, no connection is accepted. It resolves when the last request has finished,
  *       or after `CLOSE_MS_MAX`, when all remaining connections are destroyed.
- *   L3. The public port does not accept mux upgrades, so a proxy in front of it can inspect every
- *       request.
  */
 import type { Server, ServerOptions } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
@@ -25,8 +23,7 @@ import { createListener } from './mount.ts'
 import { http } from './node-http.ts'
 import { formatOrigin, toListenError } from './origin.ts'
 import { streamingResponses } from './streamed-bodies.ts'
-import { acceptMuxConnections, isMuxUpgrade, type MuxServer } from '../mux/upgrade-server.ts'
-import { lingeringClose } from '../mux/lingering-close.ts'
+import { lingeringClose } from './lingering-close.ts'
 
 const limits = {
   headersTimeout: 10_000,
@@ -64,25 +61,21 @@ export const SOCKET_CONSTANTS: Readonly<Record<string, number>> = {
 export interface ListenOptions {
   /** Creates a server that uses TLS. @defaultValue plain HTTP */
   readonly createTlsServer?: (options: ServerOptions) => Server
-  /** @defaultValue true, except on the public port */
-  readonly acceptsMux?: boolean
 }
 
 /** Starts an HTTP server on an address. @throws HF_PORT_IN_USE */
 export async function listen(
   address: Address,
   handle: WireHandler,
-  { createTlsServer, acceptsMux = address.isPublic !== true }: ListenOptions = {},
+  { createTlsServer }: ListenOptions = {},
 ): Promise<Listener> {
   const isPublic = address.isPublic === true
-  const options = { ...limits, shouldUpgradeCallback: acceptsMux ? isMuxUpgrade : () => false }
-  const server = createTlsServer?.(options) ?? http.createServer(options)
+  const server = createTlsServer?.(limits) ?? http.createServer(limits)
   // Once the server is closing, each response is the last one on its connection.
   server.on(
     'request',
     createListener(handle, () => !server.listening),
   )
-  const muxServer = acceptsMux ? acceptMuxConnections(server, handle) : undefined
   const sockets = new Set<Socket>()
   const track = (socket: Socket): void => {
     sockets.add(socket)
@@ -99,7 +92,7 @@ export async function listen(
   const { port } = getBoundAddress(server)
   return {
     origin: formatOrigin(address.host, port, createTlsServer === undefined ? 'http' : 'https'),
-    close: () => closeServer(server, muxServer, sockets),
+    close: () => closeServer(server, sockets),
   }
 }
 
@@ -144,11 +137,7 @@ function getBoundAddress(server: Server): AddressInfo {
  * open for 65 s: a connection that becomes idle only after its current response, and one that a
  * browser or load balancer opened in advance, which Node.js does not consider idle.
  */
-async function closeServer(
-  server: Server,
-  muxServer: MuxServer | undefined,
-  sockets: ReadonlySet<Socket>,
-): Promise<void> {
+async function closeServer(server: Server, sockets: ReadonlySet<Socket>): Promise<void> {
   server.keepAliveTimeout = 1
   server.keepAliveTimeoutBuffer = 0
   const serverClosed = new Promise<void>((resolve) => {
@@ -160,7 +149,7 @@ async function closeServer(
     })
   const cancelSilent = destroyAfter(SILENCE_MS_MAX, ({ bytesRead }) => bytesRead === 0)
   const cancelAll = destroyAfter(CLOSE_MS_MAX, () => true)
-  await Promise.all([serverClosed, muxServer?.close()])
+  await serverClosed
   cancelSilent()
   cancelAll()
 }

@@ -1,5 +1,5 @@
 /**
- * Records which service is at the other end of a connection, for the servers of both transports.
+ * Records which service is at the other end of a connection, for the HTTP server.
  */
 
 /** The service at the other end of a connection, as proven by its certificate. */
@@ -7,8 +7,6 @@ export interface VerifiedPeer {
   readonly name: string
   /** True once the connection should close after its current requests. */
   isRetired: boolean
-  /** Called when `isRetired` becomes true. */
-  onRetire?: () => void
 }
 
 /** The peers of authenticated sockets. Only the code that verifies a handshake adds entries. */

@@ -43,7 +43,6 @@ class RequestWithHeaders implements OutgoingRequest {
   readonly external: OutgoingRequest['external']
   readonly body: OutgoingRequest['body']
   readonly responseBytesMax: number
-  readonly transport: OutgoingRequest['transport']
   readonly callee: OutgoingRequest['callee']
   readonly abort: OutgoingRequest['abort']
   readonly #request: OutgoingRequest
@@ -57,7 +56,6 @@ class RequestWithHeaders implements OutgoingRequest {
     this.external = request.external
     this.body = request.body
     this.responseBytesMax = request.responseBytesMax
-    this.transport = request.transport
     this.callee = request.callee
     this.abort = request.abort
     this.#request = request

@@ -4,7 +4,6 @@
  * Invariants:
  *   E1. A request is served only if it comes from the sidecar's address with an identity of this
  *       system, or from the service itself.
- *   E2. Mux is disabled, because the sidecar cannot set or remove the headers inside its frames.
  */
 import { timingSafeEqual } from 'node:crypto'
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -57,7 +56,7 @@ export function meshNetwork(
         report(caller)
         return problemReply(caller)
       }
-      const listener = await listen(address, authenticate, { acceptsMux: false })
+      const listener = await listen(address, authenticate)
       ownOrigins.add(listener.origin)
       return listener
     },

@@ -102,9 +102,8 @@ export class Authenticator {
         this.#report(
           `closed a connection with ${peer.name}, whose certificate expired or is no longer trusted`,
         )
-      } else if (connection.ownPair !== pair && !peer.isRetired) {
+      } else if (connection.ownPair !== pair) {
         peer.isRetired = true
-        peer.onRetire?.()
       }
     }
   }

@@ -4,13 +4,11 @@
  * Pools are separate per callee, so that a connection that was verified for one service is never
  * used for another one at the same address.
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
 import type { OutgoingRequest, WireResponse } from '../../base/world/index.ts'
 import type { Connector } from '../http/connector.ts'
 import { createSender, type Sender } from '../http/network.ts'
-import { GOAWAY_DETAIL } from '../mux/client-connection.ts'
 
-/** Sends requests to one callee over both transports. */
+/** Sends requests to one callee. */
 export class CalleePool {
   readonly #sender: Sender
   #inFlight = 0
@@ -27,12 +25,6 @@ export class CalleePool {
   async send(origin: string, request: OutgoingRequest): Promise<WireResponse> {
     this.#inFlight += 1
     try {
-      return await this.#sender.send(origin, request)
-    } catch (error) {
-      // A server with a new certificate sends GOAWAY, which can cross a request. That request was
-      // not processed, and must not fail even if its edge allows no retry.
-      if (!isHoldfastError(error, 'HF_CALL_NOT_SENT') || !error.message.includes(GOAWAY_DETAIL))
-        throw error
       return await this.#sender.send(origin, request)
     } finally {
       this.#inFlight -= 1

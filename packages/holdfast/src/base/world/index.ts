@@ -13,7 +13,6 @@ export type {
   Listener,
   OutgoingRequest,
   SagaAttempt,
-  Transport,
   WireHandler,
   ResponseStream,
   WireResponse,

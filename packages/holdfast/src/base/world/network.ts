@@ -11,8 +11,8 @@ export interface Address {
   readonly host: string
   readonly port: number
   /**
-   * True for a port that external clients use. It disables the mux transport, which a reverse proxy
-   * cannot inspect.
+   * True for a port that external clients use. At its connection limit, it evicts a connection
+   * instead of rejecting the new one.
    */
   readonly isPublic?: boolean
 }
@@ -47,12 +47,6 @@ export interface OutgoingRequest {
   /** Larger responses are rejected. */
   readonly responseBytesMax: number
   /**
-   * The preferred transport. HTTP is used if either side does not support mux.
-   *
-   * @defaultValue 'http'
-   */
-  readonly transport?: Transport | undefined
-  /**
    * The service of this system that must receive the request. A network with mutual TLS verifies
    * that the server has this identity.
    *
@@ -73,11 +67,6 @@ export interface Abort {
 export interface AbortListener {
   handleEvent(): void
 }
-
-/**
- * `'mux'` multiplexes many requests over one connection. Both transports have the same semantics.
- */
-export type Transport = 'http' | 'mux'
 
 /**
  * A request as the callee receives it. The body is read on demand, so that rejecting a request is

@@ -14,7 +14,6 @@ import {
   type TimeoutReason,
   TimedSignal,
   timerAt,
-  type Transport,
   utf8,
   type WireResponse,
 } from '../../base/world/index.ts'
@@ -47,12 +46,9 @@ export const RESPONSE_BYTES_MAX = 8_388_608
 /** Builds the request and its headers. */
 export function headersStage(runtime: EdgeRuntime): Interceptor {
   const { name, world, isExternal } = runtime.caller
-  const { target, operation, policy } = runtime.reference
+  const { target, operation } = runtime.reference
   const encode = createRequestEncoder(runtime)
-  // External services do not support the multiplexed transport, so they are always called over
-  // HTTP.
   const isInternal = !isExternal(target)
-  const edgeTransport = isInternal ? policy.edge.transport : 'http'
   const callee = isInternal ? target : undefined
   const hasGeneratedKeys =
     isInternal && operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
@@ -73,8 +69,6 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       if (text !== undefined) fields['content-type'] = 'application/json'
       const generated = hasGeneratedKeys ? describeGeneratedKey(call) : undefined
       if (generated !== undefined) fields['holdfast-key-generated'] = generated
-      // Headers that change with every call go last, so that a mux connection's peer parses the
-      // common prefix only once.
       addTraceHeaders(fields, call, world.random)
       if (call.client !== undefined && isInternal)
         fields['holdfast-client'] = writePublicClient(call.client)
@@ -87,7 +81,7 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
         fields['holdfast-receipts'] = receipts.join(',')
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
-      const request = { method, path, headers: fields, body, transport: edgeTransport, callee }
+      const request = { method, path, headers: fields, body, callee }
       call.request = new OutboundRequest(
         call,
         isInternal ? request : toExternalRequest(runtime, call, request),
@@ -176,7 +170,6 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
   readonly sagaAttempt: OutgoingRequest['sagaAttempt']
   readonly body: Uint8Array | undefined
   readonly responseBytesMax: number = RESPONSE_BYTES_MAX
-  readonly transport: Transport
   readonly callee: string | undefined
   readonly #call: CallContext
   readonly #abort: TimedSignal
@@ -192,7 +185,6 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
     this.external = init.external
     this.sagaAttempt = call.sagaAttempt
     this.body = init.body
-    this.transport = init.transport ?? 'http'
     this.callee = init.callee
     this.#call = call
     this.#abort = new TimedSignal(this, call.abort)

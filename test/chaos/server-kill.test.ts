@@ -1,5 +1,5 @@
 /**
- * Kills a server with `kill -9` while 100 calls are in flight on a multiplexed connection.
+ * Kills a server with `kill -9` while 64 calls are in flight.
  *
  * Each call must fail immediately with the correct effect: `unknown` for calls that were in flight,
  * and `none` for later calls.
@@ -11,11 +11,12 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { muxRequest } from '../support/mux-pair.ts'
+import { outgoingRequest } from '../support/outgoing-request.ts'
 import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 
-const PROGRAM = fileURLToPath(new URL('./mux-server-process.ts', import.meta.url))
-const CALLS = 100
+const PROGRAM = fileURLToPath(new URL('./pending-server-process.ts', import.meta.url))
+/** One for each connection that the client may open to an origin. */
+const CALLS = 64
 
 test('killing a server fails in-flight calls with an unknown effect, and later calls are not sent', async () => {
   const baseline = listActiveResources()
@@ -23,8 +24,7 @@ test('killing a server fails in-flight calls with an unknown effect, and later c
   const callee = fork(PROGRAM, { execArgv: ['--conditions=holdfast-src'] })
   try {
     const [{ origin }] = await once(callee, 'message')
-    const send = (path: string) =>
-      network.send(String(origin), muxRequest({ path, transport: 'mux' }))
+    const send = (path: string) => network.send(String(origin), outgoingRequest({ path }))
     assert.equal((await send('/quick')).status, 200)
     const waiting = Promise.allSettled(Array.from({ length: CALLS }, () => send('/slow')))
     let startedCount = 0

@@ -6,24 +6,24 @@
  * waits for the peer to close.
  *
  * Invariants:
- *   H1. Written data arrives if the peer reads it within `lingerMs`, regardless of what the peer
+ *   H1. Written data arrives if the peer reads it within `LINGER_MS`, regardless of what the peer
  *       sends.
- *   H2. The socket is destroyed after `lingerMs`, whether or not the peer has closed it.
+ *   H2. The socket is destroyed after `LINGER_MS`, whether or not the peer has closed it.
  *   H3. Socket errors during this time are ignored, because an error without a listener would crash
  *       the process.
  */
 import type { Duplex } from 'node:stream'
 import { afterUnref } from '../../base/world/index.ts'
 
-/** The default linger time, which is long enough for a short response. */
-const DEFAULT_LINGER_MS = 1_000
+/** The linger time, which is long enough for a short response. */
+const LINGER_MS = 1_000
 
 /**
  * Ends the write side of the socket, and destroys it if the peer has not closed it within
- * `lingerMs`.
+ * `LINGER_MS`.
  */
-export function lingeringClose(socket: Duplex, lingerMs: number = DEFAULT_LINGER_MS): void {
-  const cancel = afterUnref(lingerMs, () => socket.destroy())
+export function lingeringClose(socket: Duplex): void {
+  const cancel = afterUnref(LINGER_MS, () => socket.destroy())
   socket.removeAllListeners('data').on('data', ignore).on('error', ignore).once('close', cancel)
   socket.resume().end()
 }
