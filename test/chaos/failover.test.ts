@@ -1,6 +1,6 @@
 /**
- * Tests failover in a system whose services run in separate processes and discover each other
- * through a registry.
+ * Tests failover in a system whose services run in separate processes and reach each other
+ * through lists of origins.
  *
  * When a service moves, its callers must find it without a restart, and no order may be lost or
  * charged twice. The payments service runs in two processes that share one PostgreSQL database.
@@ -12,23 +12,37 @@ import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { freePorts } from '../support/free-ports.ts'
 import { staffToken } from '../support/market-tokens.ts'
 import { waitUntilSettled } from './market-audit.ts'
 import { MarketInstance } from './market-instance.ts'
 import { Market } from './market-process.ts'
 
 const ORDERS = 120
+const OTHER_SERVICES = ['orders', 'inventory', 'ledger', 'cart']
+
+const toOrigin = (port: number): string => `http://127.0.0.1:${port}`
 
 test('callers find the remaining payments instance after two others are killed', async () => {
-  const shared = {
+  const firstPort = await freePorts(3 + OTHER_SERVICES.length)
+  const paymentsPorts = [firstPort, firstPort + 1, firstPort + 2] as const
+  const addresses = OTHER_SERVICES.flatMap((name, index) => {
+    const port = firstPort + paymentsPorts.length + index
+    return [
+      [`HOLDFAST_INTERNAL_PORT_${name.toUpperCase()}`, String(port)],
+      [`HOLDFAST_URL_${name.toUpperCase()}`, toOrigin(port)],
+    ] as const
+  })
+  const market = await Market.open({
+    ...Object.fromEntries(addresses),
     DATABASE_URL: await freshPostgresUrl(),
-    HOLDFAST_REGISTRY_URL: await freshPostgresUrl(),
-  }
-  const market = await Market.open({ ...shared, HOLDFAST_SERVICES: 'orders,inventory,ledger,cart' })
+    HOLDFAST_SERVICES: OTHER_SERVICES.join(),
+    HOLDFAST_URL_PAYMENTS: paymentsPorts.map(toOrigin).join(),
+  })
   const instances: MarketInstance[] = []
   try {
-    await startPayments(market, instances)
-    await startPayments(market, instances)
+    await startPayments(market, instances, paymentsPorts[0])
+    await startPayments(market, instances, paymentsPorts[1])
     market.start()
     await market.ready()
 
@@ -43,7 +57,7 @@ test('callers find the remaining payments instance after two others are killed',
     })
     await pause(1_500)
     await instances[0]?.kill()
-    await startPayments(market, instances)
+    await startPayments(market, instances, paymentsPorts[2])
     await pause(1_000)
     await instances[1]?.kill()
     const { started, conflicts } = await customers
@@ -64,8 +78,16 @@ test('callers find the remaining payments instance after two others are killed',
 })
 
 /** Starts a process that runs only the payments service, and waits until it is ready. */
-async function startPayments(market: Market, instances: MarketInstance[]): Promise<void> {
-  const instance = await MarketInstance.open(market, { HOLDFAST_SERVICES: 'payments' })
+async function startPayments(
+  market: Market,
+  instances: MarketInstance[],
+  port: number,
+): Promise<void> {
+  const instance = await MarketInstance.open(market, {
+    HOLDFAST_SERVICES: 'payments',
+    HOLDFAST_INTERNAL_PORT_PAYMENTS: String(port),
+    HOLDFAST_URL_PAYMENTS: undefined,
+  })
   instances.push(instance)
   instance.start()
   await instance.ready()

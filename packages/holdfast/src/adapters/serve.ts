@@ -20,7 +20,7 @@ import type { TelemetryListener } from '../telemetry/index.ts'
 import { createAdminApi, openAdminPort } from './admin-port.ts'
 import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
-import { createResolvers } from './discovery/resolvers.ts'
+import { createDnsDiscovery } from './discovery/dns-resolver.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { openMetrics } from './metrics/open-metrics.ts'
 import { connectReplicas, connectService, nodeWorld, replicationUrlOf } from './node.ts'
@@ -174,7 +174,6 @@ async function start(
   networks.defer(async () => network.close())
   const wrapNetwork = networkWrapperOf(options)
   const world = nodeWorld(wrapNetwork(network))
-  const resolvers = createResolvers(config, world)
   try {
     const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
     const adminOrigin = await openAdminPort(admin, config, networks)
@@ -195,19 +194,17 @@ async function start(
       onUnknownRoute: options.onUnknownRoute,
       listenPublic,
       broker: await selectBroker(system, config, options, nodeEnv),
-      ...resolvers,
+      lookup: createDnsDiscovery(),
     })
     metrics.observe(async () => running.inspect())
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
-      await resolvers.close()
       await networks.disposeAsync()
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
     return { ...running, adminOrigin, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
-    await resolvers.close()
     await networks.disposeAsync()
     throw error
   }

@@ -15,7 +15,7 @@
  *       callees, so accepted requests finish.
  *   Y4. The configurations of all services are checked together, before anything is started.
  *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
- *   Y6. A process that serves no requests has no public routes and is not announced. Its internal ports
+ *   Y6. A process that serves no requests has no public routes. Its internal ports
  *       stay open, because its own services reach each other through them.
  */
 import type { BrokerFactory } from '../events/index.ts'
@@ -68,19 +68,12 @@ export interface SystemOptions extends DependencySources {
   readonly onHostStarted?: ((host: ServiceHost) => void) | undefined
   /** Creates the broker that carries each service's events. @defaultValue HTTP push */
   readonly broker?: BrokerFactory | undefined
-  /** Creates the service discovery lookup for the named service. */
-  readonly lookup: (endpointConfig: DiscoveryConfig, name: string) => Lookup
-  /** Registers an instance of a service at this origin, until the registration is stopped. */
-  readonly announce: (name: string, origin: string) => Promise<Registration>
+  /** Creates the service discovery lookup for one service. */
+  readonly lookup: (endpointConfig: DiscoveryConfig) => Lookup
 }
 
 /** An endpoint configuration that requires service discovery. */
 export type DiscoveryConfig = Exclude<EndpointConfig, { readonly kind: 'origins' }>
-
-/** The registration of an instance with service discovery. */
-export interface Registration {
-  stop(): Promise<void>
-}
 
 /** A running system. */
 export interface RunningSystem {
@@ -113,7 +106,6 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const origins = new Map<string, string>()
   const listeners: Listener[] = []
   let publicListener: Listener | undefined
-  const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
   const shutdownDelay = new ShutdownDelay(world.timers, hosts)
   const listen = async (
@@ -126,8 +118,7 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     return listener.origin
   }
   const drain = async (delayMs: number): Promise<void> => {
-    const stopped = registrations.map(async (each) => each.stop())
-    await Promise.allSettled([shutdownDelay.wait(delayMs), ...stopped])
+    await Promise.allSettled([shutdownDelay.wait(delayMs)])
     topology.stop()
     await drainAll(system, hosts, publicListener, listeners)
   }
@@ -158,8 +149,6 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     })
     publicListener ??= await listenPublic(options, publicHandler)
     for (const host of hosts.values()) options.onHostStarted?.(host)
-    for (const [name, found] of servesRequests(config.role) ? origins : [])
-      registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
     const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
     return {
       origin: publicListener.origin,
@@ -184,18 +173,11 @@ async function listenPublic(options: SystemOptions, gateway: WireHandler): Promi
 function createLookups({ system, config, lookup }: SystemOptions): ReadonlyMap<string, Lookup> {
   const lookups = new Map<string, Lookup>()
   for (const { name } of [...system.services, ...system.external]) {
-    const endpointConfig = config.endpoints.get(name) ?? defaultEndpointConfig(config, name)
+    const endpointConfig = config.endpoints.get(name)
     if (endpointConfig !== undefined && endpointConfig.kind !== 'origins')
-      lookups.set(name, lookup(endpointConfig, name))
+      lookups.set(name, lookup(endpointConfig))
   }
   return lookups
-}
-
-function defaultEndpointConfig(
-  { services, registryUrl }: Config,
-  name: string,
-): EndpointConfig | undefined {
-  return registryUrl === undefined || services.includes(name) ? undefined : { kind: 'registry' }
 }
 
 /**
@@ -221,16 +203,6 @@ function createResolver(
       fix: `Set HOLDFAST_URL_${toEnvName(target)} to its origin. For an external service under \`holdfast dev\`, you can declare a \`stub\` instead.`,
     })
   }
-}
-
-/**
- * Returns the origin at which other processes reach this one. The bind address can be a wildcard,
- * so the advertised host replaces it.
- */
-function toAdvertisedOrigin(origin: string, { advertise }: Config): string {
-  const url = new URL(origin)
-  url.hostname = advertise
-  return url.origin
 }
 
 interface StartupState {

@@ -181,7 +181,6 @@ test('HOST exposes the public port only, and that port applies HOLDFAST_TRUSTED_
     connect: () => pglite.fresh(),
     onTelemetry: () => {},
     lookup: () => assert.fail('nothing is looked up'),
-    announce: async () => ({ stop: async () => {} }),
   })
   t.after(() => running.drain().then(() => network.close()))
 

@@ -92,7 +92,6 @@ export class Rig implements AsyncDisposable {
       onTelemetry: () => {},
       onHostStarted: (host) => hosts.push(host),
       lookup: () => assert.fail('no discovery is configured'),
-      announce: async () => ({ stop: async () => {} }),
     })
     const resolve = (): string => running.services[0]?.origin ?? ''
     const instance: Instance = {

@@ -5,7 +5,7 @@ import { ManualNetwork } from '../../../../../test/support/manual-world.ts'
 import { withHostCheck } from './host-check.ts'
 
 async function statusOf(host: string | undefined): Promise<number> {
-  const config = { host: '0.0.0.0', internalHost: 'laptop', advertise: 'laptop' }
+  const config = { host: '0.0.0.0', internalHost: 'laptop' }
   const options = withHostCheck({}, config, { HOLDFAST_DEV_ALLOWED_HOSTS: 'a.test, Tunnel.test' })
   const network = options[WRAP_NETWORK](new ManualNetwork())
   const body = new Uint8Array()

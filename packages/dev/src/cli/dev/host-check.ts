@@ -18,10 +18,10 @@ const VARIABLE = 'HOLDFAST_DEV_ALLOWED_HOSTS'
 /** Returns the options of `serve` with the check added to every port. */
 export function withHostCheck(
   { [WRAP_NETWORK]: wrap = (network: Network) => network }: InternalServeOptions,
-  { host, internalHost, advertise }: Pick<Config, 'host' | 'internalHost' | 'advertise'>,
+  { host, internalHost }: Pick<Config, 'host' | 'internalHost'>,
   environment: Readonly<Record<string, string | undefined>>,
 ): Required<InternalServeOptions> {
-  const listed = [host, internalHost, advertise, ...(environment[VARIABLE] ?? '').split(',')]
+  const listed = [host, internalHost, ...(environment[VARIABLE] ?? '').split(',')]
   const names = new Set(listed.map((name) => name.trim().toLowerCase()))
   const isAllowed = (header: string | undefined): boolean => {
     // A browser always sends the header.

@@ -1,5 +1,5 @@
 /**
- * Simulated service discovery, which returns the instances of a service as DNS or a registry would.
+ * Simulated service discovery, which returns the instances of a service as DNS would.
  *
  * Discovery can fail like any other service: it may not respond, return no instances, or omit most
  * of them. A client that trusted such a result immediately would drop healthy endpoints. Simulated

@@ -11,7 +11,7 @@
  */
 import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
 import type { LookupResult, Lookup } from '../../rpc/discovery/index.ts'
-import type { EndpointConfig } from '../../host/index.ts'
+import type { EndpointConfig, SystemOptions } from '../../host/index.ts'
 import { formatOrigin } from '../http/origin.ts'
 
 /** The subset of the Node.js `Resolver` that this module uses. */
@@ -32,9 +32,10 @@ export interface DnsClient {
 /** How long to wait for one name server before trying the next. */
 const SERVER_MS_MAX = 1_000
 
-/** Creates a resolver that queries the system's name servers. */
-export function createDnsClient(): DnsClient {
-  return new Resolver({ timeout: SERVER_MS_MAX, tries: 2 })
+/** Returns a factory of lookups that query the system's name servers. */
+export function createDnsDiscovery(): SystemOptions['lookup'] {
+  const dns = new Resolver({ timeout: SERVER_MS_MAX, tries: 2 })
+  return (target) => (target.kind === 'dns' ? dnsLookup(target, dns) : srvLookup(target, dns))
 }
 
 /** Creates a lookup that returns an origin for each IPv4 and IPv6 address of a host. */

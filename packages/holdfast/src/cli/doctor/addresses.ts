@@ -9,9 +9,7 @@ import { fail, pass, type Verdict } from './check.ts'
 /** Reads only the configuration, and sends no request. */
 export function checkAddresses(service: Service, system: System, config: Config): Verdict {
   const hasAddress = (target: string): boolean =>
-    config.endpoints.has(target) ||
-    config.services.includes(target) ||
-    (config.registryUrl !== undefined && system.services.some(({ name }) => name === target))
+    config.endpoints.has(target) || config.services.includes(target)
   const targets = listDirectTargets(system, service)
   const missing = targets.filter((target) => !hasAddress(target))
   if (missing.length === 0) return pass(`configured for ${targets.join(', ')}`)

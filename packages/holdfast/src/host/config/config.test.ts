@@ -66,28 +66,16 @@ test('a variable name contains the service name in upper snake case', () => {
   })
 })
 
-test('the advertised host is used in the origin, with brackets for IPv6', () => {
-  const hosts = ['fd00::5', '[fd00::5]', 'payments.internal', '10.0.0.7']
-
-  const origins = hosts.map((HOLDFAST_ADVERTISE) => {
-    const url = new URL('http://[::]:4001')
-    url.hostname = readConfig({ HOST: '::', HOLDFAST_ADVERTISE }, shop).advertise
-    return url.origin
-  })
-
-  assert.deepEqual(origins, [
-    'http://[fd00::5]:4001',
-    'http://[fd00::5]:4001',
-    'http://payments.internal:4001',
-    'http://10.0.0.7:4001',
-  ])
+test('the internal host can be a name, an IPv4 address or an IPv6 address', () => {
+  for (const host of ['fd00::5', '::', 'payments.internal', '10.0.0.7'])
+    assert.equal(readConfig({ HOLDFAST_INTERNAL_HOST: host }, shop).internalHost, host)
 })
 
 for (const name of ['payments:8080', 'http://payments', 'payments/a', 'a b', 'fd00::5::1'])
-  test(`'${name}' is rejected as the advertised host`, () => {
+  test(`'${name}' is rejected as the internal host`, () => {
     assert.throws(
-      () => readConfig({ HOLDFAST_ADVERTISE: name }, shop),
-      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && /ADVERTISE/.test(error.detail),
+      () => readConfig({ HOLDFAST_INTERNAL_HOST: name }, shop),
+      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && /INTERNAL_HOST/.test(error.detail),
     )
   })
 
@@ -141,16 +129,15 @@ test('the internal ports bind to the loopback address unless HOLDFAST_INTERNAL_H
   const exposed = readConfig({ HOST: '0.0.0.0' }, shop)
   const split = readConfig({ HOST: '0.0.0.0', HOLDFAST_INTERNAL_HOST: '10.0.0.7' }, shop)
 
-  assert.deepEqual([exposed.internalHost, exposed.advertise], ['127.0.0.1', '127.0.0.1'])
-  assert.deepEqual([split.internalHost, split.advertise], ['10.0.0.7', '10.0.0.7'])
+  assert.equal(exposed.internalHost, '127.0.0.1')
+  assert.equal(split.internalHost, '10.0.0.7')
 })
 
 for (const [name, environment] of Object.entries({
   HOLDFAST_TRUSTED_PROXIES: { HOLDFAST_TRUSTED_PROXIES: '10.0.0.0/8, true' },
   HOLDFAST_PUBLIC_TIMEOUT_MS: { HOLDFAST_PUBLIC_TIMEOUT_MS: '60001' },
-  HOLDFAST_INTERNAL_HOST: { HOLDFAST_REGISTRY_URL: 'postgres://db/r', HOLDFAST_ADVERTISE: 'a' },
 }))
-  test(`an invalid or missing ${name} is reported by name`, () => {
+  test(`an invalid ${name} is reported by name`, () => {
     assert.throws(
       () => readConfig(environment, shop),
       (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && error.detail.includes(name),

@@ -62,10 +62,6 @@ export interface Config extends ReplicaConfig {
   readonly services: readonly string[]
   /** The part of their work that this process does. */
   readonly role: Role
-  /** The URL of the registry's database, or `undefined` if there is no registry. */
-  readonly registryUrl: string | undefined
-  /** The host name at which other processes reach this one, in the form used in a URL. */
-  readonly advertise: string
   /** The NATS servers and the number of replicas of each event, if NATS is the broker. */
   readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
   /** Present if Kafka is the broker. */
@@ -139,8 +135,6 @@ export function readConfig(environment: Environment, system: System): Config {
     ),
     services,
     role: readRole(environment['HOLDFAST_ROLE'] || 'all', local, problems),
-    registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
-    advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),
     kafka: readKafka(environment, system, problems),
     redisUrl: readRedisUrl(environment, problems),
@@ -174,14 +168,15 @@ function readByName<T>(
 
 /** Never derived from `HOST`: exposing the public port must not expose the internal ones. */
 function readInternalHost(environment: Environment, problems: string[]): string {
-  const host = environment['HOLDFAST_INTERNAL_HOST']
-  if (host) return host
-  if (environment['HOLDFAST_REGISTRY_URL'] && environment['HOLDFAST_ADVERTISE']) {
+  const text = environment['HOLDFAST_INTERNAL_HOST'] || '127.0.0.1'
+  // A URL requires brackets around an IPv6 address.
+  const host = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text
+  const url = URL.parse(`http://${host}`)
+  if (url?.href !== `http://${url?.hostname}/`)
     problems.push(
-      'HOLDFAST_ADVERTISE announces this process to others, but its internal ports listen on 127.0.0.1 by default: set HOLDFAST_INTERNAL_HOST to an address on your private network',
+      `HOLDFAST_INTERNAL_HOST must be a host name or an address without a port, not '${text}'`,
     )
-  }
-  return '127.0.0.1'
+  return text
 }
 
 function readInternalPorts(
@@ -251,17 +246,6 @@ function readTrustedProxies(environment: Environment, problems: string[]): reado
     )
   }
   return ranges
-}
-
-/** Adds brackets to an IPv6 address, because a URL requires them. */
-function readAdvertisedHost(environment: Environment, problems: string[]): string {
-  const name = environment['HOLDFAST_ADVERTISE'] ? 'HOLDFAST_ADVERTISE' : 'HOLDFAST_INTERNAL_HOST'
-  const text = environment[name] || '127.0.0.1'
-  const host = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text
-  const url = URL.parse(`http://${host}`)
-  if (url?.href !== `http://${url?.hostname}/`)
-    problems.push(`${name} must be a host name or an address without a port, not '${text}'`)
-  return host
 }
 
 function readInteger(
@@ -440,10 +424,8 @@ function readEndpointConfig(
   const found = parseEndpointConfig(text, { allowsPath: isExternal })
   if (found === undefined)
     problems.push(
-      `${name} must be ${isExternal ? 'a URL without a query or credentials (such as https://api.example/v2)' : 'an origin without a path (such as http://payments.internal:8080)'}, a comma-separated list of origins, dns+http://host:port, srv+http://name, or 'registry'`,
+      `${name} must be ${isExternal ? 'a URL without a query or credentials (such as https://api.example/v2)' : 'an origin without a path (such as http://payments.internal:8080)'}, a comma-separated list of origins, dns+http://host:port, or srv+http://name`,
     )
-  else if (found.kind === 'registry' && !environment['HOLDFAST_REGISTRY_URL'])
-    problems.push(`${name} is 'registry', but HOLDFAST_REGISTRY_URL is not set`)
   return found
 }
 

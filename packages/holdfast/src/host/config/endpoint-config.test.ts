@@ -13,7 +13,7 @@ test('parses one origin or a comma-separated list', () => {
   })
 })
 
-test('parses DNS, SRV and registry discovery', () => {
+test('parses DNS and SRV discovery', () => {
   assert.deepEqual(parseEndpointConfig('dns+http://payments.internal:8080'), {
     kind: 'dns',
     host: 'payments.internal',
@@ -28,7 +28,6 @@ test('parses DNS, SRV and registry discovery', () => {
     kind: 'srv',
     name: '_payments._tcp.internal',
   })
-  assert.deepEqual(parseEndpointConfig('registry'), { kind: 'registry' })
 })
 
 for (const text of [

@@ -7,7 +7,6 @@
  * | `http://a:8080,http://b:8080` | each of these origins |
  * | `dns+http://payments.internal:8080` | each A and AAAA record of the name |
  * | `srv+http://_payments._tcp.internal` | the targets of the name's SRV records |
- * | `registry` | the instances that are listed in the registry |
  */
 
 /** How to find the endpoints of a service. */
@@ -15,7 +14,6 @@ export type EndpointConfig =
   | { readonly kind: 'origins'; readonly origins: readonly string[] }
   | { readonly kind: 'dns'; readonly host: string; readonly port: number }
   | { readonly kind: 'srv'; readonly name: string }
-  | { readonly kind: 'registry' }
 
 /** The maximum number of origins in a list. Larger fleets should use service discovery. */
 const ORIGINS_MAX = 32
@@ -25,7 +23,6 @@ export function parseEndpointConfig(
   text: string,
   { allowsPath = false }: { readonly allowsPath?: boolean } = {},
 ): EndpointConfig | undefined {
-  if (text === 'registry') return { kind: 'registry' }
   if (text.startsWith('dns+')) return toDnsConfig(parseOrigin(text.slice('dns+'.length)))
   if (text.startsWith('srv+')) return toSrvConfig(parseOrigin(text.slice('srv+'.length)))
   const urls = text.split(',').map((each) => each.trim())

@@ -22,7 +22,7 @@ const isInExtension = (catalog: string, oid: string): string => `exists (
 
 const FOREIGN_SCHEMAS = `
   select oid from pg_namespace as n
-  where nspname ~ '^pg_' or nspname in ('information_schema', 'hf_registry')
+  where nspname ~ '^pg_' or nspname = 'information_schema'
     or nspname in (${FRAMEWORK_SCHEMAS}) or ${isInExtension('pg_namespace', 'n.oid')}
     or case n.nspname when 'public' then 'hf' else 'hf_' || n.nspname end in (${FRAMEWORK_SCHEMAS}
       and relnamespace <> (select relnamespace from pg_class where oid = ${INBOX}))`
