@@ -114,7 +114,7 @@ test('two services that share a database are reported', () => {
 
 test('a truncated trace file is reported with its line, and a log without telemetry events is rejected', () => {
   writeFileSync(join(root, 'cut.json'), '{"resourceSpans":[]}\n{"resourceSpans":[{"scope')
-  const { code, out, errors } = holdfast('map', '--from-otlp', 'cut.json', '--svg', 'seen.svg')
+  const { code, out, errors } = holdfast('map', '--from-otlp', 'cut.json')
 
   assert.deepEqual([code, out], [3, ''])
   assert.match(errors, /HF_TRACES_INVALID .*cut\.json, line 2: .*truncated JSON/)
@@ -145,6 +145,7 @@ test('an invalid team, number, capacity or combination of flags is rejected by n
   const wrong = [
     [['--svg', 'map.svg', '--team', 'sales'], /shop has no team 'sales'/],
     [['--team', 'sales'], /--team applies only to the SVG diagram.*\n.*--svg/],
+    [['--from-otlp', 'no.json', '--svg', 'map.svg'], /--svg cannot be used with --from-otlp/],
     [['--from-otlp', 'no.json', '--max-depth', '3'], /--max-depth cannot be used with --from-otlp/],
     [
       ['--diff', 'HEAD', '--svg', 'map.svg'],

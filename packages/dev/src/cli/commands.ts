@@ -279,7 +279,7 @@ function addAnalysisCommands(cli: Command): void {
     .option('--diff <revision>', 'print the changes since a git revision, for a pull request')
     .option(
       '--from-otlp <file>',
-      'map any system from exported OpenTelemetry traces, without a system.ts',
+      'print the edges in exported OpenTelemetry traces as JSON, without a system.ts',
     )
     .option('--team <name>', 'draw only the services of one team and those connected to them')
     .option('--saga <name>', 'show only the steps of one saga, such as checkout or orders:checkout')

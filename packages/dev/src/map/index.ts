@@ -27,8 +27,6 @@ export {
   TelemetryAggregator,
 } from './observed/aggregate.ts'
 export { readOtlp, type Span } from './observed/otlp.ts'
-export { renderTraceSvg } from './observed/trace-svg.ts'
-export { renderTraceText } from './observed/trace-text.ts'
 export { type TraceMap, buildTraceMap } from './observed/traces.ts'
 export { type UndeclaredEdge, findUndeclaredEdges } from './observed/undeclared-edges.ts'
 export { sagaJson } from './render/background-json.ts'

@@ -47,7 +47,7 @@ import { parseInteger } from '../parse-integer.ts'
 /** Prints the map, and exits with 1 if a threshold is exceeded or a declaration has an error. */
 export async function map(path: string, options: MapCommandOptions): Promise<void> {
   assertCompatibleOptions(options)
-  if (options.fromOtlp !== undefined) return printTraces(options.fromOtlp, options, colorize)
+  if (options.fromOtlp !== undefined) return printTraces(options.fromOtlp)
   const limits = parseThresholds(options)
   // The path may be a scenario file, to select one of several in a folder.
   const folder = /\.sim\.\w+$/.test(path) ? dirname(path) : path

@@ -26,7 +26,7 @@ export interface MapCommandOptions {
 }
 
 /** The options that can be used with `--from-otlp`. */
-const OTLP_OPTIONS: ReadonlySet<string> = new Set(['fromOtlp', 'json', 'svg'])
+const OTLP_OPTIONS: ReadonlySet<string> = new Set(['fromOtlp', 'json'])
 
 /** The options that render a single map, and so cannot be used with `--diff`. */
 const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team', 'saga'])
@@ -48,7 +48,7 @@ export function assertCompatibleOptions(options: MapCommandOptions): void {
   if (fromOtlp !== undefined && ignored !== undefined) {
     throw new HoldfastError('HF_USAGE', {
       detail: `${toFlag(ignored)} cannot be used with --from-otlp, because it needs a declared system`,
-      fix: 'Only --json and --svg can be used with --from-otlp.',
+      fix: 'Remove the option. --from-otlp always prints JSON.',
     })
   }
   if (diff !== undefined && ignored !== undefined) {

@@ -3,30 +3,15 @@
  * traces.
  */
 import { readFile, stat } from 'node:fs/promises'
-import { HoldfastError, print, printJson, writeOutputFile } from 'holdfast/internal'
-import {
-  type Paint,
-  readOtlp,
-  type TraceMap,
-  buildTraceMap,
-  renderTraceSvg,
-  renderTraceText,
-} from '../../map/index.ts'
+import { HoldfastError, printJson } from 'holdfast/internal'
+import { readOtlp, type TraceMap, buildTraceMap } from '../../map/index.ts'
 
 /** The file is parsed all at once, which takes several times its size in memory. */
 const BYTES_MAX = 256 * 1_048_576
 
-/** Prints the map derived from the traces in a file. */
-export async function printTraces(
-  file: string,
-  { json, svg }: { readonly json?: boolean; readonly svg?: string },
-  paint: Paint,
-): Promise<void> {
-  const map = await loadTraceMap(file)
-  if (svg !== undefined) await writeOutputFile(svg, renderTraceSvg(map))
-  if (json) return printJson(map)
-  if (svg !== undefined) return print(svg)
-  for (const line of renderTraceText(map, paint)) print(line)
+/** Prints the map derived from the traces in a file, as JSON. */
+export async function printTraces(file: string): Promise<void> {
+  printJson(await loadTraceMap(file))
 }
 
 async function loadTraceMap(file: string): Promise<TraceMap> {

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../../../holdfast/src/base/errors/index.ts'
 import { readOtlp } from './otlp.ts'
-import { renderTraceText } from './trace-text.ts'
 import { type TraceMap, buildTraceMap } from './traces.ts'
 
 /** A compact description of a span. `at` holds its start and end times in milliseconds. */
@@ -279,18 +278,5 @@ test('invalid spans are counted, and a cycle of parents terminates', () => {
   )
 
   assert.deepEqual([map.spans, map.invalidSpans], [0, 3])
-  assert.match(renderTraceText(map).join('\n'), /skipped: 3 spans without a valid id or timestamps/)
   assert.deepEqual(cycle.depth.path, ['web'])
-})
-
-test('the text lists each edge with its statistics and marks missing ends', () => {
-  const text = renderTraceText(mapFrom(...shop)).join('\n')
-
-  assert.match(text, /^observed system {2}2 services · 2 edges · 1 trace · 6 spans/)
-  assert.match(
-    text,
-    /web +==GET \/orders\/:id==> +orders +p50 .*, 2 attempts per call, 50\.00 % failed, 2 observed/,
-  )
-  assert.match(text, /orders +\.\.SELECT\.\.> +postgresql +.*no spans from the target/)
-  assert.match(text, /depth {2}2: web > orders > postgresql/)
 })

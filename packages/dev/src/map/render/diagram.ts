@@ -337,6 +337,6 @@ export function declaredLine(text: string): TextLine {
 }
 
 /** Creates a line that shows an observed value. */
-export function observedLine(text: string): TextLine {
+function observedLine(text: string): TextLine {
   return { text, tone: 'observed' }
 }
