@@ -53,7 +53,7 @@ async function notes(options: Partial<Scenario>, seed = 1): Promise<ReplicaRun> 
   return { result, found, finalCount, written }
 }
 
-test('R1, R3: a lagging replica misses the latest writes and eventually catches up', async () => {
+test('a lagging replica misses the latest writes and eventually catches up', async () => {
   const { result, found } = await notes({})
 
   assert.ok((result.faultsFired['replica-lag'] ?? 0) > 0)
@@ -81,7 +81,19 @@ test('a replica does not show uncommitted writes', async () => {
   assert.deepEqual(responses, ['0', '1', '2', '3', '4'])
 })
 
-test('R2: a replica rejects writes', async () => {
+test('a transaction on a replica sees later commits only under READ COMMITTED', async () => {
+  const added: string[] = []
+  const workload: Scenario['workload'] = async (w) => {
+    for (const level of ['read-committed', 'repeatable-read'])
+      added.push((await w.request('notes', { path: `/snapshot/${level}` })).text)
+  }
+
+  await notes({ faults: [], workload })
+
+  assert.deepEqual(added, ['1', '0'])
+})
+
+test('a replica rejects writes', async () => {
   const { written } = await notes({ faults: [] })
 
   assert.equal(written, '25006')

@@ -22,6 +22,17 @@ async function respond(path: string): Promise<unknown> {
     client.release()
     return rowCount
   }
+  if (action === 'snapshot') {
+    const client = await replica.connect()
+    await client.query(`begin isolation level ${id.replace('-', ' ')}`)
+    await client.query('set transaction read only')
+    const before = await client.query('select id from notes')
+    await primary.query('insert into notes (id) values ($1)', [id])
+    const after = await client.query('select id from notes')
+    await client.query('commit')
+    client.release()
+    return after.rows.length - before.rows.length
+  }
   if (action === 'count') return (await replica.query('select id from notes')).rowCount
   return replica.query('insert into notes (id) values ($1)', [id]).catch((error) => error.code)
 }

@@ -6,6 +6,7 @@ import type { QueryRunner } from '../database/execute.ts'
 import type { StatementWatcher } from '../database/lockstep/lockstep.ts'
 import type { Postgres } from '../database/postgres.ts'
 import type { DatabaseServer } from '../database/server.ts'
+import type { ProgramReplica } from '../database/wire-session.ts'
 import type { Incarnation, Process, ProcessMain, ProcessOptions } from '../kernel/process.ts'
 import type { PreparedDatabase } from './prepared-database.ts'
 
@@ -49,6 +50,8 @@ export interface ClusterFeature {
   addServers?(database: PreparedDatabase, builder: ClusterBuilder): void
   /** Called with each plain server. */
   attach?(server: DatabaseServer): void
+  /** Creates the replicas that programs can connect to. Called after the last `attach`. */
+  createProgramReplicas?(): readonly ProgramReplica[]
   /** Returns the parts from which one incarnation of a service creates its host. */
   equip?(parts: ServiceParts, incarnation: Incarnation): ServiceParts
 }

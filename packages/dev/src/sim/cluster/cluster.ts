@@ -50,12 +50,7 @@ import { loadIsolatedVersion } from './module-isolation.ts'
 import { type Cost, withCpuCost, resolveCpuCost } from '../kernel/cpu-model.ts'
 import type { RollingDeploy, Version } from './rolling-deploy.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
-import {
-  type Primary,
-  type Replica,
-  type ReplicaOptions,
-  createReplicas,
-} from '../database/replica.ts'
+import type { ProgramReplica } from '../database/wire-session.ts'
 import type {
   ClusterBuilder,
   ClusterFeature,
@@ -88,7 +83,6 @@ export interface ClusterOptions extends InstrumentOptions {
   readonly connectionsMax?: number
   readonly cpu?: Readonly<Record<string, Cost>>
   readonly modules?: URL | 'shared'
-  readonly replicas?: Readonly<Record<string, ReplicaOptions>>
   readonly features: readonly ClusterFeature[]
   readonly access?: 'enforce' | 'audit' | undefined
   readonly keepTrace?: boolean
@@ -122,7 +116,7 @@ export interface RunningService extends Stoppable {
 /** All processes and servers of one run. */
 export interface Cluster {
   readonly servers: ReadonlyMap<string, DatabaseServer>
-  readonly replicas: readonly Replica[]
+  readonly replicas: readonly ProgramReplica[]
   readonly services: readonly Process[]
   readonly stubs: readonly Process[]
   /** Every process created so far, including the client. */
@@ -143,8 +137,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const ready = new WeakSet<Incarnation>()
   const started = new WeakMap<Incarnation, Stoppable>()
   const servers = new Map<string, DatabaseServer>()
-  const primaries = new Map<string, Primary>()
-  const replicas: Replica[] = []
+  const replicas: ProgramReplica[] = []
   const processes: Process[] = []
   const instances = drawInstanceCounts(seed, withStandbyInstances(system, options.instances))
   const instanceOrigins = listInstanceOrigins(instances)
@@ -162,8 +155,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const services = options.prepared.flatMap((prepared) => {
     const users: (readonly Process[])[] = []
     const server = addServers(options, prepared, { users, servers, addProcess })
-    const { migrations, postgres } = prepared
-    primaries.set(prepared.name, { server, postgres })
+    const { migrations } = prepared
     for (const tenant of prepared.users) {
       const program = createMain(tenant, options, { ...shared, migrations, server })
       const kind = 'service' in tenant ? 'service' : 'program'
@@ -179,7 +171,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
     }
     return users.flat()
   })
-  replicas.push(...createReplicas(options.replicas ?? {}, { seed, scheduler, primaries }))
+  replicas.push(...features.flatMap((feature) => feature.createProgramReplicas?.() ?? []))
   const called = system.external.filter((each) => isForeign(each) || !hasOnlyTopics(each.contract))
   const stubs = [...called.map(({ name }) => name), ...(options.replaced ?? [])].map((name) =>
     addProcess(name, options.runningStubs.createMain(name, ready)),
@@ -228,18 +220,13 @@ function addServers(
   if (addedByFeature !== undefined) return addedByFeature
   const server = addServer(prepared)
   for (const feature of options.features) feature.attach?.(server)
-  if (canApplyPolicies(prepared, server, options)) server.applyForcedPolicies()
+  if (canApplyPolicies(prepared, server)) server.applyForcedPolicies()
   return server
 }
 
 /** Programs log in as their own users, and simulated replicas need the superuser. */
-function canApplyPolicies(
-  { name, users }: PreparedDatabase,
-  server: DatabaseServer,
-  { replicas = {} }: ClusterOptions,
-): boolean {
-  const hasReplica =
-    server.observer !== undefined || Object.values(replicas).some(({ of }) => of === name)
+function canApplyPolicies({ users }: PreparedDatabase, server: DatabaseServer): boolean {
+  const hasReplica = server.observer !== undefined
   return !hasReplica && users.every((user) => 'service' in user)
 }
 
@@ -354,7 +341,7 @@ interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
   readonly server: DatabaseServer
   /** The replicas of all databases. The list is filled before the first process starts. */
-  readonly replicas: readonly Replica[]
+  readonly replicas: readonly ProgramReplica[]
   readonly features: readonly ClusterFeature[]
   readonly discovery: SimulatedDiscovery
   readonly createTelemetryListener: Cluster['createTelemetryListener']

@@ -15,7 +15,7 @@
  */
 import { assert } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'
-import type { Replica } from '../database/replica.ts'
+import type { ProgramReplica } from '../database/wire-session.ts'
 import type { Standby } from '../database/standby.ts'
 import type { FaultKind, Faults } from '../kernel/faults/fault.ts'
 import { outageMs } from '../kernel/faults/fault-duration.ts'
@@ -70,7 +70,7 @@ export interface NemesisContext {
   /** The standbys that may be promoted. */
   readonly standbys: readonly Standby[]
   /** The read replicas that may lag. */
-  readonly replicas: readonly Replica[]
+  readonly replicas: readonly ProgramReplica[]
 }
 
 /** Starts injecting faults. Injection stops when the fault phase ends. */

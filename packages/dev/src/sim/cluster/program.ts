@@ -26,7 +26,7 @@ import {
 import { HTTP_PORT } from '../network/hosts.ts'
 import { adaptNodeListener, type NodeListener } from '../node/sockets/http-server.ts'
 import { describeErrorWithLocation, type Incarnation, type ProcessMain } from '../kernel/process.ts'
-import type { Replica } from '../database/replica.ts'
+import type { ProgramReplica } from '../database/wire-session.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import { servePostgres } from '../database/postgres-wire/serve.ts'
 import { trackProgramStatements } from '../database/program-statements.ts'
@@ -85,7 +85,7 @@ const LISTEN_TIMEOUT_MS = 1_000
 export function createProgramMain(options: {
   readonly service: Program | Script
   readonly server: DatabaseServer
-  readonly replicas: readonly Replica[]
+  readonly replicas: readonly ProgramReplica[]
   readonly keepsTrace: boolean
   readonly ready: (incarnation: Incarnation) => void
 }): ProcessMain {

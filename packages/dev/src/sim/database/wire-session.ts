@@ -2,6 +2,7 @@
  * A session as the wire protocol server (`./postgres-wire`) uses it. Its queries have a
  * `WireRequest` as their shape.
  */
+import type { Incarnation } from '../kernel/process.ts'
 import type { Notification, Query, WireError, WireRequest, WireResult } from './postgres.ts'
 import type { SessionSettings } from './session-settings.ts'
 
@@ -37,6 +38,17 @@ export interface WireSession {
   readonly isCheckedOut: boolean
   onCheckout(): void
   onCheckin(): void
+}
+
+/** A read replica that a scenario declares for its programs. */
+export interface ProgramReplica {
+  /** The host name used in connection strings. */
+  readonly name: string
+  /** The maximum replication lag. */
+  readonly lagMsMax: number
+  /** Stops replication for `forMs`, unless the replica already has an outage. */
+  startLag(forMs: number): void
+  openSession(client: Incarnation): Promise<WireSession>
 }
 
 /** Returns a query that describes a statement. Its own text is that of a plain read. */

@@ -261,7 +261,7 @@ export class Run {
 
   /** If the final checks of several features fail, the first in this list is reported. */
   #createFeatures(): readonly SimulatedFeature[] {
-    const { allow, replicaCount } = this.#options
+    const { allow, replicaCount, replicas } = this.#options
     const run = {
       seed: this.#seed,
       system: this.#system,
@@ -281,6 +281,7 @@ export class Run {
       new ReadReplicas({
         ...run,
         replicaCount,
+        replicas,
         onViolation: (violation) => {
           if (this.#violations.length === 0) this.#reportMonitorViolation(violation)
         },

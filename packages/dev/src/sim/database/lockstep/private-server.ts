@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { assert, type Rows } from 'holdfast/internal'
 import { currentExecutionContext, runOutsideSimulation } from '../../kernel/current-process.ts'
-import { type ExecutionOutcome, WOULD_BLOCK } from '../execute.ts'
+import { WOULD_BLOCK } from '../execute.ts'
 import { readCached, writeCached } from '../../node/disk-cache.ts'
 import type { DatabaseSnapshot, Portability, Postgres, Query, ResultShape } from '../postgres.ts'
 import { Backend } from './backend.ts'
@@ -175,23 +175,6 @@ export class PrivateServer implements Postgres {
     return this.#createBackend(findWaitEvent)
   }
 
-  /** Opens a session that keeps seeing the data that is committed now. */
-  openView(): { read(query: Query): Promise<ExecutionOutcome>; close(): void } {
-    const backend = this.connect()
-    const script = (text: string): unknown => backend.start({ text, params: undefined })
-    script('begin isolation level repeatable read read only; select; savepoint view')
-    const read = async (query: Query): Promise<ExecutionOutcome> => {
-      try {
-        return { result: this.#observe(query, backend) }
-      } catch (error) {
-        return { error }
-      } finally {
-        script('rollback to view')
-      }
-    }
-    return { read, close: () => backend.close() }
-  }
-
   /** Sets what the next backend to run sees. */
   setMoment(moment: Moment): void {
     const text = formatMoment(moment)
@@ -254,7 +237,8 @@ export class PrivateServer implements Postgres {
   }
 
   /** @throws `WOULD_BLOCK` if another session has a lock that the statement needs. */
-  #observe(query: Query, observer: Backend = this.#observer): Rows<Record<string, unknown>> {
+  #observe(query: Query): Rows<Record<string, unknown>> {
+    const observer = this.#observer
     const statementUs = (currentExecutionContext()?.world.clock.wallMs() ?? 0) * 1_000
     if (!this.isInTransaction) this.#transactionUs = statementUs
     const times = { transactionUs: this.#transactionUs, statementUs, clockUs: statementUs }

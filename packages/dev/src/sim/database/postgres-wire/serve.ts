@@ -5,9 +5,8 @@
  * reaches the program's own database, unless the host is one of the scenario's read replicas.
  */
 import type { ExecutionContext } from '../../kernel/current-process.ts'
-import type { Replica } from '../replica.ts'
 import type { DatabaseServer } from '../server.ts'
-import type { WireSession } from '../wire-session.ts'
+import type { ProgramReplica, WireSession } from '../wire-session.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import { registerProtocol } from '../../node/sockets/protocols.ts'
 import { isPostgresStartup } from '../../../wire/index.ts'
@@ -25,7 +24,7 @@ const sessionsByProcess = new WeakMap<ExecutionContext, ReadonlyMap<number, Wire
 export function servePostgres(
   incarnation: Incarnation,
   server: DatabaseServer,
-  replicas: readonly Replica[],
+  replicas: readonly ProgramReplica[],
 ): void {
   const sessions = new Map<number, WireSession>()
   sessionsByProcess.set(incarnation, sessions)

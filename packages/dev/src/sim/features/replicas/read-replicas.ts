@@ -2,7 +2,8 @@
  * Gives services their streaming replicas, and checks the consistency level of every query.
  *
  * A service gets replicas if one of its queries may read them. It routes with the production code,
- * which learns the positions of the servers through `Connection.readWal`.
+ * which learns the positions of the servers through `Connection.readWal`. Programs get the replicas
+ * that the scenario declares. The nemesis makes those lag, and their reads have no level to check.
  *
  * Invariants:
  *   X1. If every query reads the primary, nothing here runs or wraps anything, so the system's
@@ -14,6 +15,8 @@ import {
   assert,
   type Connection,
   type ConnectionPool,
+  type Duration,
+  durationMs,
   freshnessesOf,
   header,
   HoldfastError,
@@ -28,6 +31,7 @@ import type { ServiceParts } from '../../cluster/cluster-feature.ts'
 import { classifyStatement } from '../../database/classify-statement.ts'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { Session } from '../../database/session.ts'
+import type { ProgramReplica } from '../../database/wire-session.ts'
 import type { FaultTargets } from '../../kernel/faults/coverage.ts'
 import type { MonitorViolation } from '../../kernel/monitor.ts'
 import type { Incarnation } from '../../kernel/process.ts'
@@ -37,7 +41,8 @@ import { Causality, type Sender, type ServedRequest } from './causality.ts'
 import { type Commit, CommitLog, latestHandlerCommit } from './commit-log.ts'
 import { checkLinearizable, checkRead } from './consistency-levels.ts'
 import { OwnEvents, readsOwnEvents } from './own-events.ts'
-import { createReplicaPool, type ReplicaServer } from './replica-connection.ts'
+import { toProgramSession } from './program-session.ts'
+import { connectToReplica, createReplicaPool, type ReplicaServer } from './replica-connection.ts'
 import { type FaultContext, startReplicaFaults } from './replica-faults.ts'
 import { StreamingReplica } from './streaming-replica.ts'
 
@@ -48,16 +53,27 @@ const REPLICAS_MAX = 4
 /** The statement that stands for PostgreSQL's WAL functions on a primary. */
 const READ_WAL = 'select /* WAL position */ 1'
 
+/** The declaration of a replica in a scenario. */
+export interface ReplicaOptions {
+  /** The name of the primary database. */
+  readonly of: string
+  /** The maximum replication lag. */
+  readonly lag: Duration
+}
+
 /** The inputs of one run. */
 export interface ReadReplicasOptions extends FaultContext {
   readonly system: System
   readonly replicaCount?: Readonly<Record<string, number>> | undefined
+  readonly replicas?: Readonly<Record<string, ReplicaOptions>> | undefined
   readonly onViolation: (violation: MonitorViolation) => void
 }
 
 interface Database {
   readonly log: CommitLog
   readonly servers: ReplicaServer[]
+  /** The replicas that the scenario declares for programs. */
+  readonly declared: StreamingReplica[]
   /** The linearizable query that has returned the latest commit. */
   linearizable?: ServedRequest
 }
@@ -68,6 +84,7 @@ export class ReadReplicas implements SimulatedFeature {
   readonly #causality: Causality | undefined
   readonly #ownEvents: OwnEvents | undefined
   readonly #databases = new Map<string, Database>()
+  readonly #serverNames: string[] = []
   /** The handlers that have sent statements in each open transaction. */
   readonly #senders = new WeakMap<Session, Sender[]>()
   /** The result of each `READ_WAL`, by its array of parameters. */
@@ -87,21 +104,26 @@ export class ReadReplicas implements SimulatedFeature {
     return { streamingReplicas: this.#replicas.map(({ name }) => name) }
   }
 
-  /** Creates the replicas of a server, if it belongs to a service that can use them. */
+  /** Starts the log of a server that has replicas or checked queries, and creates its service's replicas. */
   attach(server: DatabaseServer): void {
-    const { system, scheduler, faults, replicaCount = {} } = this.#options
+    const { system, scheduler, faults, replicaCount = {}, replicas = {} } = this.#options
     const { name } = server
     const service = system.services.find((each) => each.name === name)
-    if (service === undefined || !isChecked(service)) return
+    this.#serverNames.push(name)
+    const hasDeclared = Object.values(replicas).some(({ of }) => of === name)
+    if (!hasDeclared && (service === undefined || !isChecked(service))) return
     const log = new CommitLog(server, scheduler)
-    const count = canUseReplicas(service) ? (replicaCount[name] ?? REPLICAS_DEFAULT) : 0
+    const count =
+      service !== undefined && canUseReplicas(service)
+        ? (replicaCount[name] ?? REPLICAS_DEFAULT)
+        : 0
     const servers = Array.from({ length: count }, (_, index): ReplicaServer => {
       const replica = new StreamingReplica(`${name}-replica-${index + 1}`, log, scheduler)
       const onRead = (query: Query, view: Commit): void =>
         this.#onRead(query, log, view, replica.name)
-      return { replica, scheduler, faults, onRead, statements: 0 }
+      return { replica, scheduler, faults, onRead, hasConflicts: true, statements: 0 }
     })
-    const database = { log, servers }
+    const database = { log, servers, declared: [] }
     this.#databases.set(name, database)
     server.observer = {
       onStatement: (session, query, isSuccess) => this.#onStatement(log, session, query, isSuccess),
@@ -111,6 +133,30 @@ export class ReadReplicas implements SimulatedFeature {
         return () => this.#onPromote(database, fork)
       },
     }
+  }
+
+  /** @throws HF_CONFIG_INVALID if a replica names an unknown database. */
+  createProgramReplicas(): readonly ProgramReplica[] {
+    const { scheduler, faults, replicas = {} } = this.#options
+    return Object.entries(replicas).map(([name, { of, lag }]) => {
+      const database = this.#databases.get(of)
+      if (database === undefined) {
+        throw new HoldfastError('HF_CONFIG_INVALID', {
+          detail: `replica '${name}': unknown database '${of}'. Valid databases: ${this.#serverNames.join(', ')}`,
+        })
+      }
+      const replica = new StreamingReplica(name, database.log, scheduler)
+      database.declared.push(replica)
+      const server = { replica, scheduler, faults, hasConflicts: false, statements: 0 }
+      return {
+        name,
+        lagMsMax: durationMs(lag),
+        startLag: (forMs) => {
+          if (!replica.hasOutage) replica.start({ kind: 'pause', forMs })
+        },
+        openSession: async (client) => toProgramSession(await connectToReplica(server, client)),
+      }
+    })
   }
 
   /** Adds replicas and the tracking of callers to one incarnation of a service. */
@@ -220,9 +266,10 @@ export class ReadReplicas implements SimulatedFeature {
       database.linearizable = request
   }
 
-  #onPromote({ log, servers, linearizable }: Database, fork: Commit): void {
+  #onPromote({ log, servers, declared, linearizable }: Database, fork: Commit): void {
     log.promote(fork)
     for (const { replica } of servers) replica.rebuild()
+    for (const replica of declared) replica.rebuild()
     if (linearizable !== undefined) this.#report(checkLinearizable(linearizable))
   }
 

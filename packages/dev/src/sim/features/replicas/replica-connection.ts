@@ -1,5 +1,5 @@
 /**
- * A service's connections to a simulated streaming replica.
+ * The connections of services and programs to a simulated streaming replica.
  *
  * A replica's transaction does not keep the shared backend between its statements. Each statement
  * runs in a transaction of its own, after the settings that preceded it have been repeated.
@@ -36,8 +36,10 @@ export interface ReplicaServer {
   readonly replica: StreamingReplica
   readonly scheduler: Scheduler
   readonly faults: Faults
+  /** True if `sql-error` may cancel queries with a recovery conflict. */
+  readonly hasConflicts: boolean
   /** Called after each query, with the position that it saw. */
-  readonly onRead: (query: Query, view: Commit) => void
+  readonly onRead?: (query: Query, view: Commit) => void
   /** The number of statements so far, which names the faults. */
   statements: number
 }
@@ -73,16 +75,22 @@ const BUSY = Symbol('busy')
 export function createReplicaPool(server: ReplicaServer, client: Incarnation): ConnectionPool {
   return {
     exclusive: false,
-    acquire: async () => {
-      if (client.isDead) return never()
-      if (!server.replica.isDown) return new ReplicaConnection(server, client)
-      await sleep(client.world.timers, (2 * LATENCY_US) / 1_000)
-      throw new HoldfastError('HF_DB_UNREACHABLE', {
-        detail: `cannot connect to the replica '${server.replica.name}': it is down`,
-      })
-    },
+    acquire: () => connectToReplica(server, client),
     close: async () => {},
   }
+}
+
+/** Opens one connection. @throws HF_DB_UNREACHABLE while the replica is down. */
+export async function connectToReplica(
+  server: ReplicaServer,
+  client: Incarnation,
+): Promise<ReplicaConnection> {
+  if (client.isDead) return never()
+  if (!server.replica.isDown) return new ReplicaConnection(server, client)
+  await sleep(client.world.timers, (2 * LATENCY_US) / 1_000)
+  throw new HoldfastError('HF_DB_UNREACHABLE', {
+    detail: `cannot connect to the replica '${server.replica.name}': it is down`,
+  })
 }
 
 interface Transaction {
@@ -92,7 +100,8 @@ interface Transaction {
   view?: Commit
 }
 
-class ReplicaConnection implements Connection {
+/** One connection to a replica. */
+export class ReplicaConnection implements Connection {
   readonly #server: ReplicaServer
   readonly #client: Incarnation
   readonly #restarts: number
@@ -105,19 +114,26 @@ class ReplicaConnection implements Connection {
     this.#restarts = server.replica.restarts
   }
 
+  get isInTransaction(): boolean {
+    return this.#transaction !== undefined
+  }
+
+  /** Runs one statement in a round trip of its own. */
+  run(query: Query): Promise<QueryResult> {
+    return this.#send((ordinal) => this.#execute(query, ordinal))
+  }
+
   async query<Row>(
     text: string,
     params: readonly unknown[] = [],
     shape?: RowMode,
   ): Promise<Rows<Row>> {
     // As with any driver, the row type is the caller's unchecked claim.
-    return (await this.#send((ordinal) =>
-      this.#execute({ text, params, shape }, ordinal),
-    )) as Rows<Row>
+    return (await this.run({ text, params, shape })) as Rows<Row>
   }
 
   async script(text: string): Promise<void> {
-    await this.#send((ordinal) => this.#execute({ text, params: undefined }, ordinal))
+    await this.run({ text, params: undefined })
   }
 
   async readWal(): Promise<WalState> {
@@ -160,7 +176,7 @@ class ReplicaConnection implements Connection {
   }
 
   #execute(query: Query, ordinal: number): QueryResult | typeof BUSY {
-    const { replica, faults } = this.#server
+    const { replica, faults, hasConflicts } = this.#server
     const info = classifyStatement(query.text)
     const isSavepoint = /^\s*(?:savepoint|release)\b/i.test(query.text) || info.rollsBackToSavepoint
     if (isSavepoint) return NO_ROWS
@@ -173,10 +189,12 @@ class ReplicaConnection implements Connection {
     if (view === BUSY) return BUSY
     if (info.isSerializable) return this.#read(view, query, NOT_SERIALIZABLE)
     const isCanceled =
-      !info.isControl && faults.maybeInject('sql-error', replica.name, ordinal, CONFLICT_WEIGHT)
+      hasConflicts &&
+      !info.isControl &&
+      faults.maybeInject('sql-error', replica.name, ordinal, CONFLICT_WEIGHT)
     const result = this.#read(view, query, isCanceled ? RECOVERY_CONFLICT : undefined)
     if (info.isControl) this.#transaction?.settings.push(query)
-    this.#server.onRead(query, view)
+    this.#server.onRead?.(query, view)
     return result
   }
 

@@ -1,5 +1,5 @@
 /**
- * A streaming replica of a Holdfast service's database: its replay position and its outages.
+ * A streaming replica of a database: its replay position and its outages.
  *
  * Invariants:
  *   P1. Without an outage, the replica has replayed every commit.
