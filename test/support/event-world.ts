@@ -17,7 +17,6 @@ import {
   contract,
   event,
   voidSchema,
-  type HandlerExecutor,
   service,
   sql,
   system,
@@ -201,17 +200,12 @@ export type Consume = (step: Step) => void
 export function eventSystem(
   consume: Consume = () => {},
   subscription: SubscriptionOptions = {},
-  prepareNoted?: () => Promise<void>,
 ): {
   readonly system: System
   readonly orders: Service
   readonly inventory: Service
 } {
   const write = 'insert into seen (key, n) values ($1, $2)'
-  const note = async ({ tx, event: step }: { tx: HandlerExecutor; event: Step }): Promise<void> => {
-    await tx.query(write, ['', step.n])
-    consume(step)
-  }
   const ordersService = service(orders, db, { handlers: { touch: () => {} } })
   const inventoryService = service(inventory, db, {
     handlers: {},
@@ -225,10 +219,10 @@ export function eventSystem(
         },
         subscription,
       ),
-      subscribe(
-        orders.noted,
-        prepareNoted === undefined ? note : { prepare: prepareNoted, run: note },
-      ),
+      subscribe(orders.noted, async ({ tx, event: step }) => {
+        await tx.query(write, ['', step.n])
+        consume(step)
+      }),
     ],
   })
   const mailService = service(mail, db, {

@@ -9,7 +9,6 @@ import {
   type Queues,
   createRelay,
   listDeadLetters,
-  redrive,
   skip,
 } from '../../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
@@ -37,7 +36,7 @@ const KEYS = ['a', 'b', 'c', 'd', 'e']
 interface Fixture {
   readonly world: ManualWorld
   readonly broker: MemoryBroker
-  readonly emit: (steps: readonly Step[], name?: 'placed' | 'noted') => Promise<void>
+  readonly emit: (steps: readonly Step[]) => Promise<void>
   readonly consumer: Database
   readonly emitter: Database
   readonly telemetry: ReturnType<typeof createTestContext>['telemetry']
@@ -56,7 +55,6 @@ async function withBroker(
     isTrusted = true,
     redeliveries = 0,
     combinesMessages = false,
-    prepareNoted,
   }: {
     readonly ack: Acknowledgement
     readonly outcomeOf?: (ordinal: number) => MessageOutcome
@@ -69,7 +67,6 @@ async function withBroker(
     readonly redeliveries?: number
     /** True if the broker can deliver several messages as one, as Kafka does. */
     readonly combinesMessages?: boolean
-    readonly prepareNoted?: () => Promise<void>
   },
   work: (all: Fixture) => Promise<void>,
 ): Promise<void> {
@@ -78,7 +75,7 @@ async function withBroker(
   const [emitter, consumer] = [await eventDatabase(first), await eventDatabase(second)]
   const world = manualWorld({ float: 0.5 })
   const broker = new MemoryBroker(world, outcomeOf)
-  const { system, orders, inventory } = eventSystem(consume, { ack }, prepareNoted)
+  const { system, orders, inventory } = eventSystem(consume, { ack })
   const { clock } = world
   const ahead = { ...world, clock: { ...clock, wallMs: () => clock.wallMs() + aheadMs } }
   const contexts = [
@@ -97,8 +94,7 @@ async function withBroker(
     }),
   )
   try {
-    const emit: Fixture['emit'] = async (steps, name = 'placed') =>
-      emitSteps(contexts[0], name, steps)
+    const emit: Fixture['emit'] = async (steps) => emitSteps(contexts[0], 'placed', steps)
     await work({ world, broker, emit, consumer, emitter, telemetry: contexts[1].telemetry })
   } finally {
     let isStopped = false
@@ -415,55 +411,6 @@ for (const [how, options] of [
 
       await until(all.world, () => all.broker.storedCount === 0)
       assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
-    })
-  })
-}
-
-for (const ack of ['broker', 'end-to-end'] as const) {
-  test(`an event that an override has stopped runs again only when it is redriven (ack: ${ack})`, async () => {
-    let runs = 0
-    const prepareNoted = async (): Promise<void> => {
-      runs += 1
-      if (runs <= 2)
-        throw new HoldfastError('HF_OVERRIDE_UNSAFE_RETRY', { detail: 'it sent a text' })
-    }
-    await withBroker({ ack, prepareNoted, outcomeOf: () => 'doubled' }, async (all) => {
-      const outbox = ack === 'broker' ? all.consumer : all.emitter
-      await all.emit([{ key: '', n: 1 }], 'noted')
-
-      for (const expected of [1, 2]) {
-        await until(
-          all.world,
-          async () => (await countDeadLetters(outbox)) === 1 && all.broker.storedCount === 0,
-        )
-        assert.equal(runs, expected)
-        await redrive(outbox, { edge: EDGE }, { by: 'test', reason: 'it may repeat' })
-      }
-
-      await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
-      assert.equal(runs, 3)
-    })
-  })
-}
-
-for (const ack of ['broker', 'end-to-end'] as const) {
-  test(`stopped events become dead letters at once even if the stop cannot be recorded (ack: ${ack})`, async () => {
-    let runs = 0
-    const prepareNoted = async (): Promise<void> => {
-      runs += 1
-      throw new HoldfastError('HF_OVERRIDE_UNSAFE_RETRY', { detail: 'it sent a text' })
-    }
-    await withBroker({ ack, prepareNoted }, async (all) => {
-      await all.consumer.transaction({ timeoutMs: 5_000 }, (tx) =>
-        tx.query('alter table hf.inbox add constraint no_stop_records check (status <> 409)'),
-      )
-      const batch = [1, 2, 3].map((n) => ({ key: '', n }))
-
-      await all.emit(batch, 'noted')
-
-      const outbox = ack === 'broker' ? all.consumer : all.emitter
-      await until(all.world, async () => (await countDeadLetters(outbox)) === batch.length)
-      assert.equal(runs, batch.length)
     })
   })
 }

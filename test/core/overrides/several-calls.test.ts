@@ -1,5 +1,5 @@
 /**
- * Work that makes several calls finishes under a limit, and an override does not repeat its earlier calls.
+ * Work that makes several calls finishes under a limit, or runs again until the override has ended.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,6 @@ const Plan = z.enum([
   'thirty',
   'parallel',
   'text first',
-  'text late',
   'text elsewhere',
   'text wrapped',
   'text slowly',
@@ -61,8 +60,6 @@ async function follow(plan: z.infer<typeof Plan>, call: Call): Promise<void> {
       throw new Error('the customer was not found', { cause })
     })
   if (plan === 'parallel') await Promise.all([1, 2, 3].map(() => call(toCrm.find, {})))
-  if (plan === 'text late')
-    await Promise.all([call(toCrm.find, {}), sleep(30).then(() => call(toSms.send, {}))])
   const lengths: Partial<Record<typeof plan, number>> = { three: 3, thirty: 30, 'text first': 1 }
   for (let index = 0; index < (lengths[plan] ?? 0); index += 1) await call(toCrm.find, {})
 }
@@ -71,6 +68,7 @@ const work = job(desk, database, {
   name: 'work',
   input: Work,
   timeout: '10s',
+  retry: { maxAttempts: 1 },
   async run({ input, call, complete }) {
     await follow(input.plan, call)
     return complete(() => void (counts.finished += 1))
@@ -81,7 +79,10 @@ const inform = saga(desk, database, {
   name: 'inform',
   state: Work,
   id: () => 'one',
-  steps: (steps) => steps.pivot('notify', toAgent.notify, { input: () => ({}) }),
+  steps: (steps) =>
+    steps
+      .pivot('notify', toAgent.notify, { input: () => ({}) })
+      .local('finish', () => void (counts.finished += 1)),
 })
 
 const office = system('office', {
@@ -130,7 +131,6 @@ async function runUnder(
   times = 1,
 ) {
   let during = counts
-  let errors = ''
   const { violations } = await simulate(office, {
     seeds: 1,
     faults: [],
@@ -143,17 +143,8 @@ async function runUnder(
       during = { ...counts }
       await expiry
     },
-    always: {
-      async errors({ sql: run }) {
-        const rows = await run(
-          'desk',
-          'select error from hf.job union all select last_error from hf.outbox union all select saga::text from hf.saga',
-        )
-        errors = JSON.stringify(rows)
-      },
-    },
   })
-  return { during, after: { ...counts }, errors, found: violations.map(({ detail }) => detail) }
+  return { during, after: { ...counts }, found: violations.map(({ detail }) => detail) }
 }
 
 for (const [operation, caller] of [
@@ -176,44 +167,24 @@ for (const [operation, caller] of [
   }
 }
 
-test('a job with more calls than it can borrow waits for the rate', async () => {
-  const { during, found } = await runUnder('desk>crm', { rate: 1 }, 'enqueue', 'thirty')
-  assert.deepEqual([during, found], [{ texts: 0, finds: 30, finished: 1 }, []])
+test('a job with more calls than it can borrow finishes after the rate has ended', async () => {
+  const { during, after, found } = await runUnder('desk>crm', { rate: 1 }, 'enqueue', 'thirty')
+  assert.deepEqual([during.finished, after.finished, found], [0, 1, []])
 })
 
-for (const target of ['desk>crm', 'crm']) {
-  test(`a job that has sent a command without a key outwaits its timeout while ${target} is paused`, async () => {
-    const { during, after, found } = await runUnder(
-      target,
-      { pause: true },
-      'enqueue',
-      'text first',
-    )
-    assert.deepEqual(during, { texts: 1, finds: 0, finished: 0 })
-    assert.deepEqual([after, found], [{ texts: 1, finds: 1, finished: 1 }, []])
-  })
-}
-
-for (const [operation, plan] of [
-  ['announce', 'text first'],
-  ['announce', 'text wrapped'],
-  ['enqueue', 'text elsewhere'],
-  ['start', 'text elsewhere'],
+for (const [operation, plan, target] of [
+  ['announce', 'text first', 'agent>crm'],
+  ['announce', 'text wrapped', 'crm'],
+  ['enqueue', 'text first', 'desk>crm'],
+  ['enqueue', 'text wrapped', 'crm'],
+  ['enqueue', 'text elsewhere', 'crm'],
+  ['start', 'text elsewhere', 'crm'],
 ] as const) {
-  test(`${operation}, ${plan}: work that cannot wait is left to an operator instead of being repeated`, async () => {
-    const { after, errors } = await runUnder('crm', { pause: true }, operation, plan)
-    assert.deepEqual(after, { texts: 1, finds: 0, finished: 0 })
-    assert.match(errors, /HF_OVERRIDE_UNSAFE_RETRY.*agent>sms\.send/)
-  })
-}
-
-for (const [operation, target] of [
-  ['announce', 'agent>crm'],
-  ['enqueue', 'desk>crm'],
-] as const) {
-  test(`${operation}: a branch sends nothing after an override has ended its run`, async () => {
-    const { during, after } = await runUnder(target, { pause: true }, operation, 'text late')
-    assert.deepEqual([during.texts, after.texts, after.finished], [0, 1, 1])
+  test(`${operation}, ${plan}: work runs again while ${target} is paused, and then finishes once`, async () => {
+    const { during, after, found } = await runUnder(target, { pause: true }, operation, plan)
+    assert.ok(during.texts > 1, 'the command without a key is repeated, as in an outage')
+    assert.deepEqual([during.finds, during.finished], [0, 0])
+    assert.deepEqual([after.finds, after.finished, found], [1, 1, []])
   })
 }
 
@@ -221,9 +192,4 @@ test('a slow prepare phase does not time out and repeat because it waited for it
   const target = 'agent<desk.announced'
   const { after, found } = await runUnder(target, { concurrency: 1 }, 'announce', 'text slowly', 4)
   assert.deepEqual([after, found], [{ texts: 4, finds: 0, finished: 4 }, []])
-})
-
-test('a deadline is refused if a retry could repeat a command one service further down', async () => {
-  const { found } = await runUnder('desk>agent', { deadline: '1s' }, 'enqueue', 'text elsewhere')
-  assert.match(found.join(), /can lead to sms\.send/)
 })

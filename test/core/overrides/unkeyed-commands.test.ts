@@ -1,5 +1,6 @@
 /**
- * An override does not repeat a command without an idempotency key in a batch of events, a schedule or a leader.
+ * A batch of events, a schedule and a leader lose no work when an override rejects a call after a command
+ * without an idempotency key.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +10,6 @@ import {
   contract,
   edge,
   event,
-  HoldfastError,
   leader,
   query,
   schedule,
@@ -22,21 +22,16 @@ import {
 } from 'holdfast'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { sleep } from '../../dev/sim/small-system.ts'
 
 const Item = z.object({ id: z.int() })
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const desk = contract('desk', {
   announce: command({ input: z.object({ count: z.int() }) }),
-  announced: event({ payload: Item, orderingKey: ({ id }) => `${id % 20}` }),
-  posted: event({ payload: Item }),
+  announced: event({ payload: Item, orderingKey: ({ id }) => `${id % 4}` }),
   text: command({ input: Item }),
   find: query({ input: Item, output: z.boolean() }),
 })
 const agent = contract('agent', {})
-const clerk = contract('clerk', {
-  notify: command({ input: Item, idempotencyKey: ({ id }) => `${id}` }),
-})
 const toDesk = edge(desk, { deadline: '2s', only: ['text', 'find'] })
 const base = { uses: [toDesk], handlers: {} }
 
@@ -48,7 +43,6 @@ const deskService = service(desk, database, {
   handlers: {
     announce({ input, emit }) {
       for (const id of range(0, input.count)) emit.announced({ id })
-      for (const id of range(0, 12)) emit.posted({ id })
     },
     text: ({ input }) => void seen.texts.push(input.id),
     find: () => true,
@@ -60,76 +54,65 @@ async function notify(call: Call, id: number): Promise<void> {
   await call(toDesk.find, { id })
 }
 
-/** Pauses `find` for 30 seconds. Returns the IDs that were seen until 15 seconds after that, sorted. */
+/** Pauses `find` for 20 seconds, and returns the IDs whose work has finished, in order. */
 async function runPaused(agentService: Service, options: Pick<Scenario, 'broker'> = {}) {
   Object.assign(seen, { texts: [], finished: [] })
-  let result: typeof seen | undefined
-  await simulate(system('office', { services: [deskService, agentService] }), {
-    ...options,
-    seeds: 1,
-    faults: [],
-    async workload(w) {
-      const expiry = w.override('desk.find', { pause: true, for: '30s' })
-      await w.sleep('5s')
-      await w.client(desk).announce({ count: 60 })
-      await expiry
-      await w.sleep('15s')
-      result ??= {
-        texts: seen.texts.toSorted((a, b) => a - b),
-        finished: seen.finished.toSorted((a, b) => a - b),
-      }
-      // Otherwise the simulator would wait for the events behind the dead letters.
-      throw new Error('the observation has ended')
+  let result = seen
+  const { violations } = await simulate(
+    system('office', { services: [deskService, agentService] }),
+    {
+      ...options,
+      seeds: 1,
+      faults: [],
+      async workload(w) {
+        const expiry = w.override('desk.find', { pause: true, for: '20s' })
+        await w.sleep('5s')
+        await w.client(desk).announce({ count: 12 })
+        await expiry
+        await w.sleep('30s')
+        if (result === seen) result = structuredClone(seen)
+      },
     },
-  })
-  return result ?? assert.fail('the workload did not finish')
+  )
+  assert.deepEqual(violations, [])
+  const { texts, finished } = result
+  const repeated = texts.filter((id, index) => texts.indexOf(id) < index)
+  assert.ok(repeated.length > 0, 'the override has made work run again')
+  assert.deepEqual(
+    repeated.filter((id) => !finished.includes(id)),
+    [],
+  )
+  return finished
 }
 
 for (const ack of ['broker', 'end-to-end'] as const) {
-  test(`the events of a failed batch are not prepared twice, and keep their order (ack: ${ack})`, async () => {
-    // Each key has three events. The first passes, the second is stopped, and the third waits behind it.
+  test(`the events of a rejected batch finish once, in order (ack: ${ack})`, async () => {
+    // Each key has three events. The first passes, the second is rejected, and the third waits behind it.
     const subscription = subscribe(
       desk.announced,
       {
-        prepare: async ({ event: { id }, call }) => (id < 20 ? undefined : notify(call, id)),
+        prepare: async ({ event: { id }, call }) => (id < 4 ? undefined : notify(call, id)),
         run: ({ event: { id } }) => void seen.finished.push(id),
       },
       { ack },
     )
     const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
-    assert.deepEqual(await runPaused(subscriber, { broker: 'reliable' }), {
-      texts: range(20, 40),
-      finished: range(0, 20),
-    })
+    const finished = await runPaused(subscriber, { broker: 'reliable' })
+    for (const key of range(0, 4))
+      assert.deepEqual(
+        finished.filter((id) => id % 4 === key),
+        [key, key + 4, key + 8],
+      )
   })
 }
 
-for (const [name, ack, options] of [
-  ['no broker', 'end-to-end', {}],
-  ['ack: end-to-end', 'end-to-end', { broker: 'reliable' }],
-  ['ack: broker', 'broker', { broker: 'reliable' }],
-] as const) {
-  test(`an event that hangs does not repeat the stopped events of its batch (${name})`, async () => {
-    const subscription = subscribe(
-      desk.posted,
-      {
-        prepare: ({ event: { id }, call }) => (id === 0 ? sleep(60_000) : notify(call, id)),
-        run: () => {},
-      },
-      { ack },
-    )
-    const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
-    assert.deepEqual((await runPaused(subscriber, options)).texts, range(1, 12))
-  })
-}
-
-test('a schedule does not retry the slot, and runs later slots after the override', async () => {
+test('a schedule retries its slot, and skips none', async () => {
   const scheduled = service(agent, database, {
     ...base,
     schedules: [
       schedule(
         'remind',
-        { cron: '*/12 * * * * *' },
+        { cron: '*/12 * * * * *', missed: 'all' },
         withPrepare(
           ({ call, slot }) => notify(call, slot.getTime()),
           ({ slot }) => void seen.finished.push(slot.getTime()),
@@ -137,13 +120,14 @@ test('a schedule does not retry the slot, and runs later slots after the overrid
       ),
     ],
   })
-  const { texts, finished } = await runPaused(scheduled)
-  assert.deepEqual(texts, [...new Set(texts)])
-  assert.ok(texts.length > finished.length, 'the override has stopped a slot')
-  assert.equal(finished.at(-1), texts.at(-1))
+  const finished = await runPaused(scheduled)
+  assert.deepEqual(
+    finished.map((ms) => (ms - Math.min(...finished)) / 12_000),
+    range(0, finished.length),
+  )
 })
 
-test('a leader waits at the rejected call for longer than its timeout, and can then still read', async () => {
+test('a leader repeats its round, and then continues', async () => {
   const led = service(agent, database, {
     ...base,
     leaders: [
@@ -151,10 +135,7 @@ test('a leader waits at the rejected call for longer than its timeout, and can t
         'poller',
         { every: '8s', timeout: '5s', cursor: z.int(), uses: [toDesk.text, toDesk.find] },
         withPrepare(
-          async ({ call, cursor = 0, read }) => {
-            await notify(call, cursor)
-            await read((tx) => tx.query('select 1'))
-          },
+          ({ call, cursor = 0 }) => notify(call, cursor),
           ({ cursor = 0 }) => {
             seen.finished.push(cursor)
             return cursor + 1
@@ -163,44 +144,7 @@ test('a leader waits at the rejected call for longer than its timeout, and can t
       ),
     ],
   })
-  const { texts, finished } = await runPaused(led)
-  assert.deepEqual(texts, finished)
+  const finished = await runPaused(led)
+  assert.deepEqual(finished, range(0, finished.length))
   assert.ok(finished.includes(2), 'the leader has continued')
-})
-
-test('an outage for some events of a message does not run its stopped events again', async () => {
-  const failures = new Map<number, number>()
-  const subscription = subscribe(desk.posted, {
-    async prepare({ event: { id }, call }) {
-      if (id < 8) return notify(call, id)
-      failures.set(id, (failures.get(id) ?? 0) + 1)
-      if ((failures.get(id) ?? 0) <= 3)
-        throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'an outage' })
-    },
-    run: ({ event: { id } }) => void seen.finished.push(id),
-  })
-  const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
-  assert.deepEqual(await runPaused(subscriber, { broker: 'reliable' }), {
-    texts: range(0, 8),
-    finished: range(8, 12),
-  })
-})
-
-test('a leader stops if its callee cannot safely start again', async () => {
-  const toClerk = edge(clerk, { deadline: '5s', only: 'all' })
-  const led = service(clerk, database, {
-    uses: [toDesk, toClerk],
-    handlers: { notify: { prepare: ({ call, input }) => notify(call, input.id), run: () => {} } },
-    leaders: [
-      leader(
-        'poller',
-        { every: '8s', cursor: z.int(), uses: [toClerk.notify] },
-        withPrepare(
-          ({ call, cursor = 0 }) => call(toClerk.notify, { id: cursor }),
-          ({ cursor = 0 }) => cursor + 1,
-        ),
-      ),
-    ],
-  })
-  assert.deepEqual((await runPaused(led)).texts, [0, 1])
 })

@@ -35,7 +35,7 @@ import {
   storeResponseStatement,
   lockClaims,
   findRecord,
-  findRecordsWithTimeout,
+  findRecordWithTimeout,
 } from './inbox.ts'
 import { currentShareClaim, type Transaction, type TransactionOptions } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
@@ -281,7 +281,11 @@ export async function findStoredResponse(
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<CommandResponse | undefined> {
-  const [record] = await findRecords(serviceContext, [keyClaim], timeoutMs)
+  const record = await findRecordWithTimeout(
+    serviceContext.database,
+    keyClaim,
+    buildTransactionOptions(serviceContext, timeoutMs),
+  )
   return record === undefined ? undefined : toStoredResponse(record, keyClaim)
 }
 
@@ -291,18 +295,8 @@ export async function isKeyUsed(
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<boolean> {
-  const [record] = await findRecords(serviceContext, [keyClaim], timeoutMs)
-  return record !== undefined
-}
-
-/** Returns the committed row of each claim, or `undefined` in its place. */
-export function findRecords(
-  serviceContext: ServiceContext,
-  claims: readonly Claim[],
-  timeoutMs: number,
-): Promise<readonly (InboxRecord | undefined)[]> {
   const options = buildTransactionOptions(serviceContext, timeoutMs)
-  return findRecordsWithTimeout(serviceContext.database, claims, options)
+  return (await findRecordWithTimeout(serviceContext.database, keyClaim, options)) !== undefined
 }
 
 async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse> {

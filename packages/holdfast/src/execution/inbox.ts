@@ -192,25 +192,25 @@ export async function findRecord(
 }
 
 /**
- * Works like `findRecord` for each claim, in one round trip outside a transaction. Throws
- * HF_DB_LOCK_TIMEOUT after waiting `lockTimeoutMs` for a lock.
+ * Works like `findRecord`, but outside a transaction. Throws HF_DB_LOCK_TIMEOUT after waiting
+ * `lockTimeoutMs` for the lock.
  */
-export async function findRecordsWithTimeout(
+export async function findRecordWithTimeout(
   database: Pick<Database, 'queryAll'>,
-  claims: readonly Claim[],
+  keyClaim: Claim,
   timeouts: { readonly timeoutMs: number; readonly lockTimeoutMs: number },
-): Promise<readonly (InboxRecord | undefined)[]> {
+): Promise<InboxRecord | undefined> {
   const { timeoutMs, lockTimeoutMs } = timeouts
   const setLockTimeout = {
     text: `select set_config('lock_timeout', $1, true)`,
     params: [String(Math.ceil(lockTimeoutMs))],
     isSetting: true,
   }
-  const results = await database.queryAll([setLockTimeout, ...claims.map(findRecordStatement)], {
+  const results = await database.queryAll([setLockTimeout, findRecordStatement(keyClaim)], {
     timeoutMs,
   })
   // The select list determines the row type.
-  return results.slice(-claims.length).map(({ rows }) => toRecord(rows as readonly InboxRow[]))
+  return toRecord((results.at(-1)?.rows ?? []) as readonly InboxRow[])
 }
 
 interface InboxRow {

@@ -23,11 +23,10 @@ export {
   executeCommand,
   executeEventHandler,
   executeTransaction,
-  findRecords,
   findStoredResponse,
   isKeyUsed,
 } from './idempotent-transaction.ts'
 export { type HandlerScope, openHandlerScope } from './handler-scope.ts'
-export { type Claim, storeResponse } from './inbox.ts'
+export type { Claim } from './inbox.ts'
 export { inboxId, inboxKind, KEY_ORIGINS, type KeyOrigin } from './inbox-id.ts'
 export { copyForAttempt } from './copy-for-attempt.ts'

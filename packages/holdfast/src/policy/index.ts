@@ -52,7 +52,6 @@ export {
   enterOverrides,
   isOverridden,
   isOverrideText,
-  OVERRIDE_BORROW_MAX,
   leaveOverrides,
   lowestLimit,
   NO_OVERRIDES,
@@ -61,4 +60,5 @@ export {
   type OverrideLimits,
   type OverrideSelector,
   selectorKey,
+  unwrapOverride,
 } from './overrides.ts'

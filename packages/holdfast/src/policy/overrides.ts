@@ -8,7 +8,7 @@
  *   V4. A trace that a rate has admitted can borrow further starts, which later work repays. The average
  *       rate holds, and work that needs several calls can finish under a rate that is below their number.
  */
-import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { findHoldfastError, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import { RateLimiter } from './rate-limit.ts'
 
 /** What an override restricts. Each limit applies to each instance separately. */
@@ -50,7 +50,7 @@ export interface OperatorOverride extends OverrideSelector {
 const RETRY_AFTER_MS = 1_000
 
 /** The most starts that a trace can borrow after each one that the rate has allowed (V4). */
-export const OVERRIDE_BORROW_MAX = 20
+const OVERRIDE_BORROW_MAX = 20
 
 /** The oldest trace is forgotten, and has to wait for the rate again. */
 const BORROWERS_MAX = 1_000
@@ -199,6 +199,12 @@ export function isOverridden(error: unknown): boolean {
   return (
     isHoldfastError(error, 'HF_OVERRIDE_ACTIVE') || isHoldfastError(error, 'HF_CALLER_THROTTLED')
   )
+}
+
+/** Returns an override's error that the application or `Promise.any` has wrapped, or else `thrown` itself. */
+export function unwrapOverride(thrown: unknown): unknown {
+  const branches: unknown[] = thrown instanceof AggregateError ? thrown.errors : []
+  return [thrown, ...branches].map((each) => findHoldfastError(each)).find(isOverridden) ?? thrown
 }
 
 /** Like `isOverridden`, for an error code or a stored error, which begins with its code. */

@@ -230,12 +230,6 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'an override applies to this caller or tenant',
     fix: "Retry after `Retry-After`, or ask the service's operator.",
   },
-  HF_OVERRIDE_UNSAFE_RETRY: {
-    effect: 'unknown',
-    status: 409,
-    title: 'an override stopped work that cannot safely start again',
-    fix: 'After the override has ended, redrive the event, retry the job or saga, run the schedule or restart the leader, if the command may be repeated. To prevent this, give the command an `idempotencyKey`, or override the subscription or job instead of its calls.',
-  },
   HF_UNAUTHENTICATED: {
     effect: 'none',
     status: 401,

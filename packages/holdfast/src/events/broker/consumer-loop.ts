@@ -50,7 +50,6 @@ import type { Queues, ReceivedMessage } from './queues.ts'
 import { backoffMs, delayMs, isUnavailable, OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { isOverridden } from '../../policy/index.ts'
-import { divideFailedBatch } from '../envelope/unsafe-retry.ts'
 
 /** The longest wait for the next message. A lost pull request goes unnoticed for this long. */
 const TAKE_WAIT_MS = 5_000
@@ -201,19 +200,16 @@ export class ConsumerLoop {
     if (unblocked.length > 1 && !isPoison) {
       const failure = await this.#deliver(queue, unblocked)
       if (failure !== undefined && shouldRequeue(failure)) return failure
-      hasMetOverride = isCausedByOverride(failure)
+      hasMetOverride = isOverridden(failure)
       // If the batch failed, the events are delivered one at a time to find the one that caused it.
-      remaining =
-        failure === undefined
-          ? envelopes.filter(({ key }) => blocked.has(key))
-          : await parkUnsafe(parking, envelopes, failure, blocked)
+      if (failure === undefined) remaining = envelopes.filter(({ key }) => blocked.has(key))
     }
     for (const each of remaining) {
       const isDeferred = blocked.has(each.key) || hasMetOverride || hold.hasPassed()
       const failure = isDeferred ? undefined : await deliverOne(each)
       if (failure === undefined && !isDeferred) continue
       if (failure !== undefined && shouldRequeue(failure)) return failure
-      hasMetOverride ||= isCausedByOverride(failure)
+      hasMetOverride ||= isOverridden(failure)
       await parking.park(each, failure)
       if (each.key !== '') blocked.add(each.key)
     }
@@ -301,25 +297,6 @@ export class ConsumerLoop {
   #reportError(error: unknown): void {
     reportError(this.#serviceContext, 'broker consumer', error)
   }
-}
-
-/** Parks the events that a failed batch must not repeat, and blocks their keys. Returns those that remain. */
-async function parkUnsafe(
-  parking: Parking,
-  envelopes: readonly Envelope[],
-  failure: HoldfastError,
-  blocked: Set<string>,
-): Promise<readonly Envelope[]> {
-  const { unsafe, waiting, others } = divideFailedBatch(envelopes, failure)
-  for (const each of unsafe) {
-    await parking.park(each, failure)
-    if (each.key !== '') blocked.add(each.key)
-  }
-  return [...waiting, ...others]
-}
-
-function isCausedByOverride(failure: HoldfastError | undefined): boolean {
-  return isOverridden(failure) || failure?.code === 'HF_OVERRIDE_UNSAFE_RETRY'
 }
 
 /**

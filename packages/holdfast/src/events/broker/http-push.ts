@@ -229,7 +229,6 @@ export function responseToError(
       problem?.detail ??
       `${target} responded with status ${response.status} and no problem details`,
     effect: problem?.effect ?? 'unknown',
-    ...(problem?.code === 'HF_OVERRIDE_UNSAFE_RETRY' ? { data: problem.data } : {}),
     ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   })

@@ -59,7 +59,7 @@ import {
   EVENTS_PATH,
   header,
   HeldCalls,
-  isDependencyUnavailable,
+  isTurnedAway,
   problemReply,
   publicClientId,
   readDeadlineMs,
@@ -85,9 +85,7 @@ import { deriveTopicPrincipal } from './topic-principal.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 import { runWithinOverrides } from './overrides.ts'
-import { isOverridden } from '../../policy/index.ts'
-import { toUnsafeRetryError, type UnsafeEvents } from '../envelope/unsafe-retry.ts'
-import { prepareIfNew } from './prepare-if-new.ts'
+import { isOverridden, unwrapOverride } from '../../policy/index.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
@@ -105,7 +103,6 @@ interface DeliveryContext {
   readonly holdsQueue: boolean
   /** The context of the first event that failed, in which the failure is reported. */
   failed?: OperationContext
-  unsafe?: UnsafeEvents
 }
 
 /** A validated event of a delivery, ready for its handler. */
@@ -171,8 +168,7 @@ export async function receive(
     return buildAckResponse(duplicates === receivedEvents.length)
   } catch (error) {
     const context = accepted?.failed ?? { operation, trace, deadline: undefined }
-    const failure = accepted?.unsafe === undefined ? error : toUnsafeRetryError(accepted.unsafe)
-    return runInContext(context, () => buildErrorResponse(serviceContext, failure, context))
+    return runInContext(context, () => buildErrorResponse(serviceContext, error, context))
   }
 }
 
@@ -301,10 +297,6 @@ async function consumeAndReport(
     )
   } catch (error) {
     delivery.failed ??= shared
-    if (isHoldfastError(error, 'HF_OVERRIDE_UNSAFE_RETRY')) {
-      delivery.unsafe ??= { error, ids: [] }
-      delivery.unsafe.ids.push(...first.ids)
-    }
     for (const span of spans) span?.end(toFailure(error).code)
     throw error
   }
@@ -427,13 +419,15 @@ async function consume(
   const [first] = receivedEvents
   assert(first !== undefined, 'a delivery must contain at least one message')
   const scope = `event:${first.envelope.edge}`
-  const phase =
-    first.subscription.handler.prepare === undefined
-      ? { prepared: undefined }
-      : await prepareIfNew(serviceContext, first.envelope, deadline.remainingMs(), (claim) =>
-          runInContext(first.context, () => runPrepare(delivery, first, claim)),
-        )
-  if (phase === undefined) return new Set()
+  const { prepare } = first.subscription.handler
+  const claim = { scope, id: first.envelope.id }
+  if (
+    prepare !== undefined &&
+    (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
+  )
+    return new Set()
+  const prepared =
+    prepare && (await runInContext(first.context, () => runPrepare(delivery, first, claim)))
   if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
   const ids = receivedEvents.flatMap((each) => each.ids)
   const selectNew = (claimed: ReadonlySet<string>): readonly ReceivedEvent[] =>
@@ -446,7 +440,7 @@ async function consume(
         const newEvents = selectNew(newIds)
         return newEvents.length === 0
           ? Promise.resolve([])
-          : runHandler(serviceContext, tx, newEvents, phase.prepared)
+          : runHandler(serviceContext, tx, newEvents, prepared)
       },
     )
   const bindCall = (): Call => delivery.dependencies.bind(delivery.signal)
@@ -534,10 +528,9 @@ async function runPrepare(
     () => createDeadlineError(envelope),
     delivery.signal,
   )
-  const held = new HeldCalls({ isBackground: true })
   try {
     // The cast below is safe because the handler was declared for this event's payload.
-    const call = dependencies.bind(timed, undefined, claim, held)
+    const call = dependencies.bind(timed, undefined, claim, new HeldCalls())
     const preparing = prepare(
       createPrepareContext({ event, id: envelope.id }, call, timed, delivery) as never,
     )
@@ -547,12 +540,20 @@ async function runPrepare(
       `the prepare phase for ${envelope.event} finished`,
     )
   } catch (thrown) {
-    const cause = held.end(thrown)
-    if (isHoldfastError(cause, 'HF_OVERRIDE_UNSAFE_RETRY')) throw cause
+    const cause = unwrapOverride(thrown)
     throw isDependencyUnavailable(cause) ? createDependencyError(cause) : createHandlerError(cause)
   } finally {
     timed.release()
   }
+}
+
+/** True if a dependency was unreachable, too slow or unavailable, which does not indicate a bad message. */
+function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
+  if (!isHoldfastError(cause)) return false
+  // A denial ends when the dependency is deployed with the edge.
+  if (cause.code === 'HF_CALLER_DENIED' || isTurnedAway(cause)) return true
+  const { status } = catalog[cause.code]
+  return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }
 
 function createDependencyError(cause: HoldfastError): HoldfastError {

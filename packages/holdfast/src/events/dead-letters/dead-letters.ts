@@ -366,9 +366,8 @@ const SELECT_DEAD_LETTERS = `
   from hf.outbox where ${IS_DEAD} group by edge, partition order by edge, partition`
 
 // A handler runs only while it holds the event's inbox claim. If it failed, the event had not been
-// consumed before, and its changes were rolled back. An invalid message never reached a handler,
-// nor did one that an override has stopped. That one needs the new age to run again (`prepare-if-new.ts`).
-const HAD_NO_EFFECT = `($8 or split_part(last_error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED', 'HF_MESSAGE_INVALID', 'HF_OVERRIDE_UNSAFE_RETRY'))`
+// consumed before, and its changes were rolled back. An invalid message never reached a handler.
+const HAD_NO_EFFECT = `($8 or split_part(last_error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED', 'HF_MESSAGE_INVALID'))`
 
 const AGE_FROM_NOW = `jsonb_build_object('since',
   to_char(clock_timestamp() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'))`

@@ -75,9 +75,8 @@ export function decideRetry(
   // The flow breaker paces these retries, so they need no backoff that would outlast the override.
   if (isOverridden(failure))
     return { kind: 'retry', error, attempts, delayMs: delayMs(failure, 0, random) }
-  // A retry would be rejected for the same reason, or would repeat an effect.
+  // A retry would be rejected for the same reason.
   if (
-    isHoldfastError(failure, 'HF_OVERRIDE_UNSAFE_RETRY') ||
     isHoldfastError(failure, 'HF_EVENT_EXPIRED') ||
     isHoldfastError(failure, 'HF_MESSAGE_INVALID') ||
     source === 'subscription'

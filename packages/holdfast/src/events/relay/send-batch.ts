@@ -18,7 +18,6 @@
  */
 import { BATCH_BYTES_MAX } from './batch-sizer.ts'
 import type { OutboxRow } from '../../execution/outbox/index.ts'
-import { divideFailedBatch } from '../envelope/unsafe-retry.ts'
 import { isUnreachable } from './retry-policy.ts'
 
 /** A message that was not acknowledged, and the reason. */
@@ -136,13 +135,9 @@ async function sendInBatches(
       const [message] = batch
       const isCauseKnown = batch.length === 1 || isUnreachable(failure)
       if (message !== undefined && isCauseKnown) undelivered.push({ message, failure })
-      if (isCauseKnown) return []
-      const { committed, unsafe, others } = divideFailedBatch(batch, failure)
-      delivered.push(...committed)
-      for (const each of unsafe) undelivered.push({ message: each, failure })
       // Resending the batch individually attributes the failure to a message. Later batches wait
       // for the next fetch.
-      return others
+      return isCauseKnown ? [] : batch
     }
     delivered.push(...batch)
     from += batch.length

@@ -29,12 +29,8 @@ import {
   type JobStatus,
   type JobTransactionOptions,
 } from '../../model/index.ts'
-import {
-  type CallFactory,
-  createPrepareContext,
-  HeldCalls,
-  OverrideWaiter,
-} from '../../rpc/index.ts'
+import { unwrapOverride } from '../../policy/index.ts'
+import { type CallFactory, createPrepareContext, HeldCalls } from '../../rpc/index.ts'
 import {
   currentContext,
   captureContext,
@@ -117,8 +113,6 @@ export class Attempt {
   readonly #abandoned = Promise.withResolvers<void>()
   readonly #cancelTimers: (() => void)[] = []
   readonly #interruptions = new Set<Interruption>()
-  readonly #held = new HeldCalls({ isBackground: true, wait: () => this.#waiter.wait() })
-  readonly #waiter: OverrideWaiter
   #phase: 'loading' | 'running' | 'returned' | 'abandoned' = 'loading'
   #ending: Ending | undefined
   #progress: string | null = null
@@ -132,10 +126,6 @@ export class Attempt {
     this.options = options
     this.confirmedMs = options.claimedMs
     this.#commits = claimed.commits
-    this.#waiter = new OverrideWaiter(
-      serviceContext.world.timers,
-      () => !this.#isOver && this.#interruptions.size === 0,
-    )
     this.#operation = startBackgroundOperation(serviceContext, {
       kind: 'jobs',
       operation: jobOperation(job),
@@ -207,9 +197,7 @@ export class Attempt {
     const { job, claimed } = this.options
     this.#phase = 'running'
     devHooks.onValues?.(currentContext()?.trace, { input: context.input })
-    this.#cancelTimers.push(
-      this.#waiter.timeOutAfter(job.timeoutMs, () => this.interrupt('timeout')),
-    )
+    this.#after(job.timeoutMs, () => this.interrupt('timeout'))
     this.#report('started', Math.max(0, claimed.waitedMs))
     // The function was declared for this job's schemas, contract and database.
     const returned = new Promise((resolve) => resolve(job.run(context as never))).finally(
@@ -268,12 +256,9 @@ export class Attempt {
     }
   }
 
-  #afterError(caught: unknown): Release {
+  #afterError(thrown: unknown): Release {
     const [reason] = this.#interruptions
-    const thrown = this.#held.end(caught)
-    const isUnsafe = reason !== 'canceled' && isHoldfastError(thrown, 'HF_OVERRIDE_UNSAFE_RETRY')
     if (
-      !isUnsafe &&
       this.#unknownCommit === undefined &&
       reason !== 'timeout' &&
       (reason !== undefined || isFenced(thrown))
@@ -283,9 +268,8 @@ export class Attempt {
       return reason === 'handover' ? { status: 'ready' } : afterFence(this.#retryState())
     }
     const isEnding = thrown !== undefined && thrown === this.#ending
-    const own = isEnding ? this.#notReturnedError() : thrown
-    const isTimeout = reason === 'timeout' && !isUnsafe
-    const error = this.#unknownCommit ?? (isTimeout ? this.#interruptedError() : own)
+    const own = isEnding ? this.#notReturnedError() : unwrapOverride(thrown)
+    const error = this.#unknownCommit ?? (reason === 'timeout' ? this.#interruptedError() : own)
     const ending = afterError(this.#retryState(), error)
     const known = isHoldfastError(error) ? error : findDatabaseError(error)
     if (ending.isFailure === true) this.#operation.report(error, known?.code ?? 'HF_HANDLER_FAILED')
@@ -339,7 +323,7 @@ export class Attempt {
       isResumable: job.checkpoint !== undefined,
     }
     const scope = { serviceContext, deadline: { remainingMs: () => TRANSACTION_MS.max } }
-    const call = calls.bind(this.#timed, undefined, keys, this.#held)
+    const call = calls.bind(this.#timed, undefined, keys, new HeldCalls())
     return createPrepareContext(own, call, this.#timed, scope)
   }
 

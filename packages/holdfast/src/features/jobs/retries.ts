@@ -36,9 +36,7 @@ export function afterError(state: RetryState, thrown: unknown): Release {
   const cause = findDatabaseError(thrown) ?? thrown
   const error = describeError(cause)
   const isFailure = !isTurnedAway(cause) && !isHoldfastError(cause, 'HF_DB_COMMIT_UNKNOWN')
-  const isLast =
-    failures + 1 >= retry.maxAttempts || isHoldfastError(cause, 'HF_OVERRIDE_UNSAFE_RETRY')
-  if (isFailure && isLast) return { status: 'failed', error, isFailure }
+  if (isFailure && failures + 1 >= retry.maxAttempts) return { status: 'failed', error, isFailure }
   const backoffMs = isFailure ? exponentialBackoffMs(FIRST_RETRY_MS, failures) : recheckMs(state)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const inMs =

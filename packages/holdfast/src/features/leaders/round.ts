@@ -16,20 +16,13 @@ import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { type Leader, leaderOperation } from '../../model/index.ts'
-import {
-  type CallFactory,
-  createPrepareContext,
-  HeldCalls,
-  OverrideWaiter,
-} from '../../rpc/index.ts'
+import { unwrapOverride } from '../../policy/index.ts'
+import { type CallFactory, createPrepareContext, HeldCalls } from '../../rpc/index.ts'
 import { errorTypeOf } from '../../telemetry/index.ts'
-import { TimedSignal } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { withDeadline } from '../../base/world/index.ts'
 import { claimRound, parseCursor, type Progress, readProgress, saveCursor } from './progress.ts'
 import { restrictCalls } from './restrict-calls.ts'
-import { pause } from '../../base/async/index.ts'
-
-/** How often a leader that waits for an operator reports its error. */
-const REMINDER_MS = 60_000
 
 /** What every round of a leader needs. */
 export interface RoundDependencies {
@@ -63,12 +56,9 @@ export async function runRound(
     operation.end()
     return 'committed'
   } catch (thrown) {
-    const error = findDatabaseError(thrown) ?? thrown
+    const error = findDatabaseError(thrown) ?? unwrapOverride(thrown)
     operation.end(errorTypeOf(error))
     if (!isCausedByAbort(error, term.signal)) report(error)
-    // Another attempt would repeat a command, so the leader keeps its lease until an operator restarts it.
-    if (isHoldfastError(error, 'HF_OVERRIDE_UNSAFE_RETRY'))
-      while (await pause(serviceContext.world, REMINDER_MS, term.signal)) report(error)
     return isHoldfastError(error, 'HF_LEASE_LOST') ? 'fenced' : 'failed'
   }
 }
@@ -91,25 +81,15 @@ async function prepare(
     term.resign(error)
     return error
   }
-  let isOver = false
-  const timed = new TimedSignal({ reason: resign }, term.signal)
-  const waiter = new OverrideWaiter(world.timers, () => !isOver && term.isHeld() && !timed.aborted)
-  timed.attachTimer({ cancel: waiter.timeOutAfter(leader.timeoutMs, () => timed.onTime()) })
-  const held = new HeldCalls({ isBackground: true, wait: () => waiter.wait() })
+  const timed = withDeadline(world.timers, leader.timeoutMs, resign, term.signal)
   const claim = { scope: leaderOperation(service.name, leader.name), id: progress.round }
-  const call = restrictCalls(calls.bind(timed, undefined, claim, held), leader, term)
-  const endMs = world.clock.monotonicMs() + leader.timeoutMs
-  const deadline = {
-    remainingMs: () => Math.max(0, endMs + waiter.waitedMs - world.clock.monotonicMs()),
-  }
+  const call = restrictCalls(calls.bind(timed, undefined, claim, new HeldCalls()), leader, term)
+  const deadline = Deadline.in(world.clock, leader.timeoutMs)
   const context = createPrepareContext(subject, call, timed, { serviceContext, deadline })
   try {
     // The handler was declared for this cursor schema.
     return await leader.handler.prepare(context as never)
-  } catch (error) {
-    throw held.end(error)
   } finally {
-    isOver = true
     timed.release()
   }
 }

@@ -117,8 +117,6 @@ export async function recordCall(
       else await recordSuccess(draft, action, record, outcome.value)
     } else if (outcome.kind === 'refused') {
       await recordRefusal(draft, action, record, outcome.refusal)
-    } else if (outcome.error.code === 'HF_OVERRIDE_UNSAFE_RETRY') {
-      draft.halt(record, describeError(outcome.error), false)
     } else {
       const { error } = outcome
       draft.recordFailure(record, {

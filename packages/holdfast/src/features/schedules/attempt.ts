@@ -9,6 +9,7 @@ import { findDatabaseError } from '../../db/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { scheduleOperation } from '../../model/index.ts'
+import { unwrapOverride } from '../../policy/index.ts'
 import { type CallFactory, createPrepareContext, HeldCalls } from '../../rpc/index.ts'
 import { type TelemetryEvent } from '../../telemetry/index.ts'
 import { Deadline } from '../../base/time/index.ts'
@@ -88,7 +89,7 @@ async function runPhases(
   let prepared: unknown
   if (prepare !== undefined) {
     const scope = `schedule:${scheduleOperation(serviceContext.service.name, declared.name)}`
-    const held = new HeldCalls({ isBackground: true })
+    const held = new HeldCalls()
     const call = calls.bind(timed, undefined, { scope, id: formatTimestamp(state.slotMs) }, held)
     const context = createPrepareContext({ slot: toDate(state.slotMs) }, call, timed, {
       serviceContext,
@@ -97,7 +98,7 @@ async function runPhases(
     // The casts are safe because the handler was declared for this contract and database.
     prepared = await untilAborted(timed.signal, () => prepare(context as never)).catch(
       (error: unknown) => {
-        throw held.end(error)
+        throw unwrapOverride(error)
       },
     )
   }

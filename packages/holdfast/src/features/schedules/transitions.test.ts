@@ -168,23 +168,3 @@ test('an override does not use up the attempts of a backfill', () => {
   }
   assert.deepEqual(run(declared, [116], state), [0, 110])
 })
-
-test('only an operator retries a slot that an override has stopped after a command without a key', () => {
-  const failure = { nowMs: 10 * MINUTE, jitter: 1, error: 'HF_OVERRIDE_UNSAFE_RETRY' }
-  const stop = (declared: DeclaredSchedule): ScheduleState =>
-    failAttempt(declared, start(declared, initialState(declared, 0), 10), failure)
-  const [latest, all] = [declare(), declare({ missed: 'all' })]
-  assert.deepEqual(run(latest, [19, 20], stop(latest)), [20])
-  assert.deepEqual(run(all, [19, 20], stop(all)), [])
-  for (const [previous, slots] of [
-    [all, []],
-    [latest, [15]],
-  ] as const) {
-    const changed = declare({ missed: previous.missed, cron: '*/15 * * * *' })
-    assert.deepEqual(
-      run(changed, [12, 15], replaceExpression(changed, stop(previous), 11 * MINUTE)),
-      slots,
-    )
-  }
-  assert.deepEqual(run(all, [21], requestRun(stop(all), 21 * MINUTE)), [10, 20])
-})

@@ -11,8 +11,7 @@
  *       that declares them has responded to a challenge (ADR 0039).
  *   R5. After CRASHES_MAX attempts in a row have not finished, the schedule is parked: it makes one
  *       attempt per hour, or when an operator requests one.
- *   R6. An attempt that an override rejects is not counted. If it has called a command without an
- *       idempotency key, only an operator can retry its slot.
+ *   R6. An attempt that an override rejects is not counted.
  */
 import type { Schedule } from '../../model/index.ts'
 import type { CronSlots } from '../../base/time/index.ts'
@@ -69,9 +68,6 @@ const BACKOFF_BASE_MS = 1_000
 const BACKOFF_CAP_MS = 300_000
 const OVERRIDE_RECHECK_MS = 10_000
 
-/** The start of the year 9999, for an attempt that only an operator can make due. */
-const NEVER_MS = 253_370_764_800_000
-
 /** Returns the state of a new schedule. It has missed nothing. */
 export function initialState(
   { name, cron, timeZone, slots }: DeclaredSchedule,
@@ -116,11 +112,6 @@ export function replaceExpression(
   nowMs: number,
 ): ScheduleState {
   const replaced = { ...state, cron, timeZone, challengedMs: null }
-  if (state.claim === null && isUnsafeRetry(state.lastError) && state.attempts > 0)
-    return {
-      ...replaced,
-      nextMs: state.nextMs === NEVER_MS ? NEVER_MS : slots.nextAfter(state.slotMs),
-    }
   if (state.slotMs <= nowMs || state.attempts > 0 || state.isManual)
     return { ...replaced, claim: null, nextMs: state.slotMs }
   // The new expression applies from the challenge, so that the wait loses none of its slots.
@@ -217,9 +208,7 @@ export function failAttempt(
   const backoffMs = isOverridden
     ? OVERRIDE_RECHECK_MS
     : exponentialBackoffMs(BACKOFF_BASE_MS, state.attempts - 1, BACKOFF_CAP_MS)
-  const retryMs = isUnsafeRetry(error)
-    ? NEVER_MS
-    : nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
+  const retryMs = nowMs + Math.round((backoffMs * (1 + jitter)) / 2)
   // A backoff must not delay a slot that replaces the failing one.
   const isKept = missed === 'all' || state.backfill !== null
   const nextMs = isKept ? retryMs : Math.min(retryMs, slots.nextAfter(state.slotMs))
@@ -240,10 +229,6 @@ export function requestRun(state: ScheduleState, nowMs: number): ScheduleState {
   if (state.slotMs <= nowMs) return { ...state, isManual: true }
   const slotMs = Math.max(nowMs, (state.lastSlotMs ?? 0) + 1)
   return { ...state, ...pending(slotMs), isManual: true, nextMs: nowMs }
-}
-
-function isUnsafeRetry(error: string | null): boolean {
-  return error?.startsWith('HF_OVERRIDE_UNSAFE_RETRY') === true
 }
 
 function pending(

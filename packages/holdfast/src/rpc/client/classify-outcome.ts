@@ -46,7 +46,7 @@ export function classifyFailure(code: Code, effect: Effect): OutcomeClass {
   if (effect === 'none' && TRANSPORT_CODES.has(code)) return 'not-sent'
   const mapped = CLASS_BY_CODE[code]
   if (mapped !== undefined && (effect === 'none' || mapped === 'invalid')) return mapped
-  if (code === 'HF_OVERRIDE_ACTIVE' || code === 'HF_OVERRIDE_UNSAFE_RETRY') return 'short-timeout'
+  if (code === 'HF_OVERRIDE_ACTIVE') return 'short-timeout'
   const { status } = catalog[code]
   if (status === 500) return 'failed'
   if (effect === 'unknown') return 'ambiguous'

@@ -101,8 +101,8 @@ export interface CallListener {
 export interface CallFactory {
   /**
    * Returns a `call` function that is canceled by `abort`. If the calling handler can run again,
-   * pass its claim so that idempotency keys stay the same across runs. Work that starts again after
-   * an override has rejected a call also passes `held`.
+   * pass its claim so that idempotency keys stay the same across runs. Background work also
+   * passes `held`, so that its parallel calls take turns under an override.
    */
   bind(
     abort: AbortSignal | TimedSignal | undefined,
@@ -277,7 +277,7 @@ function createCallFunction(
       const start = (): CallContext => startCall(runtime, input, options, signal, getSession())
       if (held === undefined) return runPipeline(start(), mapResult)
       return held
-        .call(runtime, () => runPipeline(start(), (result) => result))
+        .call(() => runPipeline(start(), (result) => result))
         .then((result) => mapResult(result, reference))
     } catch (error) {
       return Promise.reject(error)

@@ -1,7 +1,7 @@
 /**
  * Tells a rejection by Holdfast from a failure of the work itself.
  */
-import { catalog, type Code, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { type Code, isHoldfastError } from '../../base/errors/index.ts'
 import { hasNoEndpoint } from './attempt-stages.ts'
 import { isOverridden } from '../../policy/index.ts'
 
@@ -31,13 +31,4 @@ export function isTurnedAway(error: unknown): boolean {
   if (isOverridden(error)) return true
   if (!isHoldfastError(error) || error.effect !== 'none') return false
   return DELAYING_CODES.has(error.code) || hasNoEndpoint(error)
-}
-
-/** True if a dependency was unreachable, too slow or unavailable, which says nothing about the work. */
-export function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
-  if (!isHoldfastError(cause)) return false
-  // A denial ends when the dependency is deployed with the edge.
-  if (cause.code === 'HF_CALLER_DENIED' || isTurnedAway(cause)) return true
-  const { status } = catalog[cause.code]
-  return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }

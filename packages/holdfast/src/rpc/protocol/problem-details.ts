@@ -110,9 +110,7 @@ export function problemReply(
     fix: isPublic && isHidden ? publicFix : fix,
     traceId,
     ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
-    ...(code === 'HF_UNAUTHENTICATED' || code === 'HF_OVERRIDE_UNSAFE_RETRY'
-      ? { data: error.data }
-      : {}),
+    ...(code === 'HF_UNAUTHENTICATED' ? { data: error.data } : {}),
   }
   const response = createReply(status, JSON.stringify(document), false)
   const retryAfterMs = error.retryAfterMs ?? (status === 503 ? RETRY_AFTER_MS_DEFAULT : undefined)

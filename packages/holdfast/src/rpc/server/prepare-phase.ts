@@ -22,7 +22,7 @@ import {
 import type { Handler } from '../../model/index.ts'
 import { isPositionError } from '../../db/positions/index.ts'
 import type { Claim } from '../../execution/index.ts'
-import { HeldCalls } from '../client/held-calls.ts'
+import { unwrapOverride } from '../../policy/index.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
 import { trackIndirectRead } from './positions.ts'
 import type { ServerContext, RequestContext } from './types.ts'
@@ -51,8 +51,7 @@ export async function runPreparePhase(
       incoming.degraded = worseDegradation(incoming.degraded, degradation)
     },
   }
-  const held = new HeldCalls({ isBackground: false })
-  const call = dependencies.bind(timed, listener, claim, held)
+  const call = dependencies.bind(timed, listener, claim)
   const onIndirectRead = (): void => trackIndirectRead(serviceContext, incoming)
   const trackRead = <T>(read: () => Promise<T>): Promise<T> =>
     serviceContext.replicas?.track(positions, read) ?? read()
@@ -63,7 +62,7 @@ export async function runPreparePhase(
       createPrepareContext({ input, ...incoming.files?.toContext() }, call, timed, scope) as never,
     )
   } catch (error) {
-    throw toPrepareError(held.end(error))
+    throw toPrepareError(unwrapOverride(error))
   }
 }
 
@@ -73,8 +72,7 @@ export function toPrepareError(
   detail = 'the handler threw in its prepare phase',
 ): HoldfastError {
   const known = isHoldfastError(error) ? error : undefined
-  if (known !== undefined && (isReadError(known) || known.code === 'HF_OVERRIDE_UNSAFE_RETRY'))
-    return known
+  if (known !== undefined && isReadError(known)) return known
   // The token is the caller's own, so the caller must learn what is wrong with it.
   if (known !== undefined && isPositionError(known))
     return new HoldfastError(known.code, { detail: catalog[known.code].title, retryHint: 'never' })
