@@ -22,10 +22,19 @@ test('an invalid override is rejected and changes nothing', async (t) => {
   t.after(() => running.drain())
   const { origin, adminOrigin = '' } = running
   const office = new Office({ isSharded: false, origin, adminOrigin, environment })
-  const valid = { service: 'front', target: 'front>middle', rate: 5, for: '1h', reason: 'slow' }
+  const valid = {
+    service: 'front',
+    target: 'front>middle',
+    rate: 5,
+    for: '1h',
+    reason: 'slow',
+    yes: true,
+  }
   for (const [change, expected] of [
     [{ target: 'front>back' }, /unknown target/],
     [{ target: 'front>middle:submitted' }, /middle<front.submitted/],
+    [{ yes: undefined }, /may repeat.*front>middle\.poke.*--yes/],
+    [{ yes: false, service: 'middle', target: 'middle>back' }, /may repeat.*front>middle\.poke/],
     [{ for: '25h' }, /must expire/],
     [{ for: undefined }, /must expire/],
     [{ for: '30' }, /with a unit/],
@@ -53,7 +62,8 @@ test('an invalid override is rejected and changes nothing', async (t) => {
   assert.deepEqual(await office.admin('audit.list', { service }), [])
   assert.deepEqual((await office.admin('overrides.list', { service })).overrides, [])
 
-  await office.admin('overrides.set', valid)
+  const { notes } = await office.admin('overrides.set', valid)
+  assert.match(notes.join(), /may repeat.*front>middle\.poke/)
   const { override } = await office.admin('overrides.set', { ...valid, rate: 2 })
   assert.deepEqual((await office.admin('overrides.list', { service })).overrides, [override])
   const history = await office.admin('overrides.list', { service, sinceMs: 0 })
@@ -99,6 +109,7 @@ test('an override reaches running and new instances, and a shard that missed its
     '1h',
     '--reason',
     'flood',
+    '--yes',
   )
   assert.equal(set.code, 0, set.errors)
   await eventually(async () => assert.equal(await statusOf(origin), 429))

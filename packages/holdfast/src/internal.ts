@@ -376,7 +376,8 @@ export {
   uploadBodyBytesMax,
   uploadTimeoutMs,
 } from './model/index.ts'
-export { listOverrideTargets, serviceOfTarget } from './host/index.ts'
+export { findExposedCommands } from './model/index.ts'
+export { describeExposure, listOverrideTargets, serviceOfTarget } from './host/index.ts'
 export {
   describeLimits,
   describeSelector,

@@ -165,7 +165,12 @@ test('only the unprotected effect of a leader is a finding', () => {
     map.findings.map(({ code, location }) => [code, location]),
     [['unprotected-effect', 'ledger>bank.notify']],
   )
-  assert.deepEqual(buildMap(createTravel({ notifies: false })).findings, [])
+  // The edge still has the command, so the schedule may call it.
+  const { findings } = buildMap(createTravel({ notifies: false }))
+  assert.deepEqual(
+    findings.map(({ code, location }) => [code, location]),
+    [['retried-work-without-key', 'ledger>bank.notify']],
+  )
 })
 
 test('an observation of background calls finds no undeclared edge and no unused compensation', () => {

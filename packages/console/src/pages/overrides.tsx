@@ -117,7 +117,7 @@ function ClearButton({
 }
 
 function OverrideForm({
-  target: { service, name, kind, limits, filters, effect },
+  target: { service, name, kind, limits, filters, effect, warning },
 }: {
   target: OverrideTarget
 }) {
@@ -141,6 +141,7 @@ function OverrideForm({
       service,
       target: name,
       pause,
+      yes: warning !== null,
       reason,
     })
   return (
@@ -170,6 +171,7 @@ function OverrideForm({
       >
         {pause ? action : 'Limit'}: <strong>{name}</strong>,{' '}
         {given.map((each) => each.join(' ')).join(', ')}.
+        {warning !== null && <strong> Warning: {warning}.</strong>}
       </ConfirmButton>
     </>
   )

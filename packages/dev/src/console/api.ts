@@ -23,7 +23,10 @@ export interface Routes {
   'GET /api/logs': Route<LogQuery, Page<LogLine>>
   'GET /api/overrides': Route<NoParameters, { overrides: Override[]; targets: OverrideTarget[] }>
   /** It also takes `for` and the fields of the target's `limits`, as text. */
-  'POST /api/overrides/set': Route<OverrideRef & { pause: boolean } & Change, ChangeResult>
+  'POST /api/overrides/set': Route<
+    OverrideRef & { pause: boolean; yes: boolean } & Change,
+    ChangeResult
+  >
   'POST /api/overrides/clear': Route<OverrideRef & Change, ChangeResult>
   'GET /api/queues': Route<NoParameters, { queues: JobQueue[] } & Gathered>
   'GET /api/jobs': Route<JobSelection & Paging, Page<JobSummary>>
@@ -1001,4 +1004,6 @@ export interface OverrideTarget {
   readonly filters: readonly string[]
   readonly limits: { readonly field: string; readonly declared: string | null }[]
   readonly effect: string
+  /** Names the commands that an override may repeat. Setting one then needs `yes`. */
+  readonly warning: string | null
 }

@@ -30,7 +30,7 @@ const OVERRIDE = ['service', 'target', 'tenant', 'caller', 'reason']
 /** The handlers by route. */
 export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/overrides/set': {
-    parameters: [...OVERRIDE, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline'],
+    parameters: [...OVERRIDE, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
     run: async (context, given) => {
       const { notes } = await change(context, given, 'overrides.set')
       return { message: ['The override applies within seconds.', ...notes].join(' ') }

@@ -3,6 +3,7 @@
  */
 import type { System } from 'holdfast'
 import {
+  describeExposure,
   describeLimits,
   describeSelector,
   listOverrideTargets,
@@ -37,8 +38,17 @@ export function listOverrides(snapshots: readonly ServiceSnapshot[]): Override[]
   })
 }
 
+/** The page polls every second, and the warning of each target searches the whole system. */
+const targetsBySystem = new WeakMap<System, OverrideTarget[]>()
+
 /** Returns what can be overridden. */
 export function listTargets(system: System): OverrideTarget[] {
+  const targets = targetsBySystem.get(system) ?? buildTargets(system)
+  targetsBySystem.set(system, targets)
+  return targets
+}
+
+function buildTargets(system: System): OverrideTarget[] {
   return system.services
     .flatMap((service) => listOverrideTargets(service))
     .map(
@@ -66,6 +76,7 @@ export function listTargets(system: System): OverrideTarget[] {
           kind,
           filters,
           limits,
+          warning: describeExposure(system, name) ?? null,
           effect: refusal === undefined ? effect : `It cannot be overridden: ${refusal}.`,
         }
       },

@@ -25,6 +25,7 @@ import { lintObjectives } from './lints/objective-lints.ts'
 import type { Observation } from './observed/aggregate.ts'
 import { buildPaths } from './path.ts'
 import { lintPolicies } from './lints/policy-lints.ts'
+import { lintRetriedWork } from './lints/retried-work-lints.ts'
 import type { CallMetrics, SystemMetrics } from './metrics.ts'
 
 /** Inputs to the map that the declarations do not contain. */
@@ -123,6 +124,7 @@ export function buildMap(system: System, options: MapOptions = {}): SystemMap {
     findings: sortBySeverity([
       ...lintDeclarations(metrics),
       ...lintLeaders(graph),
+      ...lintRetriedWork(system, causes),
       ...lintObjectives(system, graph, { availability, availabilityDefault, workMs }),
       ...lintPolicies(metrics, workMs),
       ...lintLoad(metrics, (service) => instances[service] ?? 1),

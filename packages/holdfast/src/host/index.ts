@@ -56,4 +56,9 @@ export {
   type KafkaConfig,
   parseKafkaUrl,
 } from './config/kafka-config.ts'
-export { listOverrideTargets, type OverrideTarget, serviceOfTarget } from './overrides/targets.ts'
+export {
+  describeExposure,
+  listOverrideTargets,
+  type OverrideTarget,
+  serviceOfTarget,
+} from './overrides/targets.ts'

@@ -426,3 +426,4 @@ export {
 } from './foreign-service.ts'
 export { hasOnlyTopics, listPublications, listSharedTopics, topic } from './topic.ts'
 export { assertTopicName, type TopicMessage } from './topic-message.ts'
+export { findExposedCommands } from './exposed-commands.ts'

@@ -11,6 +11,7 @@ export type FindingCode =
   | 'cycle'
   | 'shared-database'
   | 'retry-without-key'
+  | 'retried-work-without-key'
   | 'deep-call-chain'
   | 'retry-amplification'
   | 'attempts-do-not-fit'

@@ -1,5 +1,5 @@
 /**
- * Lets a workload set operator overrides, with the same operation as `holdfast overrides set`.
+ * Lets a workload set operator overrides, with the same operation as `holdfast overrides set --yes`.
  */
 import { type Duration, isHoldfastError, type System } from 'holdfast'
 import {
@@ -46,7 +46,7 @@ export function createOverrider(
     const [database] = databases
     const operation = registerOperations([]).get('overrides.set')
     assert(database !== undefined && operation !== undefined, 'a service has a database')
-    const parameters = { ...options, target, actor: 'workload', reason: 'simulation' }
+    const parameters = { ...options, target, yes: true, actor: 'workload', reason: 'simulation' }
     for (let attempt = 1; ; attempt += 1) {
       try {
         await runOperation(operation, { system, service, world, database, databases }, parameters)

@@ -147,7 +147,7 @@ export interface WorkloadContext {
    * Sets an operator override, such as `w.override('orders>payments', { pause: true, for: '20s' })`,
    * and resolves when it has expired. Run it beside the requests, with `Promise.all`.
    *
-   * @throws HF_USAGE if `holdfast overrides set` would reject it
+   * @throws HF_USAGE if `holdfast overrides set --yes` would reject it
    */
   override(target: string, options: OverrideOptions): Promise<void>
   sleep(duration: Duration): Promise<void>

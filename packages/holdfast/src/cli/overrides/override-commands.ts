@@ -32,6 +32,7 @@ export function addOverrideCommands(parent: Command): void {
     .option('--rate <n>', 'the most per second, on each instance')
     .option('--attempts <n>', 'the most attempts of a call')
     .option('--deadline <duration>', 'the deadline of a call, such as 500ms')
+    .option('--yes', 'set it even if commands without an idempotency key may be repeated')
     .action(async (target, folder, options) =>
       (await overrides()).runChange('set', target, folder, options),
     )

@@ -25,7 +25,7 @@ import {
   selectInForce,
   selectSince,
 } from './store.ts'
-import { findUnkeyedBehind, listOverrideTargets, type OverrideTarget } from './targets.ts'
+import { describeExposure, listOverrideTargets, type OverrideTarget } from './targets.ts'
 
 /** The override that was set or cleared, and what the operator should know. */
 export interface OverrideChange {
@@ -59,7 +59,7 @@ export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
     return { overrides, notes: describeMissed(call, databases) }
   }),
   'overrides.set': change(
-    [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline'],
+    [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
     set,
   ),
   'overrides.clear': change(SELECTOR, clear),
@@ -70,16 +70,17 @@ async function set(call: OperationCall): Promise<OverrideChange> {
   const selector = readSelector(parameters)
   const target = findTarget(call, selector)
   const limits = readLimits(parameters, target)
-  const unkeyed = limits.deadlineMs && findUnkeyedBehind(call.system, call.service, target.name)
-  if (unkeyed)
-    throw usage(
-      `${target.name} can lead to ${unkeyed}, a command without an idempotency key, whose effect a shorter deadline could repeat`,
-    )
   const forMs = readDuration(parameters, 'for') ?? 0
   if (forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
     throw usage("an override must expire: 'for' must be from 1s to 24h")
   if ((operator.reason ?? '').trim() === '' || operator.actor.trim() === '')
     throw usage('an override needs a reason and an author')
+  const exposure = describeExposure(call.system, target.name)
+  if (parameters.flag('yes') !== true && exposure !== undefined)
+    throw new HoldfastError('HF_USAGE', {
+      detail: exposure,
+      fix: 'Nothing was changed. To accept that, pass --yes, or `yes: true` in the admin API. Otherwise, override the subscription or job instead of its calls.',
+    })
 
   const state = await readState(call)
   if (state.changes.length >= CHANGES_PER_DAY_MAX)
@@ -97,7 +98,8 @@ async function set(call: OperationCall): Promise<OverrideChange> {
     (limits.pause ?? limits.concurrency ?? limits.rate ?? limits.deadlineMs) === undefined
       ? []
       : [target.effect]
-  return { override, notes: [...effect, ...replaced, ...notes] }
+  const warning = exposure === undefined ? [] : [`Warning: ${exposure}.`]
+  return { override, notes: [...effect, ...warning, ...replaced, ...notes] }
 }
 
 /** The target need not be declared, because another release may have set the override. */

@@ -5,6 +5,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import {
   type EdgeOperation,
   edgeOperations,
+  findExposedCommands,
   jobOperation,
   type Service,
   type System,
@@ -52,26 +53,11 @@ export function serviceOfTarget({ services }: System, target: string): Service {
   })
 }
 
-/**
- * Returns a command without an idempotency key that the commands of a target can lead to. After a
- * timeout, their callers would retry them, which runs their prepare phases again.
- */
-export function findUnkeyedBehind(
-  { services }: System,
-  service: Service,
-  target: string,
-): string | undefined {
-  const reached = new Set(
-    commandsOf(service).filter((each) =>
-      [each.target, nameOf(each)].some((name) => target === `${service.name}>${name}`),
-    ),
-  )
-  for (const each of reached) {
-    if (!isIdempotent(each)) return nameOf(each)
-    const callee = services.find(({ name }) => name === each.target)
-    for (const next of callee === undefined ? [] : commandsOf(callee)) reached.add(next)
-  }
-  return undefined
+/** Returns the warning that an operator must confirm, if an override of the target may repeat commands. */
+export function describeExposure(system: System, target: string): string | undefined {
+  const edges = findExposedCommands(system, { failing: target }).map(({ edge }) => edge)
+  if (edges.length === 0) return undefined
+  return `work that meets this override runs again, and may repeat these commands, which have no idempotency key: ${edges.join(', ')}`
 }
 
 function requestTargets(
@@ -106,30 +92,15 @@ function callTargets({ name: service, uses }: Service, filters: Target['filters'
       // A timeout leaves the outcome unknown, so a retry of any other command could repeat its effect.
       deadlineMs: calls.every(isIdempotent) ? highest(({ deadlineMs }) => deadlineMs) : undefined,
     }
-    return { name, kind: 'calls', declared, filters, effect: describeCallEffect(calls, all) }
+    return { name, kind: 'calls', declared, filters, effect: describeCallEffect(calls) }
   })
 }
 
-function describeCallEffect(
-  calls: readonly EdgeOperation[],
-  all: readonly EdgeOperation[],
-): string {
+function describeCallEffect(calls: readonly EdgeOperation[]): string {
   const required = namesOf(calls.filter(({ policy }) => policy.fallback === undefined))
-  const unkeyed = namesOf(all.filter((each) => !calls.includes(each) && !isIdempotent(each)))
-  return [
-    required === ''
-      ? 'Calls over the limit use their fallback.'
-      : `There is no fallback for ${required}, so a request whose call is rejected fails. Events, jobs and sagas retry later, but a saga's timeout keeps running.`,
-    required !== '' &&
-      unkeyed !== '' &&
-      `An event whose handler has already called ${unkeyed}, without an idempotency key, becomes a dead letter.`,
-  ]
-    .filter(Boolean)
-    .join(' ')
-}
-
-function commandsOf({ uses }: Service): EdgeOperation[] {
-  return uses.flatMap(edgeOperations).filter(({ operation }) => operation.kind === 'command')
+  return required === ''
+    ? 'Calls over the limit use their fallback.'
+    : `There is no fallback for ${required}, so a request whose call is rejected fails. Events, jobs and sagas retry later, but a saga's timeout keeps running.`
 }
 
 function namesOf(calls: readonly EdgeOperation[]): string {
