@@ -79,7 +79,7 @@ function lintRetryWithoutKey({ edge }: CallMetrics): Finding[] {
       location: name,
       path: [],
       message: `${name} makes up to ${policy.attemptsMax} attempts without an idempotency key, so it may take effect more than once`,
-      fix: 'Add an `idempotencyKey` to the command in its contract, or set `maxAttempts: 1`.',
+      fix: 'Add an `idempotencyKey` to the command if the callee honors it, or set `maxAttempts: 1`.',
     },
   ]
 }

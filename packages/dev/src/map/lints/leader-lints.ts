@@ -20,7 +20,7 @@ export function lintLeaders({ leaders }: Graph): readonly Finding[] {
           location: `${service}>${callee}`,
           path: [id, callee],
           message: `leader '${name}' calls ${callee} with neither a fencing token nor an idempotency key, so the call takes effect even after the leader has been replaced`,
-          fix: "Add an `idempotencyKey` to the command, or list it in the leader's `uses` as `{ operation, tokenField }` and check the token in the callee.",
+          fix: "Add an `idempotencyKey` if the callee honors it, or list the command in the leader's `uses` as `{ operation, tokenField }` and check the token in the callee.",
         },
       ]
     }),

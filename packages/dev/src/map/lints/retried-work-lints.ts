@@ -30,6 +30,6 @@ export function lintRetriedWork(system: System, causes: Causes): readonly Findin
       location: edge,
       path: [],
       message: `${edge} has no idempotency key, so it can take effect more than once if work that is retried calls it. The declarations allow that for ${callers.join(', ')}`,
-      fix: "Add an `idempotencyKey` to the command. If this work never calls it, remove it from the edge's `only`, or list a handler's calls in `causes`.",
+      fix: 'Add an `idempotencyKey` only if the callee honors it, as every Holdfast service does. Otherwise call the command from a job that does nothing else, so that the failure of another call cannot repeat it. A crash still can, so this warning then remains.',
     }))
 }

@@ -44,7 +44,10 @@ export function describeCall(numbers: CallMetrics, key: string | undefined): str
 function describeBackgroundCallers({ edge, isBackgroundOnly }: CallMetrics): string[] {
   const { backgroundCallers: callers } = edge
   if (callers.length === 0) return []
-  const prefix = isBackgroundOnly ? 'called by' : 'may also be called by'
+  // Jobs and schedules do not declare their calls.
+  const isAssumed = callers.some(({ kind }) => kind === 'job' || kind === 'schedule')
+  const verb = isAssumed ? 'may be called by' : 'called by'
+  const prefix = isBackgroundOnly ? verb : 'may also be called by'
   const isDurable = callers.some(({ kind }) => kind === 'saga')
   return [
     `${prefix} ${formatCallers(callers)}`,
@@ -88,7 +91,7 @@ function breakerText(breaker: BreakerPolicy | undefined): string {
 
 function describeRetrySafety(kind: 'command' | 'query', key: string | undefined): string {
   if (kind === 'query') return 'read-only'
-  if (key === undefined) return 'outcome may be UNKNOWN; not retried'
+  if (key === undefined) return 'outcome may be UNKNOWN; not retried by the edge'
   return `outcome may be UNKNOWN; ${idempotencyKeyText(key)}`
 }
 

@@ -79,7 +79,7 @@ async function set(call: OperationCall): Promise<OverrideChange> {
   if (parameters.flag('yes') !== true && exposure !== undefined)
     throw new HoldfastError('HF_USAGE', {
       detail: exposure,
-      fix: 'Nothing was changed. To accept that, pass --yes, or `yes: true` in the admin API. Otherwise, override the subscription or job instead of its calls.',
+      fix: 'Nothing was changed. Override the subscription or job instead of its calls: `holdfast overrides targets` lists them. To accept a repetition as often as once a second, pass --yes, or `yes: true` in the admin API.',
     })
 
   const state = await readState(call)
