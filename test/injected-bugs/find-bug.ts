@@ -1,15 +1,18 @@
 /**
  * Injects one bug, runs seeds until one fails, shrinks the failure, and prints the result as JSON.
  *
- *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres] [--no-scenario]
+ *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres] [--no-scenario] [--no-shrink]
+ *
+ * `--first-seed N` skips the seeds before N.
  *
  * Each bug needs its own process, because a patched module cannot be unloaded. The CPU time covers
  * the whole process, including the startup of Node and the databases, but not a PostgreSQL server.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { argv, cpuUsage } from 'node:process'
+import { cpuUsage } from 'node:process'
 import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
 import type { Violation } from 'holdfast-dev/sim'
 import { bugs } from './bugs.ts'
 import { injectBug } from './inject.ts'
@@ -46,10 +49,16 @@ const SETUP_VIOLATIONS: ReadonlySet<string> = new Set(['start', 'unsimulated-io'
 /** Runs seeds against the patched system. */
 type RunSeeds = (seeds: readonly number[]) => Promise<readonly Violation[]>
 
+interface SearchOptions {
+  readonly generate: boolean
+  readonly shrink: boolean
+  readonly firstSeed: number
+}
+
 async function findBug(
   name: string,
   database: 'pglite' | 'postgres',
-  generate: boolean,
+  { generate, shrink, firstSeed }: SearchOptions,
 ): Promise<SearchResult> {
   const bug = bugs.find((each) => each.name === name)
   if (bug === undefined) throw new Error(`unknown bug '${name}'`)
@@ -70,7 +79,7 @@ async function findBug(
   const options = { ...scenario, database, postgres }
   const run: RunSeeds = async (seeds) =>
     (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
-  const { first, seeds } = await findFirstViolation(run)
+  const { first, seeds } = await findFirstViolation(run, firstSeed)
   if (first === undefined) assertInjected()
   const cpu = cpuSeconds()
   const notFound = {
@@ -81,7 +90,7 @@ async function findBug(
     explanation: 'silent' as const,
   }
   if (first === undefined) return { name, found: false, cpuSeconds: cpu, seeds, ...notFound }
-  if (generate)
+  if (generate || !shrink)
     return {
       name,
       found: true,
@@ -118,11 +127,14 @@ async function findBug(
   }
 }
 
-async function findFirstViolation(run: RunSeeds): Promise<{ first?: Violation; seeds: number }> {
+async function findFirstViolation(
+  run: RunSeeds,
+  firstSeed: number,
+): Promise<{ first?: Violation; seeds: number }> {
   let seeds = 0
   while (cpuSeconds() < CPU_SECONDS_MAX) {
+    const [violation] = await run([firstSeed + seeds])
     seeds += 1
-    const [violation] = await run([seeds])
     if (violation === undefined) continue
     if (!SETUP_VIOLATIONS.has(violation.kind)) return { first: violation, seeds }
     throw new Error(`${violation.check}: ${violation.detail}`)
@@ -136,10 +148,19 @@ function cpuSeconds(): number {
 }
 
 if (import.meta.main) {
-  const result = await findBug(
-    argv[2] ?? '',
-    argv[3] === 'postgres' ? 'postgres' : 'pglite',
-    argv.includes('--no-scenario'),
-  )
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: {
+      'no-scenario': { type: 'boolean', default: false },
+      'no-shrink': { type: 'boolean', default: false },
+      'first-seed': { type: 'string', default: '1' },
+    },
+  })
+  const [name = '', database] = positionals
+  const result = await findBug(name, database === 'postgres' ? 'postgres' : 'pglite', {
+    generate: values['no-scenario'],
+    shrink: !values['no-shrink'],
+    firstSeed: Number(values['first-seed']),
+  })
   console.log(JSON.stringify(result))
 }

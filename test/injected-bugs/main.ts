@@ -33,6 +33,8 @@ export async function searchForBug(
 ): Promise<SearchResult> {
   const { stdout } = await promisify(execFile)(process.execPath, [
     '--conditions=holdfast-src',
+    // The test runner sets this flag, because optimizing PGlite costs more than a short search gains.
+    ...process.execArgv.filter((flag) => flag === '--liftoff-only'),
     FIND_BUG,
     name,
     database,

@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { byLevel } from '../support/level.ts'
 import { searchForBug, isFoundAndShrunk } from './main.ts'
 
 const QUICK_BUGS = [
@@ -17,7 +18,8 @@ const QUICK_BUGS = [
   'job-taken-twice',
 ]
 
-for (const name of QUICK_BUGS) {
+// Every bug takes the same steps, so one is enough on a push.
+for (const name of byLevel({ push: ['consumer-without-inbox'], full: QUICK_BUGS })) {
   test(`'${name}' is found, shrunk and explained`, async () => {
     const found = await searchForBug(name)
 
