@@ -9,6 +9,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import type { Clock } from '../../packages/holdfast/src/base/world/index.ts'
+import { byLevel } from '../support/level.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { pay } from '../support/payments.ts'
 import {
@@ -17,7 +18,7 @@ import {
   waitByWallClock,
 } from './support/jumping-clock.ts'
 
-const SEEDS = Array.from({ length: 50 }, (_, index) => index + 1)
+const SEEDS = Array.from({ length: byLevel({ push: 6, full: 50 }) }, (_, index) => index + 1)
 
 test('a two-second wait on the wall clock ends early or never when the clock jumps', () => {
   const waitMs = 2_000

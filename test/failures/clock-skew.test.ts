@@ -8,13 +8,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { findFailure } from '../support/seeds.ts'
 import { buildBadgeSystem, type Ordering, writeAndCorrect } from './support/name-badge.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 
 const CUSTOMERS = 5
+const FAILING_SEED = 3
 
-function simulateCorrections(ordering: Ordering): Promise<SimulationResult> {
+function simulateCorrections(
+  ordering: Ordering,
+  seeds: readonly number[],
+): Promise<SimulationResult> {
   return simulate(buildBadgeSystem(ordering), {
-    seeds: 15,
+    seeds,
     faults: ['clock-skew', 'delay'],
     workload: async (world) => {
       await world.concurrently(CUSTOMERS, (n) => writeAndCorrect(world, `c${n}`))
@@ -29,16 +35,18 @@ function simulateCorrections(ordering: Ordering): Promise<SimulationResult> {
 }
 
 test('ordering by wall clock loses a correction from a service whose clock is behind', async () => {
-  const { violations } = await simulateCorrections('wall-clock')
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 15 }, (seeds) =>
+    simulateCorrections('wall-clock', seeds),
+  )
 
-  assert.ok(violations.length > 0)
   assert.equal(violations[0]?.check, 'the badge shows the corrected name')
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('clock-skew:')))
 })
 
 test('ordering by HLC timestamp preserves the correction under the same clock skew', async () => {
-  const { violations, faultsFired } = await simulateCorrections('hlc')
+  const seeds = protectedSeeds(FAILING_SEED, 15)
+  const { violations, faultsFired } = await simulateCorrections('hlc', seeds)
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['clock-skew'] ?? 0) >= 3)
+  assert.ok((faultsFired['clock-skew'] ?? 0) >= seeds.length / 5)
 })

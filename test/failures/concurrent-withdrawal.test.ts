@@ -11,16 +11,20 @@ import { test } from 'node:test'
 import type { TransactionIsolation } from 'holdfast'
 import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { engines, pglite, postgres } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
+import { assertProtected, findFailure } from '../support/seeds.ts'
 import {
   createTestServer,
   createDatabaseWithTables,
   type TestServer,
 } from '../support/test-server.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 import { createBarrier } from './support/racing-consumers.ts'
 import { buildAccounts, accountTables } from './support/withdrawal.ts'
 
-const ROUNDS = 10
+const ROUNDS = byLevel({ push: 1, full: 10 })
 const SEEDS = 12
+const FAILING_SEED = 1
 const MAX_ATTEMPTS = 200
 
 const tables = readFileSync(new URL('0001_account.sql', accountTables), 'utf8')
@@ -55,9 +59,12 @@ async function withdraw(account: TestServer, id: string): ReturnType<TestServer[
   return account.send({ path: '/accounts/withdraw', body: { id, account: 'a0', cents: 80 } })
 }
 
-async function simulateWithdrawals(isolation: TransactionIsolation): Promise<SimulationResult> {
+async function simulateWithdrawals(
+  isolation: TransactionIsolation,
+  seeds: readonly number[],
+): Promise<SimulationResult> {
   return simulate(buildAccounts(isolation).system, {
-    seeds: SEEDS,
+    seeds,
     faults: ['crash', 'sql-error', 'response-loss'],
     workload: async (world) =>
       world.concurrently(10, async (n) =>
@@ -116,15 +123,17 @@ if (engines.includes(postgres)) {
 
 if (engines.includes(pglite)) {
   test('under read committed, the simulation finds overdrafts in many seeds', async () => {
-    const { violations } = await simulateWithdrawals('read committed')
+    const { violations, seeds: count } = await findFailure(
+      { recorded: FAILING_SEED, searchUpTo: SEEDS },
+      (seeds) => simulateWithdrawals('read committed', seeds),
+    )
 
-    assert.ok(violations.length >= SEEDS / 4, `${violations.length} of ${SEEDS} seeds`)
+    assert.ok(violations.length >= count / 4, `${violations.length} of ${count} seeds`)
   })
 
   test('under serializable isolation, no seed overdraws an account, even with injected conflicts', async () => {
-    const { violations, faultsFired } = await simulateWithdrawals('serializable')
+    const result = await simulateWithdrawals('serializable', protectedSeeds(FAILING_SEED, SEEDS))
 
-    assert.deepEqual(violations, [])
-    assert.ok((faultsFired['sql-error'] ?? 0) > 0)
+    assertProtected(result, ['sql-error'])
   })
 }

@@ -7,16 +7,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
+import { assertProtected, findFailure } from '../support/seeds.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 import { buildTicketShop } from './support/ticket-shop.ts'
 
 const SEATS = 6
+const FAILING_SEED = 2
 const CHECK = 'no more tickets are sold than there are seats'
 
-async function simulateSale(levels: Parameters<typeof buildTicketShop>[0]) {
+async function simulateSale(
+  levels: Parameters<typeof buildTicketShop>[0],
+  seeds = protectedSeeds(FAILING_SEED, 5),
+) {
   const { tickets, shop } = buildTicketShop(levels)
   const reads = { all: 0, onReplicas: 0 }
-  const { violations } = await simulate(shop, {
-    seeds: 5,
+  const result = await simulate(shop, {
+    seeds,
     faults: ['replica-pause'],
     onTelemetry: (event) => {
       if (event.type === 'query.routed' && event.replica !== undefined) reads.onReplicas += 1
@@ -34,7 +40,7 @@ async function simulateSale(levels: Parameters<typeof buildTicketShop>[0]) {
       [CHECK]: async ({ sql }) => (await sql('tickets')`select from ticket`).length <= SEATS,
     },
   })
-  return { violations, primaryShare: 1 - reads.onReplicas / reads.all }
+  return { ...result, primaryShare: 1 - reads.onReplicas / reads.all }
 }
 
 test('reading the primary everywhere is correct, but replicas take none of the load', async () => {
@@ -45,15 +51,17 @@ test('reading the primary everywhere is correct, but replicas take none of the l
 })
 
 test('eventual consistency everywhere sells more tickets than there are seats', async () => {
-  const { violations } = await simulateSale({ sold: 'eventual', poster: 'eventual' })
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 5 }, (seeds) =>
+    simulateSale({ sold: 'eventual', poster: 'eventual' }, seeds),
+  )
 
   assert.equal(violations[0]?.check, CHECK)
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('replica-pause:')))
 })
 
 test('a level for each query sells no extra ticket, and moves most reads to replicas', async () => {
-  const { violations, primaryShare } = await simulateSale({ sold: 'primary', poster: 'eventual' })
+  const { primaryShare, ...result } = await simulateSale({ sold: 'primary', poster: 'eventual' })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['replica-pause'])
   assert.ok(primaryShare < 0.5, `the primary served ${primaryShare} of the reads`)
 })

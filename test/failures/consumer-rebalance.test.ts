@@ -8,13 +8,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { declareShop } from '../support/kafka-shop/system.ts'
+import { findFailure } from '../support/seeds.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 
 const STEPS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
+const FAILING_SEED = 1
 
-async function simulateRebalances(hasInbox: boolean): Promise<SimulationResult> {
+async function simulateRebalances(
+  hasInbox: boolean,
+  seeds: readonly number[],
+): Promise<SimulationResult> {
   const { shop, orders } = declareShop('shop', { forgetsEvents: !hasInbox })
   return simulate(shop, {
-    seeds: 4,
+    seeds,
     broker: 'faulty',
     faults: ['broker-rebalance'],
     instances: { ledger: 2 },
@@ -36,7 +42,9 @@ async function simulateRebalances(hasInbox: boolean): Promise<SimulationResult> 
 }
 
 test('a consumer that relies on its offsets books an event twice after a rebalance', async () => {
-  const { violations } = await simulateRebalances(false)
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 4 }, (seeds) =>
+    simulateRebalances(false, seeds),
+  )
 
   assert.equal(violations[0]?.check, 'each idempotency key has at most one effect')
   assert.ok(
@@ -45,8 +53,9 @@ test('a consumer that relies on its offsets books an event twice after a rebalan
 })
 
 test('with the inbox, each event is booked once and in order', async () => {
-  const { violations, faultsFired } = await simulateRebalances(true)
+  const seeds = protectedSeeds(FAILING_SEED, 4)
+  const { violations, faultsFired } = await simulateRebalances(true, seeds)
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['broker-rebalance'] ?? 0) >= 2)
+  assert.ok((faultsFired['broker-rebalance'] ?? 0) >= seeds.length / 2)
 })

@@ -8,6 +8,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../support/level.ts'
+import { assertProtected } from '../support/seeds.ts'
 import { bookshop, catalog, disk, orders } from './support/bookshop.ts'
 
 const CLIENTS = 20
@@ -61,8 +63,8 @@ test('a page that uses a read model always works while the other service is down
 })
 
 test('the read model converges to the catalog under faults', async () => {
-  const { violations, faultsFired } = await simulate(bookshop, {
-    seeds: 10,
+  const result = await simulate(bookshop, {
+    seeds: byLevel({ push: 3, full: 10 }),
     workload: async (world) => {
       const { rename } = world.client(catalog)
       await world.concurrently(20, async (n) =>
@@ -77,6 +79,5 @@ test('the read model converges to the catalog under faults', async () => {
     },
   })
 
-  assert.deepEqual(violations, [])
-  assert.ok((faultsFired['crash'] ?? 0) > 0)
+  assertProtected(result, ['crash'])
 })

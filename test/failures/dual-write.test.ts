@@ -3,17 +3,20 @@
  *
  * A line should be in the orders table if and only if the warehouse packs it. Clients send each
  * request once, while processes crash and database connections are lost.
+ * `crash-before-publish.test.ts` shows the loss of a message that is sent after the commit.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
 import { type CheckContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { findFailure } from '../support/seeds.ts'
 import { withOutbox, sendBeforeCommit } from './support/dual-write.ts'
-import { simulateShop } from './support/shop.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 
 const LINES = 30
+const FAILING_SEED = 1
 
-async function simulateOrders(system: System, seeds: number): Promise<SimulationResult> {
+async function simulateOrders(system: System, seeds: readonly number[]): Promise<SimulationResult> {
   return simulate(system, {
     access: 'audit', // The naive version declares no edges.
     seeds,
@@ -61,22 +64,22 @@ async function readBothTables({
 }
 
 test('a message sent before the commit can describe a line that was never committed', async () => {
-  const { violations } = await simulateOrders(sendBeforeCommit, 10)
-
-  assert.ok(violations.some(({ check }) => check === 'every line that is packed was ordered'))
-})
-
-test('a message sent after the commit can be lost', async () => {
-  const options = { seeds: 20, faults: ['crash'], invariant: 'no line is lost' } as const
-  const { violations } = await simulateShop('naive', options)
-
-  assert.ok(violations.length > 0)
+  await findFailure(
+    {
+      recorded: FAILING_SEED,
+      searchUpTo: 10,
+      isFailure: ({ violations }) =>
+        violations.some(({ check }) => check === 'every line that is packed was ordered'),
+    },
+    (seeds: readonly number[]) => simulateOrders(sendBeforeCommit, seeds),
+  )
 })
 
 test('with the outbox, the message and the line commit together or not at all', async () => {
-  const { violations, faultsFired } = await simulateOrders(withOutbox, 20)
+  const seeds = protectedSeeds(FAILING_SEED, 20)
+  const { violations, faultsFired } = await simulateOrders(withOutbox, seeds)
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['db-connection-lost'] ?? 0) >= 5)
-  assert.ok((faultsFired['crash'] ?? 0) >= 3)
+  assert.ok((faultsFired['db-connection-lost'] ?? 0) >= seeds.length / 4)
+  assert.ok((faultsFired['crash'] ?? 0) >= (3 * seeds.length) / 20)
 })

@@ -11,15 +11,21 @@ import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { orders } from '../../examples/market/orders/contract.ts'
 import { providerStub } from '../../examples/market/provider/stub.ts'
 import { market } from '../../examples/market/system.ts'
+import { byLevel } from '../support/level.ts'
+import { findFailure } from '../support/seeds.ts'
 import { inMemoryCheckout } from './support/market-variants.ts'
 
 const ORDERS = 8
+const FAILING_SEED = 1
 const NOTHING_LEFT = 'only paid orders have money or stock'
 
-async function simulateCrashes(system: System): Promise<SimulationResult & { paid: number }> {
+async function simulateCrashes(
+  system: System,
+  seeds: readonly number[],
+): Promise<SimulationResult & { paid: number }> {
   let paidInAllRuns = 0
   const result = await simulate(system, {
-    seeds: 5,
+    seeds,
     faults: ['crash'],
     // The handler that coordinates in memory fails when a service that it calls has crashed.
     allow: { errors: [{ operation: 'orders.place', error: /./ }] },
@@ -54,15 +60,18 @@ function ids(rows: readonly Readonly<Record<string, unknown>>[]): string[] {
 }
 
 test('a checkout in memory leaves money or stock behind when a process crashes', async () => {
-  const { violations } = await simulateCrashes(inMemoryCheckout)
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 5 }, (seeds) =>
+    simulateCrashes(inMemoryCheckout, seeds),
+  )
 
   assert.ok(violations.some(({ check }) => check === NOTHING_LEFT))
 })
 
 test('a saga continues after a crash, and leaves nothing behind', async () => {
-  const { violations, faultsFired, paid } = await simulateCrashes(market)
+  const seeds = byLevel({ push: [FAILING_SEED], full: [1, 2, 3, 4, 5] })
+  const { violations, faultsFired, paid } = await simulateCrashes(market, seeds)
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['crash'] ?? 0) >= 5)
-  assert.ok(paid >= ORDERS, `${paid} orders were paid`)
+  assert.ok((faultsFired['crash'] ?? 0) >= seeds.length)
+  assert.ok(paid >= (ORDERS * seeds.length) / 5, `${paid} orders were paid`)
 })

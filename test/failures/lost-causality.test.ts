@@ -7,27 +7,38 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast-dev/sim'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { scenario } from '../../examples/chat/chat.sim.ts'
 import { chat } from '../../examples/chat/system.ts'
 import { searchForBug } from '../injected-bugs/main.ts'
+import { assertProtected, findProtectedRun } from '../support/seeds.ts'
+
+const isReached = ({ unreached, faultsFired }: SimulationResult): boolean =>
+  unreached.length === 0 && 'partition' in faultsFired
 
 test('showing messages on arrival shows a reply before its question', async () => {
-  const { found, check } = await searchForBug('reply-before-parent')
+  const { found, check } = await searchForBug('reply-before-parent', 'pglite', '--no-shrink')
 
   assert.ok(found)
   assert.equal(check, 'a reply is never shown before its parent')
 })
 
 test('a chat keeps causal order across partitions, and every message reaches every site', async () => {
-  const { violations, unreached, faultsFired } = await simulate(chat, {
-    ...scenario,
-    // With the last of these seeds, a reply arrives before its question.
-    seeds: [8, 9, 10, 11, 12, 13],
-    faults: ['one-way-partition', 'partition', 'delay', 'request-loss', 'clock-skew', 'clock-jump'],
-  })
+  const result = await findProtectedRun({ recorded: 4, searchUpTo: 8, isReached }, (seeds) =>
+    simulate(chat, {
+      ...scenario,
+      seeds,
+      faults: [
+        'one-way-partition',
+        'partition',
+        'delay',
+        'request-loss',
+        'clock-skew',
+        'clock-jump',
+      ],
+    }),
+  )
 
-  assert.deepEqual(violations, [])
-  assert.deepEqual(unreached, [], 'at least one reply had to wait for its question')
-  assert.ok((faultsFired['partition'] ?? 0) > 0)
+  assertProtected(result, ['partition'])
+  assert.deepEqual(result.unreached, [], 'at least one reply had to wait for its question')
 })

@@ -22,9 +22,11 @@ import {
   system,
   type System,
 } from 'holdfast'
-import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { readerDatabase, reports } from '../features/event-sourcing/streams/accounts.ts'
+import { byLevel } from '../support/level.ts'
+import { assertProtected } from '../support/seeds.ts'
 
 const Deposit = z.object({ account: z.string(), cents: z.int() })
 
@@ -105,9 +107,12 @@ function withStream(): System {
 
 const EXPLAINED = 'the report explains each balance'
 
-async function simulateReport(banking: System, seeds: number): Promise<SimulationResult> {
+async function simulateReport(
+  banking: System,
+  options: Pick<SimulateOptions, 'seeds' | 'recoveryTimeout'>,
+): Promise<SimulationResult> {
   return simulate(banking, {
-    seeds,
+    ...options,
     instances: { bank: [1, 2], reports: [1, 2] },
     workload: (w) =>
       w.concurrently(12, async (n) => {
@@ -138,7 +143,10 @@ async function simulateReport(banking: System, seeds: number): Promise<Simulatio
 }
 
 test('with only the latest state, a new report cannot explain the balances', async () => {
-  const { violations } = await simulateReport(withLatestState(), 1)
+  const { violations } = await simulateReport(withLatestState(), {
+    seeds: 1,
+    recoveryTimeout: byLevel({ push: '60s', full: '600s' } as const),
+  })
 
   assert.deepEqual(
     violations.map(({ check }) => check),
@@ -147,8 +155,7 @@ test('with only the latest state, a new report cannot explain the balances', asy
 })
 
 test('with a stream, a new report receives every deposit once and in order, under faults', async () => {
-  const { violations, faultsFired } = await simulateReport(withStream(), 10)
+  const result = await simulateReport(withStream(), { seeds: byLevel({ push: 3, full: 10 }) })
 
-  assert.deepEqual(violations, [])
-  assert.ok((faultsFired['crash'] ?? 0) > 0)
+  assertProtected(result, ['crash'])
 })

@@ -9,6 +9,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { external, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../support/level.ts'
+import { findFailure } from '../support/seeds.ts'
 import { cardService, shopping, till, tillWithoutDeadline } from './support/till.ts'
 
 const DEADLINE_MS = 3_000
@@ -17,28 +19,30 @@ test('without a deadline, a lost request blocks for five minutes until `fetch` t
   const naiveSystem = system('shopping', { services: [cardService], external: [external(till)] })
 
   let longestMs = 0
-  await simulate(naiveSystem, {
-    access: 'audit', // The naive version declares no edges.
-    seeds: 4,
-    faults: ['request-loss'],
-    stubs: { till: tillWithoutDeadline },
-    workload: async (world) =>
-      world.concurrently(20, async (n) => {
-        const startMs = performance.now()
-        const request = { method: 'POST', path: '/till/pay', body: { orderId: `o${n}` } }
-        await world.request('till', { ...request, deadline: '10m' }).catch(() => undefined)
-        longestMs = Math.max(longestMs, performance.now() - startMs)
-      }),
-  })
-
-  assert.ok(longestMs >= 300_000, `${longestMs} ms`)
+  const isFailure = (): boolean => longestMs >= 300_000
+  await findFailure({ recorded: 2, searchUpTo: 4, isFailure }, (seeds) =>
+    simulate(naiveSystem, {
+      access: 'audit', // The naive version declares no edges.
+      seeds,
+      faults: ['request-loss'],
+      stubs: { till: tillWithoutDeadline },
+      workload: async (world) =>
+        world.concurrently(20, async (n) => {
+          const startMs = performance.now()
+          const request = { method: 'POST', path: '/till/pay', body: { orderId: `o${n}` } }
+          await world.request('till', { ...request, deadline: '10m' }).catch(() => undefined)
+          longestMs = Math.max(longestMs, performance.now() - startMs)
+        }),
+    }),
+  )
 })
 
 test('through an edge, no call outlasts its deadline and nearly all calls succeed', async () => {
   const kinds: string[] = []
   let longestMs = 0
+  const seeds = byLevel({ push: 3, full: 20 })
   const { violations, faultsFired } = await simulate(shopping, {
-    seeds: 20,
+    seeds,
     faults: ['request-loss'],
     workload: async (world) => {
       const client = world.client(till, { deadline: `${DEADLINE_MS}ms` })
@@ -51,7 +55,7 @@ test('through an edge, no call outlasts its deadline and nearly all calls succee
   })
   const succeeded = kinds.filter((kind) => kind === 'ok')
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['request-loss'] ?? 0) >= 5)
+  assert.ok((faultsFired['request-loss'] ?? 0) >= seeds / 4)
   assert.ok(longestMs <= DEADLINE_MS + 1)
   assert.ok(succeeded.length > 0.98 * kinds.length)
 })

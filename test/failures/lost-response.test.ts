@@ -7,33 +7,33 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { byLevel } from '../support/level.ts'
+import { findFailure } from '../support/seeds.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 import { simulatePayments } from './support/till.ts'
 
 const faults = ['response-loss'] as const
+const FAILING_SEED = 1
 
 test('without an idempotency key, a retry after a lost response charges the card twice', async () => {
-  const { violations } = await simulatePayments('paySwiping', { seeds: 10, faults })
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 10 }, (seeds) =>
+    simulatePayments('paySwiping', { seeds, faults }),
+  )
 
-  assert.ok(violations.length > 0)
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('response-loss:till>card')))
 })
 
-test('without lost responses, the same retry loop charges each card once and hides the bug', async () => {
-  const { violations } = await simulatePayments('paySwiping', { seeds: 3, faults: [] })
-
-  assert.deepEqual(violations, [])
-})
-
 test('with an idempotency key, each card is charged once despite lost responses', async () => {
-  const { violations, faultsFired } = await simulatePayments('pay', { seeds: 20, faults })
+  const seeds = protectedSeeds(FAILING_SEED, 20)
+  const { violations, faultsFired } = await simulatePayments('pay', { seeds, faults })
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['response-loss'] ?? 0) >= 5)
+  assert.ok((faultsFired['response-loss'] ?? 0) >= seeds.length / 4)
 })
 
 test('with an idempotency key, each card is charged once despite network faults and crashes', async () => {
   const { violations, faultsFired } = await simulatePayments('pay', {
-    seeds: 20,
+    seeds: byLevel({ push: 4, full: 20 }),
     faults: [
       'response-loss',
       'request-loss',

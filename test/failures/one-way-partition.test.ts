@@ -7,10 +7,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { assertProtected, findFailure, findProtectedRun } from '../support/seeds.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 import { card, simulatePayments, shopping } from './support/till.ts'
 
 const faults = ['one-way-partition'] as const
 const CHARGES = 60
+const FAILING_SEED = 10
 
 /** What the caller concludes about a charge. */
 type Conclusion = 'charged' | 'not charged' | 'unknown'
@@ -38,11 +41,12 @@ const chargeThroughEdge: Charge = (world) => {
 /** Charges many orders and compares the caller's conclusions with the card service's table. */
 async function simulateCharges(
   createCharge: Charge,
+  seeds: readonly number[],
 ): Promise<SimulationResult & { readonly counts: Readonly<Record<Conclusion, number>> }> {
   const counts = { charged: 0, 'not charged': 0, unknown: 0 }
   const conclusions = new Map<string, Conclusion>()
   const result = await simulate(shopping, {
-    seeds: 20,
+    seeds,
     faults,
     workload: async (world) => {
       conclusions.clear()
@@ -67,23 +71,27 @@ async function simulateCharges(
 }
 
 test('a caller that treats a timeout as a failure reports charged orders as not charged', async () => {
-  const { violations } = await simulateCharges(chargeNaively)
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 20 }, (seeds) =>
+    simulateCharges(chargeNaively, seeds),
+  )
 
-  assert.ok(violations.length > 0)
   assert.ok(violations[0]?.faults.every((name) => name.startsWith('one-way-partition')))
 })
 
 test('an edge reports a timeout as unknown, and its definite outcomes are always correct', async () => {
-  const { violations, counts } = await simulateCharges(chargeThroughEdge)
+  const { counts, ...result } = await findProtectedRun(
+    { recorded: FAILING_SEED, searchUpTo: 20, isReached: (run) => run.counts.unknown > 0 },
+    (seeds: readonly number[]) => simulateCharges(chargeThroughEdge, seeds),
+  )
 
-  assert.deepEqual(violations, [])
-  assert.ok(counts.unknown > 0)
+  assertProtected(result, faults)
   assert.ok(counts.charged > counts.unknown)
 })
 
 test('retries with an idempotency key charge each order once, whichever direction is cut', async () => {
-  const { violations, faultsFired } = await simulatePayments('pay', { seeds: 20, faults })
+  const seeds = protectedSeeds(FAILING_SEED, 20)
+  const { violations, faultsFired } = await simulatePayments('pay', { seeds, faults })
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['one-way-partition'] ?? 0) >= 5)
+  assert.ok((faultsFired['one-way-partition'] ?? 0) >= seeds.length / 4)
 })

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
+import { simulate, type SimulationResult, type WorkloadContext } from 'holdfast-dev/sim'
 import {
   accessSystem,
   cloudEvent,
@@ -15,6 +15,8 @@ import {
   type Release,
   serviceOf,
 } from '../support/access-system.ts'
+import { findFailure } from '../support/seeds.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 
 const stubs = { billing: () => async () => ({ status: 404, headers: {}, body: new Uint8Array() }) }
 
@@ -60,9 +62,13 @@ test('with `only`, it can neither issue refunds nor forge the events of another 
   assert.deepEqual(await attack({ only: ['charge'] }), [200, 403, 403])
 })
 
-async function deploy(previous: Release, next: Release): Promise<string> {
-  const { violations } = await simulate(accessSystem(next), {
-    seeds: 8,
+async function deploy(
+  previous: Release,
+  next: Release,
+  seeds: readonly number[],
+): Promise<SimulationResult> {
+  return simulate(accessSystem(next), {
+    seeds,
     faults: [],
     stubs,
     previousVersion: accessSystem(previous),
@@ -73,21 +79,27 @@ async function deploy(previous: Release, next: Release): Promise<string> {
       }
     },
   })
-  return JSON.stringify(violations)
 }
 
 const LISTED: Release = { only: ['charge', 'balance'] }
 const CALLED: Release = { ...LISTED, checksBalance: true }
+const FAILING_SEED = 2
 
 test('a mixed-version simulation reports a call that is released with its permission', async () => {
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 8 }, (seeds) =>
+    deploy({}, CALLED, seeds),
+  )
+
   assert.match(
-    await deploy({}, CALLED),
+    JSON.stringify(violations),
     /orders>payments\.balance: HF_CALLER_DENIED.*one release before/,
   )
 })
 
 test('it passes if the permission was released first', async () => {
-  assert.equal(await deploy(LISTED, CALLED), '[]')
+  const { violations } = await deploy(LISTED, CALLED, protectedSeeds(FAILING_SEED, 8))
+
+  assert.deepEqual(violations, [])
 })
 
 test('events that an old consumer denies are all delivered after it is upgraded', async () => {

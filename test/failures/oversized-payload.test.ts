@@ -10,6 +10,7 @@ import { test } from 'node:test'
 import { contract, external, query, system } from 'holdfast'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../support/level.ts'
 import { naiveShop, holdfastShop, naiveOrders } from './support/shop.ts'
 
 const KIB = 1_024
@@ -50,7 +51,7 @@ test('without a size limit, an oversized line is accepted, rejected downstream a
 test('with a size limit, large lines are rejected with the limit and small lines are packed', async () => {
   let responses: readonly Awaited<ReturnType<WorkloadContext['request']>>[] = []
   const { violations } = await simulate(holdfastShop(), {
-    seeds: 5,
+    seeds: byLevel({ push: 1, full: 5 }),
     faults: [],
     workload: async (world) => {
       responses = await sendAll(world)

@@ -7,19 +7,23 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findFailure } from '../support/seeds.ts'
+import { protectedSeeds } from './support/protected-seeds.ts'
 import { simulatePayments } from './support/till.ts'
 
 const faults = ['crash', 'db-connection-lost'] as const
+const FAILING_SEED = 1
 
 test('with an idempotency key only at the entry point, a retried order is charged twice', async () => {
-  const { violations } = await simulatePayments('paySwiping', { seeds: 10, faults })
-
-  assert.ok(violations.length > 0)
+  await findFailure({ recorded: FAILING_SEED, searchUpTo: 10 }, (seeds) =>
+    simulatePayments('paySwiping', { seeds, faults }),
+  )
 })
 
 test('with an idempotency key at every step, each card is charged once despite crashes', async () => {
-  const { violations, faultsFired } = await simulatePayments('pay', { seeds: 20, faults })
+  const seeds = protectedSeeds(FAILING_SEED, 20)
+  const { violations, faultsFired } = await simulatePayments('pay', { seeds, faults })
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['crash'] ?? 0) >= 5)
+  assert.ok((faultsFired['crash'] ?? 0) >= seeds.length / 4)
 })

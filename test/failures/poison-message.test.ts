@@ -13,6 +13,8 @@ import {
   type SimulateOptions,
   type SimulationResult,
 } from 'holdfast-dev/sim'
+import { byLevel } from '../support/level.ts'
+import { assertProtected } from '../support/seeds.ts'
 import { ordersInOneQueue } from './support/single-queue.ts'
 import {
   naiveShop,
@@ -76,7 +78,7 @@ test('with a single queue, other orders wait behind the poison message', async (
   const stubs = { orders: ordersInOneQueue }
 
   const { before } = await simulatePoison(naiveShop, {
-    seeds: 3,
+    seeds: byLevel({ push: 1, full: 3 }),
     faults: [],
     stubs,
     poison: 2,
@@ -92,8 +94,9 @@ test('with a single queue, other orders wait behind the poison message', async (
 test('with an event edge, only the affected order waits, and it completes in order after the fix', async () => {
   const faults = ['duplicate', 'delay', 'response-loss'] as const
 
+  const seeds = byLevel({ push: 3, full: 10 })
   const { before, result } = await simulatePoison(holdfastShop, {
-    seeds: 10,
+    seeds,
     faults,
     poison: 2,
     appliesFix: true,
@@ -103,8 +106,8 @@ test('with an event edge, only the affected order waits, and it completes in ord
     assert.deepEqual(o0, [1])
     assert.deepEqual(Object.values(others), [ALL_LINES, ALL_LINES, ALL_LINES, ALL_LINES, ALL_LINES])
   }
-  assert.deepEqual(result.violations, [])
-  assert.equal(before.length, 10)
+  assertProtected(result, faults)
+  assert.equal(before.length, seeds)
 })
 
 test('an event that keeps failing is dead-lettered after twelve attempts', async () => {

@@ -10,6 +10,7 @@ import { after, beforeEach, describe, test } from 'node:test'
 import type { SqlExecutor } from '../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../support/databases.ts'
 import { clear, eventDatabase } from '../support/event-world.ts'
+import { byLevel } from '../support/level.ts'
 import {
   createBarrier,
   deliver,
@@ -17,7 +18,7 @@ import {
   consumeNaively,
 } from './support/racing-consumers.ts'
 
-const MESSAGES = Array.from({ length: 30 }, (_, n) => n)
+const MESSAGES = Array.from({ length: byLevel({ push: 3, full: 30 }) }, (_, n) => n)
 
 const database = await eventDatabase(await postgres.fresh())
 after(() => database.close())

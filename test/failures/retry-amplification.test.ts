@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../support/level.ts'
 import { type CallMode, buildLayers, NAIVE_ATTEMPTS, whileStockIsDown } from './support/layers.ts'
 import { type Responder, createStockStub } from './support/stock-stub.ts'
 
@@ -55,6 +56,7 @@ test('when the upstream hangs, the do-not-retry hint arrives before the outer la
 })
 
 test('with edges, 100 requests become at most 120 while the upstream stays down', async () => {
-  assert.equal(await countUpstreamRequests('naive', 100), 2_700)
+  const customers = byLevel({ push: 5, full: 100 })
+  assert.equal(await countUpstreamRequests('naive', customers), 27 * customers)
   assert.ok((await countUpstreamRequests(withRetries, 100)) <= 120)
 })

@@ -8,9 +8,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SimulateOptions, SimulationResult } from 'holdfast-dev/sim'
+import { findFailure } from '../support/seeds.ts'
 import { simulatePayments } from './support/till.ts'
 
-const seeds = Array.from({ length: 12 }, (_, index) => index + 1)
+const SEEDS = 12
 
 async function simulateTripleCharge(
   options: Pick<SimulateOptions, 'seeds' | 'onlyFaults'>,
@@ -23,21 +24,27 @@ async function simulateTripleCharge(
   })
 }
 
-/** Returns the first seed that charges a card three times, and the faults injected up to then. */
+let search: Promise<SimulationResult> | undefined
+
+/** Returns a seed that charges a card three times, and the faults injected up to then. */
 async function findFailingSeed(): Promise<{
   readonly seed: number
   readonly faults: readonly string[]
 }> {
-  const { violations } = await simulateTripleCharge({ seeds })
+  const { violations } = await (search ??= findFailure(
+    { recorded: 1, searchUpTo: SEEDS },
+    (seeds) => simulateTripleCharge({ seeds }),
+  ))
   assert.ok(violations[0], 'at least one seed charges a card three times')
   return violations[0]
 }
 
 test('the bug occurs with some seeds and not with others', async () => {
-  const { violations } = await simulateTripleCharge({ seeds })
+  await findFailingSeed()
 
-  assert.ok(violations.length > 0)
-  assert.ok(violations.length < seeds.length)
+  for (let seed = 1; seed <= SEEDS; seed += 1)
+    if ((await simulateTripleCharge({ seeds: [seed] })).violations.length === 0) return
+  assert.fail('Every seed charges a card three times.')
 })
 
 test('replaying the seed produces the same trace and the same violation', async () => {

@@ -6,18 +6,29 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { byLevel } from '../support/level.ts'
+import { assertProtected, findFailure } from '../support/seeds.ts'
 import { simulatePayments } from './support/till.ts'
 
-test('without faults, 100 orders do not reveal the bug', async () => {
-  const { violations, faultsFired } = await simulatePayments('paySwiping', { seeds: 5, faults: [] })
+const faults = ['response-loss', 'duplicate', 'crash'] as const
+const FAILING_SEEDS = { 'response-loss': 1, duplicate: 1, crash: 1 }
+
+test('without faults, no order reveals the bug', async () => {
+  const { violations, faultsFired } = await simulatePayments('paySwiping', {
+    seeds: byLevel({ push: 1, full: 5 }),
+    faults: [],
+  })
 
   assert.deepEqual(violations, [])
   assert.deepEqual(faultsFired, {})
 })
 
 test('lost responses, duplicates and crashes each reveal the bug, and the report names the fault', async () => {
-  for (const fault of ['response-loss', 'duplicate', 'crash'] as const) {
-    const { violations } = await simulatePayments('paySwiping', { seeds: 10, faults: [fault] })
+  for (const fault of faults) {
+    const { violations } = await findFailure(
+      { recorded: FAILING_SEEDS[fault], searchUpTo: 10 },
+      (seeds) => simulatePayments('paySwiping', { seeds, faults: [fault] }),
+    )
 
     const [found] = violations
     assert.equal(found?.check, 'each order is charged once', fault)
@@ -26,9 +37,7 @@ test('lost responses, duplicates and crashes each reveal the bug, and the report
 })
 
 test('without the bug, the same seeds find no violation', async () => {
-  const faults = ['response-loss', 'duplicate', 'crash'] as const
-  const { violations, faultsFired } = await simulatePayments('pay', { seeds: 10, faults })
+  const seeds = byLevel({ push: [...new Set([...Object.values(FAILING_SEEDS), 1, 2])], full: 10 })
 
-  assert.deepEqual(violations, [])
-  for (const fault of faults) assert.ok((faultsFired[fault] ?? 0) > 0, fault)
+  assertProtected(await simulatePayments('pay', { seeds, faults }), faults)
 })
