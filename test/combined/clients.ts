@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createTestIssuer } from 'holdfast-dev/tokens'
-import { runCli } from '../support/command-line.ts'
+import { spawnCli } from '../support/command-line.ts'
 import { assertNothingLostOrLeaked, type ReadRows } from './checks.ts'
 import { combined } from './system.ts'
 import type { Driver, Request, Response, Tenant } from './tenants.ts'
@@ -89,9 +89,9 @@ export async function eventually(
   }
 }
 
-/** Runs a `holdfast` command and returns its output. Throws if it fails. */
+/** Runs a `holdfast` command beside the tenants' load, and returns its output. Throws if it fails. */
 export async function operate({ environment }: Databases, ...args: string[]): Promise<string> {
-  const { code, out, errors } = await runCli([...args, 'test/combined'], environment)
+  const { code, out, errors } = await spawnCli([...args, 'test/combined'], environment)
   assert.equal(code, 0, out + errors)
   return out
 }

@@ -6,15 +6,23 @@ import { test } from 'node:test'
 import { listOverrideTargets } from 'holdfast/internal'
 import { simulate } from 'holdfast-dev/sim'
 import { byLevel } from '../support/level.ts'
-import { scenario } from './combined.sim.ts'
+import { assertProtected } from '../support/seeds.ts'
+import { FULL_SIZE, runWorkload, scenario } from './combined.sim.ts'
 import { combined, declareSystem } from './system.ts'
 import { createTenants } from './tenants.ts'
 
+const faults = ['crash', 'response-loss', 'shard-move'] as const
+const SIZE = byLevel({ push: { backlog: 1, rounds: 2 }, full: FULL_SIZE })
+
+/** The overrides must begin while the tenants are still active. */
+const LATEST_START_SECONDS = byLevel({ push: 3, full: 15 })
+
 test('random overrides during faults lose and repeat nothing', async () => {
-  const { violations } = await simulate(combined, {
+  const result = await simulate(combined, {
     ...scenario,
     previousVersion: declareSystem(1),
     seeds: byLevel({ push: 1, full: 2 }),
+    ...byLevel({ push: { faults, faultDuration: '10s' } as const, full: {} }),
     async workload(w) {
       const overrides = combined.services
         .flatMap(listOverrideTargets)
@@ -28,13 +36,13 @@ test('random overrides during faults lose and repeat nothing', async () => {
             ...ofCalls,
           ])
           const isForTenant = filters.includes('tenant') && w.random.float() < 0.5
-          await w.sleep(`${1 + w.random.integer(15)}s`)
+          await w.sleep(`${1 + w.random.integer(LATEST_START_SECONDS)}s`)
           await w.override(name, { ...limits, ...(isForTenant && { tenant: 'acme' }), for: '8s' })
         })
-      await Promise.all([scenario.workload?.(w), ...overrides])
+      await Promise.all([runWorkload(w, SIZE), ...overrides])
     },
   })
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash', 'shard-move'])
 })
 
 test("pausing one tenant's jobs delays that tenant and no other", async () => {
