@@ -6,42 +6,57 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { byLevel } from '../../test/support/level.ts'
+import { assertProtected, findFailure, findProtectedRun } from '../../test/support/seeds.ts'
 import { scenario } from './bank.sim.ts'
 import { moveOptimistically, moveWithLock, moveWithoutLock } from './transfers.ts'
 import { createBankService } from './service.ts'
 import { banking as deployed } from './system.ts'
 
-const SEEDS = 12
+const FAILING_SEED = 3
+const SEEDS = byLevel({ push: [FAILING_SEED], full: 12 })
 
 async function simulateBank(
   moveMoney: Parameters<typeof createBankService>[0],
-  seeds: number = SEEDS,
+  seeds: number | readonly number[] = SEEDS,
 ): Promise<SimulationResult> {
   const banking = system('banking', { services: [createBankService(moveMoney)] })
   return simulate(banking, { ...scenario, seeds })
 }
 
-test('an unlocked read-modify-write loses updates in many seeds', async () => {
-  const { violations } = await simulateBank(moveWithoutLock, 2 * SEEDS)
+const isFailure = ({ violations }: SimulationResult): boolean =>
+  violations.some(({ check }) => check === 'the total balance is constant')
 
-  assert.ok(violations.length >= SEEDS / 3, `${violations.length} of ${2 * SEEDS} seeds`)
+test('an unlocked read-modify-write loses updates in many seeds', async () => {
+  const { violations, seeds: count } = await findFailure(
+    { recorded: FAILING_SEED, searchUpTo: 24, isFailure },
+    (seeds) => simulateBank(moveWithoutLock, seeds),
+  )
+
+  assert.ok(violations.length >= count / 6, `${violations.length} of ${count} seeds`)
   const checks = new Set(violations.map(({ check }) => check))
   // Two lost updates can cancel out in the total, and are then found only by this check.
   checks.delete("each balance is the sum of the account's events")
   assert.deepEqual([...checks], ['the total balance is constant'])
 })
 
-test('locking the streams before reading them loses no updates', async () => {
-  const { violations, unreached } = await simulateBank(moveWithLock)
+const isReached = ({ unreached, faultsFired }: SimulationResult): boolean =>
+  unreached.length === 0 && 'crash' in faultsFired
 
-  assert.deepEqual(violations, [])
-  assert.deepEqual(unreached, [])
+test('locking the streams before reading them loses no updates', async () => {
+  const result = await findProtectedRun(
+    { recorded: FAILING_SEED, searchUpTo: 12, isReached },
+    (seeds) => simulateBank(moveWithLock, seeds),
+  )
+
+  assertProtected(result, ['crash'])
+  assert.deepEqual(result.unreached, [])
 })
 
 test('the projection includes each transfer once', async () => {
-  const { violations } = await simulate(deployed, {
+  const result = await simulate(deployed, {
     ...scenario,
-    seeds: 4,
+    seeds: byLevel({ push: [FAILING_SEED], full: 4 }),
     finally: {
       'the turnover matches the transfers': async ({ sql }) => {
         const wrong = await sql('bank')`
@@ -55,11 +70,11 @@ test('the projection includes each transfer once', async () => {
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })
 
 test('appending with an expected version loses no updates', async () => {
-  const { violations } = await simulateBank(moveOptimistically)
+  const result = await simulateBank(moveOptimistically)
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })

@@ -4,12 +4,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../../test/support/level.ts'
 import { scenario } from './chat.sim.ts'
 import { berlin, tokyo } from './contract.ts'
 import { chat } from './system.ts'
 
 test('the chat invariants hold under injected faults', async () => {
-  const { violations, faultsFired } = await simulate(chat, { ...scenario, seeds: 2 })
+  const { violations, faultsFired } = await simulate(chat, {
+    ...scenario,
+    seeds: byLevel({ push: 1, full: 2 }),
+  })
 
   assert.deepEqual(violations, [])
   assert.ok(Object.keys(faultsFired).length > 3, 'several kinds of fault were injected')

@@ -3,41 +3,32 @@
  * versions.
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtempDisposable } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import type { SimulationResult } from 'holdfast-dev/sim'
+import { spawnCli } from '../../test/support/command-line.ts'
+import { byLevel } from '../../test/support/level.ts'
+import { assertProtected } from '../../test/support/seeds.ts'
 
-interface Report {
-  readonly violations: readonly { readonly check: string; readonly detail: string }[]
+interface Report extends Pick<SimulationResult, 'violations' | 'faultsFired'> {
   readonly failureReport?: { readonly summary: readonly string[] }
 }
 
-const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 const REUSE_WORKER = new URL('../../test/support/reuse-sim-worker.ts', import.meta.url).href
-const SEEDS = 20
+const SEEDS = byLevel({ push: 6, full: 20 })
 
 /**
  * Runs the CLI in a child process, because Express must not be loaded before the simulator starts.
  */
 async function runSimulator(folder: string): Promise<Report> {
-  const cwd = await mkdtemp(join(tmpdir(), 'holdfast-homegrown-'))
+  await using cwd = await mkdtempDisposable(join(tmpdir(), 'holdfast-homegrown-'))
   const path = fileURLToPath(new URL(folder, import.meta.url))
-  const nodeFlags = ['--conditions=holdfast-src', '--import', REUSE_WORKER]
-  const flags = [...nodeFlags, CLI, 'sim', path, '--json', '--keep-going', '--workers', '1']
-  try {
-    const text = await new Promise<string>((resolve) => {
-      const maxBuffer = 64 * 1024 * 1024
-      execFile(process.execPath, [...flags, '--seeds', `${SEEDS}`], { cwd, maxBuffer }, (_, out) =>
-        resolve(out),
-      )
-    })
-    return JSON.parse(text)
-  } finally {
-    await rm(cwd, { recursive: true })
-  }
+  const args = ['sim', path, '--json', '--keep-going', '--workers', '1', '--seeds', `${SEEDS}`]
+  const { out } = await spawnCli(args, { NODE_OPTIONS: `--import=${REUSE_WORKER}` }, cwd.path)
+  return JSON.parse(out)
 }
 
 test('the simulator finds all three bugs and names the service involved', async () => {
@@ -54,7 +45,5 @@ test('the simulator finds all three bugs and names the service involved', async 
 })
 
 test('the fixed services pass with the same seeds', async () => {
-  const { violations } = await runSimulator('fixed')
-
-  assert.deepEqual(violations, [])
+  assertProtected(await runSimulator('fixed'), ['crash', 'response-loss'])
 })

@@ -5,36 +5,40 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { stub } from 'holdfast-dev/testing'
+import { byLevel } from '../../test/support/level.ts'
+import { assertProtected, findFailure } from '../../test/support/seeds.ts'
 import { provider } from './provider/contract.ts'
 import { providerOptions } from './provider/stub.ts'
 import { expectedOutcomes, scenario } from './market.sim.ts'
 import { market } from './system.ts'
 
 test('the market invariants hold under injected faults', async () => {
-  const result = await simulate(market, { ...scenario, seeds: 2 })
+  const result = await simulate(market, { ...scenario, seeds: byLevel({ push: 1, full: 2 }) })
 
   assert.deepEqual(result.violations, [])
   assert.ok(Object.keys(result.faultsFired).length > 3, 'several kinds of fault were injected')
 })
 
 test('crashes and lost messages do not change which orders are paid', async () => {
-  const { violations } = await simulate(market, {
+  const result = await simulate(market, {
     ...scenario,
     seeds: 1,
     faults: ['crash', 'request-loss', 'response-loss', 'duplicate', 'saga-crash'],
     finally: { ...scenario.finally, ...expectedOutcomes },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash', 'response-loss'])
 })
 
 test('the simulator finds a double charge if the provider ignores idempotency keys', async () => {
-  const result = await simulate(market, {
-    ...scenario,
-    seeds: 3,
-    faults: ['response-loss', 'duplicate'],
-    stubs: { provider: providerWithoutKeys },
-  })
+  const result = await findFailure({ recorded: 1, searchUpTo: 3 }, (seeds) =>
+    simulate(market, {
+      ...scenario,
+      seeds,
+      faults: ['response-loss', 'duplicate'],
+      stubs: { provider: providerWithoutKeys },
+    }),
+  )
 
   const violated = new Set(result.violations.map(({ check }) => check))
   assert.deepEqual([...violated], ['no card is charged twice for one order'])

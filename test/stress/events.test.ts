@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
+import { assertProtected } from '../support/seeds.ts'
 import { stressEvents } from './events.ts'
 import { scenario } from './world/events.sim.ts'
 import { stressSystem } from './world/system.ts'
@@ -10,7 +12,7 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
   const { lost, duplicates, phantoms, inversions, rolledBack } = await stressEvents({
     url: await freshPostgresUrl(),
     name: 'short_stress',
-    events: 1_500,
+    events: byLevel({ push: 400, full: 1_500 }),
     keys: 10,
     writers: 16,
     pauseMsMax: 8,
@@ -29,8 +31,7 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
 })
 
 test('S1 to S4: the invariants hold under injected faults with two relays and two consumers', async () => {
-  const { violations, faultsFired } = await simulate(stressSystem, { ...scenario, seeds: 4 })
+  const result = await simulate(stressSystem, { ...scenario, seeds: byLevel({ push: 1, full: 4 }) })
 
-  assert.deepEqual(violations, [])
-  assert.ok((faultsFired['crash'] ?? 0) > 0, 'at least one crash was injected')
+  assertProtected(result, ['crash'])
 })
