@@ -16,7 +16,7 @@ const RUN = fileURLToPath(new URL('run.ts', import.meta.url))
  * group therefore runs in a new process, as it would under `holdfast sim`.
  */
 async function runGroup(group: string): Promise<readonly EntryResult[]> {
-  const args = ['--conditions=holdfast-src', RUN, group]
+  const args = ['--conditions=holdfast-src', '--liftoff-only', RUN, group]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   return stdout
     .trim()

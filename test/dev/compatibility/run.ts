@@ -5,6 +5,7 @@
  */
 import { system } from 'holdfast'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { isFull } from '../../support/level.ts'
 import { type Entry, loadGroup } from './entry.ts'
 
 /** What the simulations of one entry found. */
@@ -32,17 +33,24 @@ function listFindings({ violations }: SimulationResult): readonly Finding[] {
 async function runEntry(entry: Entry): Promise<EntryResult> {
   const run = async (hasBug: boolean, seeds: readonly number[]): Promise<SimulationResult> =>
     simulate(EMPTY_SYSTEM, { ...entry.scenario({ hasBug }), seeds })
-  const [firstSeed, ...otherSeeds] = entry.seeds
+  const [firstSeed] = entry.seeds
+  const withBug: SimulationResult[] = []
   const first = await run(false, [firstSeed])
-  const others = otherSeeds.length === 0 ? [] : [await run(false, otherSeeds)]
-  const withBug = await run(true, entry.seeds)
+  const others: SimulationResult[] = []
+  for (const seed of entry.seeds) {
+    if (seed !== firstSeed) others.push(await run(false, [seed]))
+    const result = await run(true, [seed])
+    withBug.push(result)
+    // A push stops at the first seed that finds the bug.
+    if (!isFull && result.violations.some(({ check }) => check === entry.check)) break
+  }
   const again = await run(false, [firstSeed])
   return {
     name: entry.name,
     hashes: [first.traceHash, again.traceHash],
-    withBug: listFindings(withBug),
+    withBug: withBug.flatMap(listFindings),
     withoutBug: [first, ...others].flatMap(listFindings),
-    wallMs: Math.round([first, ...others, withBug, again].reduce((sum, r) => sum + r.wallMs, 0)),
+    wallMs: Math.round([first, ...others, ...withBug, again].reduce((sum, r) => sum + r.wallMs, 0)),
   }
 }
 

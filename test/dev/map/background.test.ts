@@ -2,7 +2,6 @@
  * Tests how the map analyzes, draws and compares sagas, schedules and leaders.
  */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import {
@@ -32,6 +31,7 @@ import {
 } from '../../../packages/dev/src/map/index.ts'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { observeSimulation } from '../../../packages/dev/src/sim/index.ts'
+import { runCli } from '../../support/command-line.ts'
 import { importScenario } from '../../support/leaders/scenario.ts'
 import { createBooks } from '../../support/leaders/system.ts'
 import {
@@ -315,38 +315,28 @@ test('the diff flags each change that running sagas cannot continue on', () => {
   assert.match(conflicts(version(['a', 'b'], { state })), /^`n` of the state is now required/)
 })
 
-function holdfast(...args: readonly string[]): {
-  status: number | null
-  stdout: string
-  stderr: string
-} {
-  const command = ['--conditions=holdfast-src', 'packages/holdfast/src/cli/main.ts', ...args]
-  return spawnSync(process.execPath, [...command, 'test/support/travel'], {
-    encoding: 'utf8',
-    env: { ...process.env, NO_COLOR: '1' },
-  })
-}
+const holdfast = (...args: readonly string[]) => runCli([...args, 'test/support/travel'])
 
-test('`map --saga` prints one saga, and rejects an unknown name or an option that it would ignore', () => {
-  const unknown = holdfast('map', '--saga', 'checkout')
-  const ignored = holdfast('map', '--saga', 'booking', '--max-depth', '1')
+test('`map --saga` prints one saga, and rejects an unknown name or an option that it would ignore', async () => {
+  const unknown = await holdfast('map', '--saga', 'checkout')
+  const ignored = await holdfast('map', '--saga', 'booking', '--max-depth', '1')
 
   assert.equal(
-    holdfast('map', '--saga', 'booking').stdout,
+    (await holdfast('map', '--saga', 'booking')).out,
     `${renderSagaText(booking).join('\n')}\n`,
   )
-  assert.deepEqual([unknown.status, ignored.status], [2, 2])
-  assert.match(unknown.stderr, /no saga 'checkout'.*trips:booking/s)
-  assert.match(ignored.stderr, /--max-depth cannot be used with --saga/)
+  assert.deepEqual([unknown.code, ignored.code], [2, 2])
+  assert.match(unknown.errors, /no saga 'checkout'.*trips:booking/s)
+  assert.match(ignored.errors, /--max-depth cannot be used with --saga/)
 })
 
-test('`explain` names the background work that uses an edge', () => {
+test('`explain` names the background work that uses an edge', async () => {
   assert.match(
-    holdfast('explain', 'trips>hotel').stdout,
+    (await holdfast('explain', 'trips>hotel')).out,
     /release\n {2}compensation of trips:booking\/reserve \(edge: 3 attempts in 2 s; saga: retries for 7 d\)/,
   )
   assert.match(
-    holdfast('explain', 'ledger>bank').stdout,
+    (await holdfast('explain', 'ledger>bank')).out,
     /notify\n {2}called by leader statements \(UNPROTECTED\).*may be called by schedule rates/s,
   )
 })

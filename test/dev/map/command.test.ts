@@ -3,11 +3,11 @@
  * stack trace. The CLI runs on projects that each have one problem.
  */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { runCli } from '../../support/command-line.ts'
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-map-command-')))
 after(() => rmSync(root, { recursive: true }))
@@ -16,23 +16,7 @@ symlinkSync(realpathSync('node_modules/holdfast'), join(root, 'node_modules/hold
 symlinkSync(realpathSync('node_modules/zod'), join(root, 'node_modules/zod'))
 writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
 
-const main = join(process.cwd(), 'packages/holdfast/src/cli/main.ts')
-
-interface CliResult {
-  readonly code: number | null
-  readonly out: string
-  readonly errors: string
-}
-
-function holdfast(...args: readonly string[]): CliResult {
-  const { status, stdout, stderr } = spawnSync(
-    process.execPath,
-    ['--conditions=holdfast-src', main, ...args],
-    { cwd: root, encoding: 'utf8', env: { ...process.env, NO_COLOR: '1' } },
-  )
-  assert.doesNotMatch(stdout + stderr, /^\s+at .*:\d+:\d+\)?$/m, 'no stack trace is shown')
-  return { code: status, out: stdout, errors: stderr }
-}
+const holdfast = (...args: readonly string[]) => runCli(args, {}, root)
 
 /** Writes a project with the contracts a, b and c and the given services. */
 function writeProject(name: string, services: string): string {
@@ -58,15 +42,15 @@ function writeProject(name: string, services: string): string {
 
 const chain = `service(a, db('a'), calls(b)), service(b, db('b'), calls(c)), service(c, db('c'), calls())`
 
-test('a chain within its limits is printed, with exit code 0', () => {
-  const { code, out } = holdfast('map', writeProject('chain', chain), '--max-depth', '2')
+test('a chain within its limits is printed, with exit code 0', async () => {
+  const { code, out } = await holdfast('map', writeProject('chain', chain), '--max-depth', '2')
 
   assert.equal(code, 0)
   assert.match(out, /a +==get==> +b +deadline 1 s, up to 3 attempts/)
 })
 
-test('an exceeded limit is reported with the offending path', () => {
-  const { code, errors } = holdfast(
+test('an exceeded limit is reported with the offending path', async () => {
+  const { code, errors } = await holdfast(
     'map',
     writeProject('chain', chain),
     '--max-amplification=3',
@@ -85,16 +69,16 @@ test('an exceeded limit is reported with the offending path', () => {
   assert.match(errors, /availability {2}a\.get: availability is 99\.40 %/)
 })
 
-test('a cycle is reported with its path', () => {
+test('a cycle is reported with its path', async () => {
   const loop = `service(a, db('a'), calls(b)), service(b, db('b'), calls(a))`
-  const { code, out } = holdfast('map', writeProject('loop', loop))
+  const { code, out } = await holdfast('map', writeProject('loop', loop))
 
   assert.equal(code, 1)
   assert.match(out, /error cycle {2}a\.get > b\.get > a\.get is a cycle of synchronous calls/)
 })
 
-test('an edge to a contract outside the system is reported, and no map is printed', () => {
-  const { code, out, errors } = holdfast(
+test('an edge to a contract outside the system is reported, and no map is printed', async () => {
+  const { code, out, errors } = await holdfast(
     'map',
     writeProject('lost', `service(a, db('a'), calls(b))`),
   )
@@ -104,26 +88,26 @@ test('an edge to a contract outside the system is reported, and no map is printe
   assert.match(errors, /fix/)
 })
 
-test('two services that share a database are reported', () => {
+test('two services that share a database are reported', async () => {
   const shared = `service(a, db('main'), calls()), service(b, db('main'), calls())`
-  const { code, out } = holdfast('map', writeProject('shared', shared))
+  const { code, out } = await holdfast('map', writeProject('shared', shared))
 
   assert.equal(code, 1)
   assert.match(out, /error shared-database {2}db\(a\+b\): a and b share a database/)
 })
 
-test('a truncated trace file is reported with its line, and a log without telemetry events is rejected', () => {
+test('a truncated trace file is reported with its line, and a log without telemetry events is rejected', async () => {
   writeFileSync(join(root, 'cut.json'), '{"resourceSpans":[]}\n{"resourceSpans":[{"scope')
-  const { code, out, errors } = holdfast('map', '--from-otlp', 'cut.json')
+  const { code, out, errors } = await holdfast('map', '--from-otlp', 'cut.json')
 
   assert.deepEqual([code, out], [3, ''])
   assert.match(errors, /HF_TRACES_INVALID .*cut\.json, line 2: .*truncated JSON/)
-  const logs = holdfast('map', writeProject('chain', chain), '--observed', 'cut.json')
+  const logs = await holdfast('map', writeProject('chain', chain), '--observed', 'cut.json')
   assert.equal(logs.code, 2)
   assert.match(logs.errors, /cut\.json has 2 lines, but none of them is a Holdfast telemetry event/)
 })
 
-test('an undeclared edge in the log of a running system is shown, with exit code 1', () => {
+test('an undeclared edge in the log of a running system is shown, with exit code 1', async () => {
   const event = {
     type: 'call.completed',
     edge: 'c>a.get',
@@ -133,14 +117,14 @@ test('an undeclared edge in the log of a running system is shown, with exit code
   }
   // The last line was truncated by a crash.
   writeFileSync(join(root, 'c.jsonl'), `${JSON.stringify(event)}\n{"type":"cal`)
-  const { code, out } = holdfast('map', writeProject('chain', chain), '--observed', 'c.jsonl')
+  const { code, out } = await holdfast('map', writeProject('chain', chain), '--observed', 'c.jsonl')
 
   assert.equal(code, 1)
   assert.match(out, /c +\.\.get\.\.> +a +UNDECLARED; observed: p50 5 ms/)
   assert.match(out, /error undeclared-edge {2}c>a\.get was used 1 time but is not declared/)
 })
 
-test('an invalid team, number, capacity or combination of flags is rejected by name', () => {
+test('an invalid team, number, capacity or combination of flags is rejected by name', async () => {
   const at = writeProject('chain', chain)
   const wrong = [
     [['--svg', 'map.svg', '--team', 'sales'], /shop has no team 'sales'/],
@@ -157,7 +141,7 @@ test('an invalid team, number, capacity or combination of flags is rejected by n
   ] as const
 
   for (const [options, pattern] of wrong) {
-    const { code, errors } = holdfast('map', at, ...options)
+    const { code, errors } = await holdfast('map', at, ...options)
     assert.deepEqual([code, pattern.test(errors)], [2, true], errors)
   }
 })

@@ -1,7 +1,7 @@
 /**
  * Tests that observed behavior never exceeds the bounds that the map declares.
  *
- * Twenty random systems are mapped and then simulated, including their SQL. With injected faults,
+ * Random systems are mapped and then simulated, including their SQL. With injected faults,
  * the longest wait, the request amplification and the retries on each edge are compared with the
  * map. Without faults, every combination of unavailable services is tried and weighted by its
  * probability. The total weight of the successful combinations must equal the declared
@@ -31,8 +31,9 @@ import { z } from 'zod'
 import { createPrng } from '../../../packages/dev/src/map/prng.ts'
 import { buildLayers } from '../../failures/support/layers.ts'
 import { createStockStub } from '../../failures/support/stock-stub.ts'
+import { byLevel } from '../../support/level.ts'
 
-const SYSTEMS = 20
+const SYSTEMS = byLevel({ push: 4, full: 20 })
 const SERVICES_MAX = 4
 
 /** The input of every query: a bit mask of the services that are down. */
@@ -185,7 +186,7 @@ test('with injected faults, waits, requests and retries stay within the bounds o
     assertCallsWithinBounds(map, result, seed)
   }
   t.diagnostic(`${retried} calls were retried`)
-  assert.ok(retried > 100, 'the faults caused enough retries')
+  assert.ok(retried > 5 * SYSTEMS, 'the faults caused enough retries')
 })
 
 function countRetried({ events }: RunResult): number {

@@ -9,7 +9,7 @@ import {
 import type { AttemptOutcome } from '../../../packages/holdfast/src/policy/attempts.ts'
 import { backoffMs } from '../../../packages/holdfast/src/policy/backoff.ts'
 import { percentile, seededRandom } from '../../support/queue-simulator.ts'
-import { type Measurement, type Paper, seeds } from './paper.ts'
+import { type Measurement, type Paper } from './paper.ts'
 
 /** The retry settings for the hops of a call chain. */
 interface Hop {
@@ -189,7 +189,7 @@ const published: Workload = { ...single, stragglers: 0.01 }
 const hedging: Paper = {
   id: 'N3',
   title: 'Hedging with 1.2% stragglers of 0.5 to 1.5 s (worst of 9 seeds)',
-  run: () => {
+  run: (seeds) => {
     // With the published 1%, the unhedged p99 would be a straggler in only half of the seeds.
     const without = seeds.map((seed) => measureTail(single, undefined, seed))
     const hedged = seeds.map((seed) => measureTail(single, new Hedge(), seed))
@@ -224,8 +224,8 @@ const hedging: Paper = {
         published: '5.0',
         accepted: { max: 5.5 },
       },
-      ...hedgedAtP99(),
-      ...fanOut(),
+      ...hedgedAtP99(seeds),
+      ...fanOut(seeds),
     ]
   },
 }
@@ -233,7 +233,7 @@ const hedging: Paper = {
 /**
  * Measures hedging at the 99th percentile, which only helps if at most 1% of calls are stragglers.
  */
-function hedgedAtP99(): readonly Measurement[] {
+function hedgedAtP99(seeds: readonly number[]): readonly Measurement[] {
   const hedged = seeds.map((seed) => measureTail(published, new Hedge({ quantile: 0.99 }), seed))
   return [
     {
@@ -255,7 +255,7 @@ function hedgedAtP99(): readonly Measurement[] {
 }
 
 /** Measures pages of 100 concurrent calls, where the slowest call determines the page's latency. */
-function fanOut(): readonly Measurement[] {
+function fanOut(seeds: readonly number[]): readonly Measurement[] {
   const pages: Workload = { ...published, calls: 150_000, callsPerPage: 100 }
   const slow = (createHedge: () => Hedge | undefined): number =>
     seeds.reduce((sum, seed) => sum + measureTail(pages, createHedge(), seed).slowPages, 0) /
@@ -299,28 +299,29 @@ function peak(delayMs: Delay, seed: number): number {
   return Math.max(...bins.values())
 }
 
-const peaks = (delayMs: Delay): readonly number[] => seeds.map((seed) => peak(delayMs, seed))
+const peaks = (seeds: readonly number[], delayMs: Delay): readonly number[] =>
+  seeds.map((seed) => peak(delayMs, seed))
 
 const jitter: Paper = {
   id: 'N13',
   title:
     'Peak retries per 10 ms when 1,000 callers fail together and retry three times (worst of 9 seeds)',
-  run: (): readonly Measurement[] => [
+  run: (seeds): readonly Measurement[] => [
     {
       what: 'no jitter (limits of 100, 200, 400 ms)',
-      ours: Math.min(...peaks((limitMs) => limitMs)),
+      ours: Math.min(...peaks(seeds, (limitMs) => limitMs)),
       published: '1000',
       accepted: { min: 1_000 },
     },
     {
       what: '±20% jitter (same limits)',
-      ours: Math.min(...peaks((limitMs, _, random) => limitMs * (0.8 + 0.4 * random()))),
+      ours: Math.min(...peaks(seeds, (limitMs, _, random) => limitMs * (0.8 + 0.4 * random()))),
       published: '259',
       accepted: { min: 200 },
     },
     {
       what: 'Holdfast: full jitter',
-      ours: Math.max(...peaks((_, retry, random) => backoffMs({ retry, roll: random() }))),
+      ours: Math.max(...peaks(seeds, (_, retry, random) => backoffMs({ retry, roll: random() }))),
       published: '161',
       accepted: { max: 200 },
     },

@@ -6,9 +6,9 @@
  * code 1 if any result is outside its accepted range.
  */
 import { papers } from './all.ts'
-import { formatRange, isAccepted, type Measurement, formatNumber } from './paper.ts'
+import { formatRange, isAccepted, type Measurement, formatNumber, SEEDS } from './paper.ts'
 
-const results = papers.map(({ id, title, run }) => ({ id, title, lines: run() }))
+const results = papers.map(({ id, title, run }) => ({ id, title, lines: run(SEEDS) }))
 if (process.argv.includes('--json')) printJson()
 else printTables()
 if (results.some(({ lines }) => !lines.every(isAccepted))) process.exitCode = 1

@@ -18,7 +18,7 @@ import {
 import type { BreakerOptions } from '../../../packages/holdfast/src/policy/circuit-breaker.ts'
 import { payments } from '../../support/payments.ts'
 import { QueueSimulator } from '../../support/queue-simulator.ts'
-import { type Measurement, type Paper, seeds } from './paper.ts'
+import { type Measurement, type Paper } from './paper.ts'
 
 interface Options {
   /** Calls per millisecond. The capacity is 1. */
@@ -229,7 +229,7 @@ const defaultBreaker = edge(payments, { only: 'all', deadline: '5s' }).balance.p
 const recovery: Paper = {
   id: 'N11',
   title: 'Seconds to recover from a 10 s stall at load 0.8 with 4 attempts (worst of 9 seeds)',
-  run: () => {
+  run: (seeds) => {
     const base = { load: 0.8, attemptsMax: 4 }
     const both = { ...base, hasBudget: true, hasAdmissionControl: true }
     const worst = (options: Options): number =>

@@ -13,7 +13,7 @@ import {
 } from '../../../packages/holdfast/src/policy/index.ts'
 import type { Criticality } from '../../../packages/holdfast/src/policy/admission.ts'
 import { percentile, QueueSimulator } from '../../support/queue-simulator.ts'
-import { type Measurement, type Paper, seeds } from './paper.ts'
+import { type Measurement, type Paper } from './paper.ts'
 
 /** The arrival rate, the cost of a request, and the service's overload protection. */
 export interface Load {
@@ -230,7 +230,10 @@ const falseShedding: Paper = {
  * Returns the goodput at 1.2 times the capacity with the given rule for rejecting dequeued
  * requests.
  */
-function goodputWithRule(rejectBelow: Required<Load>['rejectBelow']): number {
+function goodputWithRule(
+  rejectBelow: Required<Load>['rejectBelow'],
+  seeds: readonly number[],
+): number {
   const load = { hasAdmissionControl: false, rejectBelow, fromMs: 8_000, untilMs: 30_000 }
   const all = seeds.map((seed) => measureSteadyState(1.2, { ...load, seed }).goodPerSecond)
   return percentile(all, 0.5)
@@ -240,24 +243,29 @@ const deadlines: Paper = {
   id: 'N10',
   title:
     'Goodput per second by rejection rule, at 1.2x without admission control (median of 9 seeds)',
-  run: () => {
+  run: (seeds) => {
     return [
-      { what: 'nothing', ours: goodputWithRule('never'), published: '0', accepted: { max: 10 } },
+      {
+        what: 'nothing',
+        ours: goodputWithRule('never', seeds),
+        published: '0',
+        accepted: { max: 10 },
+      },
       {
         what: 'only expired requests',
-        ours: goodputWithRule('expired'),
+        ours: goodputWithRule('expired', seeds),
         published: '350',
         accepted: { max: 500 },
       },
       {
         what: 'remaining time below the median latency',
-        ours: goodputWithRule(0.5),
+        ours: goodputWithRule(0.5, seeds),
         published: '940',
         accepted: { min: 850 },
       },
       {
         what: 'Holdfast: remaining time below p90',
-        ours: goodputWithRule(0.9),
+        ours: goodputWithRule(0.9, seeds),
         published: '995 at p99',
         accepted: { min: 950 },
       },

@@ -14,15 +14,15 @@ export interface Measurement {
   readonly accepted: { readonly min?: number; readonly max?: number }
 }
 
-/** One experiment. It uses fixed seeds, so it is deterministic. */
+/** One experiment. The same seeds give the same results. */
 export interface Paper {
   readonly id: string
   readonly title: string
-  readonly run: () => readonly Measurement[]
+  readonly run: (seeds: readonly number[]) => readonly Measurement[]
 }
 
 /** The seeds for results that vary between runs, so that one lucky seed cannot make them pass. */
-export const seeds: readonly number[] = [1, 2, 3, 4, 5, 6, 7, 8, 9]
+export const SEEDS: readonly number[] = [1, 2, 3, 4, 5, 6, 7, 8, 9]
 
 /** Returns whether the result is within its accepted range. */
 export function isAccepted({

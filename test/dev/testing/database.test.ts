@@ -7,6 +7,8 @@ import { command, contract, query, service, sql, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 
 // For this name, the kit's seed would choose a database with only one connection.
 const NAME = 'payments'
@@ -38,8 +40,8 @@ const walletService = service(wallets, database, {
 test('forced policies apply in a simulation with faults, but not to its invariants', async () => {
   const visible = new Set<string>()
 
-  const { violations } = await simulate(system('bank', { services: [walletService] }), {
-    seeds: 4,
+  const result = await simulate(system('bank', { services: [walletService] }), {
+    seeds: byLevel({ push: 3, full: 4 }),
     workload: async (w) =>
       w.concurrently(6, async (id) => {
         await w.client(wallets).deposit({ id })
@@ -50,7 +52,8 @@ test('forced policies apply in a simulation with faults, but not to its invarian
     },
   })
 
-  assert.deepEqual([violations, [...visible]], [[], ['acme']])
+  assertProtected(result, ['crash'])
+  assert.deepEqual([...visible], ['acme'])
 })
 
 suite("a test's database", async () => {

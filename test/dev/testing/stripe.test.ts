@@ -7,6 +7,8 @@ import { test } from 'node:test'
 import { buildMap, renderMermaid } from 'holdfast-dev/map'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected, findFailure } from '../../support/seeds.ts'
 import { stripeStub } from './stripe/stub.ts'
 import { shop, till } from './stripe/system.ts'
 
@@ -37,6 +39,7 @@ test('a wrapped edge that the service does not declare stops it from starting', 
 })
 
 const ORDERS = 6
+const FAILING_SEED = 4
 
 const scenario: Scenario = {
   faults: ['response-loss', 'crash'],
@@ -52,19 +55,18 @@ const scenario: Scenario = {
 }
 
 test('under faults, the stub honors the key, and each seed has its own state', async () => {
-  const result = await simulate(shop, { ...scenario, seeds: 6 })
-  const again = await simulate(shop, { ...scenario, seeds: 6 })
+  const seeds = byLevel({ push: [1, 2, 3, FAILING_SEED], full: 6 })
+  const result = await simulate(shop, { ...scenario, seeds })
+  const again = await simulate(shop, { ...scenario, seeds })
 
-  assert.deepEqual(result.violations, [])
+  assertProtected(result, ['response-loss', 'crash'])
   assert.equal(again.traceHash, result.traceHash)
 })
 
 test('the simulator finds the double charge if the key is not passed to the SDK', async () => {
-  const { violations } = await simulate(shop, {
-    ...scenario,
-    seeds: 6,
-    environment: { FORGET_KEY: '1' },
-  })
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 6 }, (seeds) =>
+    simulate(shop, { ...scenario, seeds, environment: { FORGET_KEY: '1' } }),
+  )
 
   assert.deepEqual([...new Set(violations.map(({ check }) => check))], ['no order is paid twice'])
 })
