@@ -122,7 +122,7 @@ function subscriptionTargets(service: Service, filters: Target['filters']): Targ
       kind: 'subscription',
       declared: { ...UNLIMITED, concurrency },
       filters,
-      effect: `Events wait, and so do later events with the same key. If the backlog reaches its limit, ${event.contract} can no longer emit them.`,
+      effect: `Events wait, and so do later events with the same key. If the backlog reaches its limit, ${event.contract} can no longer emit them. Work that tries then runs again, and repeats its commands that have no idempotency key.`,
       refusal:
         event.backlog.overflow === 'drop'
           ? "its backlog has `overflow: 'drop'`, so delaying its events could lose them"

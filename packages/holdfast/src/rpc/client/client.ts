@@ -91,8 +91,8 @@ export interface ClientOptions {
 export interface CallListener {
   /** The positions of the handler's caller, which the calls send and advance. */
   readonly positions?: PositionSession
-  /** Runs before a command is called. */
-  readonly onCommand: () => void
+  /** Runs before a command is called, and rejects the call if it throws. */
+  readonly onCommand: (command: EdgeOperation, options: CallOptions) => void
   /** Runs when a call returns a degraded response. */
   readonly onDegraded: (degradation: Degradation) => void
 }
@@ -269,7 +269,7 @@ function createCallFunction(
     try {
       // Only `edge` creates references, and only for commands and queries.
       const reference = anyReference as EdgeOperation
-      if (reference.operation.kind === 'command') listener?.onCommand()
+      if (reference.operation.kind === 'command') listener?.onCommand(reference, callerOptions)
       const { runtime, runPipeline } = getPipeline(reference)
       const options =
         keys === undefined ? callerOptions : keys.withKey(reference, input, callerOptions)

@@ -39,7 +39,11 @@ test('a request that times out aborts the calls that its prepare phase made', as
   // The prepare phase reads no other fields of these two contexts.
   const work = runPreparePhase(
     { dependencies, serviceContext: {} } as never,
-    { input: charge, timed } as never,
+    {
+      input: charge,
+      timed,
+      route: { kind: 'operation', operation: pay.authorize.operation },
+    } as never,
     handler,
   )
   const failed = assert.rejects(work)

@@ -19,13 +19,18 @@ import {
   HoldfastError,
   isHoldfastError,
 } from '../../base/errors/index.ts'
-import type { Handler } from '../../model/index.ts'
+import {
+  type CallOptions,
+  type EdgeOperation,
+  type Handler,
+  invalidDeclaration,
+} from '../../model/index.ts'
 import { isPositionError } from '../../db/positions/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { unwrapOverride } from '../../policy/index.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
 import { trackIndirectRead } from './positions.ts'
-import type { ServerContext, RequestContext } from './types.ts'
+import { operationOf, type ServerContext, type RequestContext } from './types.ts'
 import { createPrepareContext } from './prepare-context.ts'
 import { isReadError } from './prepare-read.ts'
 
@@ -44,7 +49,8 @@ export async function runPreparePhase(
   assert(timed !== undefined, 'a handler runs after the `timeout` stage')
   const listener = {
     positions,
-    onCommand: () => {
+    onCommand: (command: EdgeOperation, options: CallOptions) => {
+      if (operationOf(incoming).kind === 'query') assertStableKey(command, options)
       incoming.hasCalledCommand = true
     },
     onDegraded: (degradation: Degradation) => {
@@ -96,4 +102,14 @@ function mapDependencyCode(code: Code): Code {
   if (status === 500 || status === 400) return 'HF_HANDLER_FAILED'
   if (code.startsWith('HF_CALL_') || code === 'HF_DEADLINE_EXPIRED') return code
   return status === 409 || status === 429 || status >= 502 ? 'HF_CALL_FAILED' : 'HF_HANDLER_FAILED'
+}
+
+/** A query is retried freely, and has no key from which the same key could be derived on each run. */
+function assertStableKey({ target, operation }: EdgeOperation, options: CallOptions): void {
+  const needsKey = operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
+  if (!needsKey || options.idempotencyKey !== undefined) return
+  throw invalidDeclaration(
+    `call to ${target}.${operation.name}`,
+    'each retry of this query would repeat the command with a new key. Pass an `idempotencyKey` that is the same on every run, or call it from a command',
+  )
 }

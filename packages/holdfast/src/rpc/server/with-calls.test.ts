@@ -4,7 +4,16 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import { command, contract, query, service, sql, system, withCalls } from '../../model/index.ts'
+import {
+  command,
+  contract,
+  edge,
+  query,
+  service,
+  sql,
+  system,
+  withCalls,
+} from '../../model/index.ts'
 import { engines } from '../../../../../test/support/databases.ts'
 import {
   createDatabaseWithTables,
@@ -43,6 +52,37 @@ for (const engine of engines) {
     assert.match((await look('select 1 where false')).text, /"missing"/)
     assert.equal((await look('select 1 as name')).json['code'], 'HF_HANDLER_FAILED')
     assert.equal((await look('delete from item')).json['code'], 'HF_HANDLER_FAILED')
+    await server.drain()
+  })
+
+  test(`${engine.name}: a query cannot call a command with a key that would differ on each retry`, async () => {
+    const bank = contract('bank', {
+      charge: command({ input: z.object({}), idempotencyKey: 'from-caller' }),
+    })
+    const toBank = edge(bank, { deadline: '100ms', only: 'all' })
+    const errors: string[] = []
+    const caller = service(shop, db, {
+      uses: [toBank],
+      handlers: {
+        look: withCalls(async ({ call, refuse }) => {
+          for (const options of [{}, { idempotencyKey: 'stable' }])
+            await call
+              .outcome(toBank.charge, {}, options)
+              .catch((error) => errors.push(String(error)))
+          return refuse.missing({})
+        }),
+      },
+    })
+    const callee = service(bank, db, { handlers: { charge: () => {} } })
+    const server = createTestServer(database, {
+      service: caller,
+      system: system('s', { services: [caller, callee] }),
+    })
+
+    await server.send({ path: '/shop/look', body: { text: '' } })
+
+    assert.equal(errors.length, 1)
+    assert.match(errors.join(), /bank\.charge.*each retry of this query would repeat the command/)
     await server.drain()
   })
 }
