@@ -16,7 +16,7 @@ type Run<Result> = (seeds: readonly number[]) => Promise<Result>
 type Predicate<Result> = (result: NoInfer<Result>) => boolean
 
 /** Returns a simulation that fails: by default with any violation within a run. Fails the test if there is none. */
-export async function findFailure<Result extends Verdict>(
+export async function findFailure<Result extends Verdict = SimulationResult>(
   search: Search & { readonly isFailure?: Predicate<Result> },
   run: Run<Result>,
 ): Promise<Result> {
@@ -27,7 +27,7 @@ export async function findFailure<Result extends Verdict>(
  * Returns a simulation of a protected system that reaches a rare state, such as a fault at a certain moment. Fails the
  * test if there is none, or if any seed that it tries has a violation.
  */
-export async function findProtectedRun<Result extends Verdict>(
+export async function findProtectedRun<Result extends Verdict = SimulationResult>(
   search: Search & { readonly isReached: Predicate<Result> },
   run: Run<Result>,
 ): Promise<Result> {
