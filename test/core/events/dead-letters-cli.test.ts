@@ -21,6 +21,7 @@ import { userName } from '../../../packages/holdfast/src/cli/operations/author.t
 import { market } from '../../../examples/market/system.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { runCli } from '../../support/command-line.ts'
+import { TEMPLATES } from '../../support/pglite-template.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const databases = new Map<string, Database>()
@@ -71,7 +72,10 @@ test('if another process holds an embedded database, the error names it and says
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-dead-'))
   const [first] = market.services
   assert.ok(first)
-  const held = await connectPglite({ directory: join(folder, 'db', first.name) })
+  const held = await connectPglite({
+    directory: join(folder, 'db', first.name),
+    templates: TEMPLATES,
+  })
 
   try {
     const { code, errors } = await runCli(['dead-letters', 'list', 'examples/market'], {

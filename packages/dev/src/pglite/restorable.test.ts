@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { restorable, type Restorable } from 'holdfast-dev/pglite-snapshot'
+import { openTemplate } from '../../../../test/support/pglite-template.ts'
 
 const migrations = [
   'create table orders (id serial primary key, cents int check (cents > 0))',
@@ -15,7 +16,9 @@ for (const by of ['memory', 'dump'] as const) {
     let shop: Restorable
 
     before(async () => {
-      shop = await restorable({ migrations, by })
+      // One run of `initdb` is enough to cover it.
+      const pglite = by === 'dump' ? { loadDataDir: await openTemplate() } : {}
+      shop = await restorable({ migrations, by, pglite })
     })
 
     after(() => shop.close())
@@ -51,18 +54,17 @@ for (const by of ['memory', 'dump'] as const) {
       assert.deepEqual(await shop.database.query(count).then(rowsOf), [{ orders: 1 }])
       await fork.close()
     })
+
+    if (by === 'memory')
+      test('restore fails while a transaction is open', async () => {
+        await shop.database.exec('begin')
+
+        await assert.rejects(shop.restore(), /a transaction is open/)
+
+        await shop.database.exec('rollback')
+        await shop.restore()
+      })
   })
 }
-
-test('restore fails while a transaction is open', async () => {
-  const shop = await restorable({ migrations })
-  await shop.database.exec('begin')
-
-  await assert.rejects(shop.restore(), /a transaction is open/)
-
-  await shop.database.exec('rollback')
-  await shop.restore()
-  await shop.close()
-})
 
 const rowsOf = ({ rows }: { readonly rows: unknown[] }): unknown[] => rows

@@ -13,6 +13,7 @@ import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index
 import { waitUntil } from '../../../support/broker-rig.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { linkTemplate } from '../../../support/pglite-template.ts'
 import { carts as contract, cartsEdge as carts, shop } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 
@@ -63,6 +64,7 @@ describe('operating a sharded service', () => {
 
   test('without URLs, each shard is an embedded database', async () => {
     await using directory = await mkdtempDisposable(join(tmpdir(), 'holdfast-shards-'))
+    await linkTemplate(directory.path)
     const running = await serve(shop, { environment: { PORT: '0', HOLDFAST_DIR: directory.path } })
     try {
       const gauges = readGauges(shop, await running.inspect()).filter(
