@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { signWebhook, simulate, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'
+import { byLevel } from '../../support/level.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 import { behaviors, type Target } from './behaviors.ts'
 import { notesSystem } from './notes.ts'
 
@@ -33,29 +35,34 @@ test('the public API behaves in the simulator as it does on a real server', asyn
 })
 
 test('a webhook that is redelivered until it is acknowledged takes effect once', async () => {
-  const { violations, faultsFired } = await simulate(notesSystem(), {
-    seeds: 8,
-    workload: (world) =>
-      world.concurrently(6, async (index) => {
-        const id = `evt_${index % 3}`
-        const body = JSON.stringify({ id })
-        for (let attempt = 0; attempt < 200; attempt += 1) {
-          const init = {
-            method: 'POST',
-            body,
-            headers: signWebhook('standard', { id, body }),
-            signal: AbortSignal.timeout(6_000),
-          }
-          if ((await send('/hooks/standard', init).catch(() => undefined))?.ok === true) return
-          await world.sleep('500ms')
-        }
-      }),
-    finally: {
-      'each event was stored once': async ({ sql }) =>
-        (await sql('notes')`select id from note`).length === 3,
+  await findProtectedRun(
+    {
+      recorded: 1,
+      searchUpTo: byLevel({ push: 20, full: 8 }),
+      isReached: ({ faultsFired }) => 'response-loss' in faultsFired,
     },
-  })
-
-  assert.deepEqual(violations, [])
-  assert.notDeepEqual(faultsFired, {})
+    (seeds: readonly number[]) =>
+      simulate(notesSystem(), {
+        seeds,
+        workload: (world) =>
+          world.concurrently(6, async (index) => {
+            const id = `evt_${index % 3}`
+            const body = JSON.stringify({ id })
+            for (let attempt = 0; attempt < 200; attempt += 1) {
+              const init = {
+                method: 'POST',
+                body,
+                headers: signWebhook('standard', { id, body }),
+                signal: AbortSignal.timeout(6_000),
+              }
+              if ((await send('/hooks/standard', init).catch(() => undefined))?.ok === true) return
+              await world.sleep('500ms')
+            }
+          }),
+        finally: {
+          'each event was stored once': async ({ sql }) =>
+            (await sql('notes')`select id from note`).length === 3,
+        },
+      }),
+  )
 })

@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { contract, external, system } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { createTestIssuer } from 'holdfast-dev/tokens'
+import { byLevel } from '../../support/level.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 import { notes, notesSystem } from './notes-system.ts'
 
 const USERS = [
@@ -36,9 +38,14 @@ const scenario: SimulateOptions = {
 
 for (const options of [{}, { broker: 'reliable' }] as const)
   test(`${'broker' in options ? 'through a broker' : 'over HTTP'}, the principal reaches the subscriber`, async () => {
-    const { violations } = await simulate(notesSystem(), { ...scenario, ...options, seeds: 4 })
-
-    assert.deepEqual(violations, [])
+    await findProtectedRun(
+      {
+        recorded: 1,
+        searchUpTo: byLevel({ push: 20, full: 4 }),
+        isReached: ({ faultsFired }) => 'response-loss' in faultsFired,
+      },
+      (seeds: readonly number[]) => simulate(notesSystem(), { ...scenario, ...options, seeds }),
+    )
   })
 
 test('tokens are verified with keys from a simulated issuer, deterministically and off the trace', async () => {

@@ -8,6 +8,8 @@ import { command, contract, event, service, sql, subscribe, system, withPrepare 
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../dev/sim/small-system.ts'
+import { byLevel } from '../../support/level.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 
 const EVENTS = 72
 const KEYS = 24
@@ -23,8 +25,8 @@ const writers = contract('writers', {
 const databaseOf = (name: string) =>
   sql({ migrations: new URL(`../../stress/world/${name}/`, import.meta.url) })
 
-/** Runs handlers that take 200 ms, and returns the most that ran at once. */
-async function run(hasPrepare: boolean, options: Partial<SimulateOptions>): Promise<number> {
+/** Runs handlers that take 200 ms, and adds the most that ran at once to the result. */
+async function run(hasPrepare: boolean, options: Partial<SimulateOptions>) {
   let [running, peak] = [0, 0]
   const work = async (): Promise<void> => {
     running += 1
@@ -56,7 +58,7 @@ async function run(hasPrepare: boolean, options: Partial<SimulateOptions>): Prom
       ),
     ],
   })
-  const { violations } = await simulate(system('shop', { services: [producer, consumer] }), {
+  const result = await simulate(system('shop', { services: [producer, consumer] }), {
     workload: async (world) => {
       for (let attempts = 0; attempts < 200; attempts += 1) {
         if ((await world.client(writers).write.outcome({})).kind === 'ok') return
@@ -72,20 +74,28 @@ async function run(hasPrepare: boolean, options: Partial<SimulateOptions>): Prom
     },
     ...options,
   })
-  assert.deepEqual(violations, [])
-  return peak
+  assert.deepEqual(result.violations, [])
+  return { ...result, peak }
 }
 
 test('two instances run twice as many handlers as one', async () => {
   const peaks: number[] = []
   for (const readers of [1, 2])
-    peaks.push(await run(true, { seeds: [1], faults: [], instances: { readers } }))
+    peaks.push((await run(true, { seeds: [1], faults: [], instances: { readers } })).peak)
 
   assert.deepEqual(peaks, [5, 10])
 })
 
 for (const hasPrepare of [false, true]) {
   test(`each key keeps its order under faults, with ${hasPrepare ? 'single events' : 'batches'}`, async () => {
-    await run(hasPrepare, { seeds: 3, instances: { writers: 2, readers: 3 } })
+    await findProtectedRun(
+      {
+        recorded: 1,
+        searchUpTo: byLevel({ push: 20, full: 3 }),
+        isReached: ({ faultsFired }) => 'crash' in faultsFired,
+      },
+      (seeds: readonly number[]) =>
+        run(hasPrepare, { seeds, instances: { writers: 2, readers: 3 } }),
+    )
   })
 }

@@ -7,6 +7,8 @@ import {
   MemorySink,
   type MetricKey,
 } from '../../../packages/holdfast/src/host/metrics/index.ts'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 import { notebook, notes } from './notes.ts'
 
 function total(sink: MemorySink, metric: MetricKey, wanted: Labels = {}): number {
@@ -20,9 +22,9 @@ function total(sink: MemorySink, metric: MetricKey, wanted: Labels = {}): number
 
 test('counters equal the committed rows, although requests and events are repeated', async () => {
   const sink = new MemorySink()
-  const seeds = 8
+  const seeds = byLevel({ push: 3, full: 8 })
 
-  const { violations } = await simulate(notebook, {
+  const result = await simulate(notebook, {
     seeds,
     faults: [
       'request-loss',
@@ -46,7 +48,7 @@ test('counters equal the committed rows, although requests and events are repeat
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['response-loss'])
   assert.equal(total(sink, 'emitted'), seeds * 10)
   assert.equal(total(sink, 'consumed', { outcome: 'ok' }), seeds * 10)
   assert.ok(total(sink, 'consumed', { outcome: 'duplicate' }) > 0)

@@ -6,15 +6,18 @@ import { test } from 'node:test'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { ReplicaSet } from '../../../packages/holdfast/src/features/replicas/router.ts'
 import { InboxWatcher } from '../../../packages/holdfast/src/rpc/server/receipts/inbox-watcher.ts'
-import { buildBlog } from '../../support/read-model/system.ts'
 import { byLevel } from '../../support/level.ts'
+import { buildBlog } from '../../support/read-model/system.ts'
+import { assertProtected, findFailure, findProtectedRun } from '../../support/seeds.ts'
 
 /** Two users post and read. `missed` counts the unmarked responses that lack the post. */
-async function postAndRead(options: Partial<Scenario> & { seeds?: number }, isSharded = false) {
+async function postAndRead(
+  options: Partial<Scenario> & { seeds: readonly number[] },
+  isSharded = false,
+) {
   const { blog, web } = buildBlog({ isSharded })
   const counts = { fresh: 0, missed: 0 }
-  const { violations } = await simulate(blog, {
-    seeds: byLevel({ push: 3, full: 12 }),
+  const result = await simulate(blog, {
     ...options,
     workload: (w) =>
       w.concurrently(2, async (user) => {
@@ -29,26 +32,37 @@ async function postAndRead(options: Partial<Scenario> & { seeds?: number }, isSh
         }
       }),
   })
-  return { violations, ...counts }
+  return { ...result, ...counts }
 }
 
-for (const [name, options, isSharded] of [
-  ['replicas', {}, false],
-  ['a faulty broker', { broker: 'faulty' }, false],
-  ['a sharded reader', {}, true],
+for (const [name, options, isSharded, recorded] of [
+  ['replicas', {}, false, 2],
+  ['a faulty broker', { broker: 'faulty' }, false, 1],
+  ['a sharded reader', {}, true, 3],
 ] as const) {
   test(`with ${name} and all faults, a response has the caller's write or is marked as stale`, async () => {
-    const { violations, fresh, missed } = await postAndRead(options, isSharded)
-
-    assert.deepEqual(violations, [])
-    assert.equal(missed, 0)
-    assert.ok(fresh > 0)
+    await findProtectedRun(
+      {
+        recorded,
+        searchUpTo: 12,
+        isReached: ({ fresh, faultsFired }) => fresh > 0 && 'crash' in faultsFired,
+      },
+      async (seeds: readonly number[]) => {
+        const result = await postAndRead({ ...options, seeds }, isSharded)
+        assert.equal(result.missed, 0)
+        return result
+      },
+    )
   })
 }
 
 test('the simulator finds a query that does not wait', async (t) => {
   t.mock.method(InboxWatcher.prototype, 'findMissing', async () => new Set())
-  const [found] = (await postAndRead({ seeds: 3 }, true)).violations
+  const { violations } = await findFailure(
+    { recorded: 3, searchUpTo: byLevel({ push: 12, full: 3 }) },
+    (seeds) => postAndRead({ seeds }, true),
+  )
+  const [found] = violations
 
   assert.equal(found?.check, "feed.list reads its caller's writes")
   assert.match(found.detail, /did not see the effect of articles\.posted/)
@@ -56,7 +70,16 @@ test('the simulator finds a query that does not wait', async (t) => {
 
 test('the simulator finds a query that waits, but then reads a replica without the event', async (t) => {
   t.mock.method(ReplicaSet.prototype, 'track', (_: unknown, work: () => unknown) => work())
-  const [found] = (await postAndRead({ seeds: 3, faults: ['replica-pause'] })).violations
+  const { violations } = await findFailure(
+    { recorded: 1, searchUpTo: byLevel({ push: 12, full: 3 }) },
+    (seeds) => postAndRead({ seeds, faults: ['replica-pause'] }),
+  )
+  const [found] = violations
 
-  assert.match(found?.detail ?? '', /did not see the effect of articles\.posted/)
+  assert.ok(found)
+  assert.match(found.detail, /did not see the effect of articles\.posted/)
+
+  t.mock.restoreAll()
+  const faults = ['replica-pause'] as const
+  assertProtected(await postAndRead({ seeds: [found.seed], faults }), faults)
 })

@@ -8,6 +8,8 @@ import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { declareShop } from '../../support/kafka-shop/system.ts'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 
 test('a test publishes to a topic, and its message ID drops a second copy', async (context) => {
   const { shop, billing } = declareShop('shop', { topic: { messageId: ({ key }) => key } })
@@ -29,8 +31,8 @@ test('a test publishes to a topic, and its message ID drops a second copy', asyn
 
 test("a scenario's messages take effect once under faults, and published events leave the outbox", async () => {
   const { shop, billing, orders } = declareShop('shop')
-  const { violations } = await simulate(shop, {
-    seeds: 4,
+  const result = await simulate(shop, {
+    seeds: byLevel({ push: 3, full: 4 }),
     workload: async (world) => {
       await world.client(orders).send.outcome({ event: 'shipped', steps: [{ key: 'a', n: 1 }] })
       for (const n of [1, 2, 2, 3])
@@ -51,7 +53,7 @@ test("a scenario's messages take effect once under faults, and published events 
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })
 
 test('with tenancy, a handler acts for the tenant that its subscription looks up', async (context) => {

@@ -19,6 +19,8 @@ import {
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 import { db, INSERT_RUN } from './jobs/system.ts'
 
 const Slot = z.object({ slot: z.string() })
@@ -75,6 +77,7 @@ test('each slot commits once, in order, with its call and its event, under all f
   const { violations, coverage } = await simulate(
     release('only', { cron: '*/4 * * * * *', missed: 'all', maxCatchUp: 1_000 }),
     {
+      // Few seeds repeat a slot after its call, so a push needs all of these.
       seeds: 6,
       allow,
       instances: { jobs: 3 },
@@ -132,36 +135,37 @@ test('two schedules that make the same call in the same slot each take effect', 
 
 test('a rolling deploy switches to the new expression once', async () => {
   let sawOld = false
-  const { violations } = await simulate(release('new', { cron: '1-59/2 * * * * *' }), {
-    seeds: 3,
-    allow,
-    faults: [],
-    instances: { jobs: 3 },
-    previousVersion: release('old', { cron: '*/2 * * * * *' }),
-    workload: (world) => world.sleep('40s'),
-    eventually: {
-      'the new release runs': async ({ sql }) =>
-        assert.ok((await sql('jobs')`select from run where release = 'new'`).length > 2),
-    },
-    finally: {
-      'even slots are followed by odd slots': async ({ sql }) => {
-        const slots = seconds(
-          await sql('jobs')`select extract(epoch from slot) as second from run order by place`,
-        )
-        const parities = slots.map((each) => each % 2).join('')
-        sawOld ||= parities.startsWith('0')
-        assert.match(parities, /^0*1+$/)
-      },
-    },
-  })
-
-  assert.deepEqual(violations, [])
-  assert.ok(sawOld)
+  await findProtectedRun(
+    { recorded: 1, searchUpTo: byLevel({ push: 20, full: 3 }), isReached: () => sawOld },
+    (seeds) =>
+      simulate(release('new', { cron: '1-59/2 * * * * *' }), {
+        seeds,
+        allow,
+        faults: [],
+        instances: { jobs: 3 },
+        previousVersion: release('old', { cron: '*/2 * * * * *' }),
+        workload: (world) => world.sleep('40s'),
+        eventually: {
+          'the new release runs': async ({ sql }) =>
+            assert.ok((await sql('jobs')`select from run where release = 'new'`).length > 2),
+        },
+        finally: {
+          'even slots are followed by odd slots': async ({ sql }) => {
+            const slots = seconds(
+              await sql('jobs')`select extract(epoch from slot) as second from run order by place`,
+            )
+            const parities = slots.map((each) => each % 2).join('')
+            sawOld ||= parities.startsWith('0')
+            assert.match(parities, /^0*1+$/)
+          },
+        },
+      }),
+  )
 })
 
 test('a release that removes a schedule starts and settles', async () => {
   const { violations } = await simulate(release('new', undefined), {
-    seeds: 2,
+    seeds: byLevel({ push: 1, full: 2 }),
     allow,
     faults: [],
     instances: { jobs: 2 },

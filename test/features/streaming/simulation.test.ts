@@ -3,22 +3,30 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { byLevel } from '../../support/level.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 import { Behavior, createGallery, HEADERS } from './gallery.ts'
 import { fillAlbum } from './workload.ts'
 
 const studio = createGallery(new Behavior(), { isSharded: true })
 
 test('each upload is announced once and in order, without a reload', async () => {
-  const { violations, faultsFired } = await simulate(studio, {
-    workload: async (w) =>
-      void (await Promise.all(['x', 'y', 'z'].map((album) => fillAlbum(w, album)))),
-    instances: { gallery: 2 },
-    faults: ['shard-move', 'shard-revert', 'response-loss', 'duplicate', 'crash'],
-    faultDuration: '8s',
-    seeds: 2,
-  })
-  assert.deepEqual(violations, [])
-  assert.ok((faultsFired['shard-move'] ?? 0) > 0)
+  await findProtectedRun(
+    {
+      recorded: 1,
+      searchUpTo: byLevel({ push: 20, full: 2 }),
+      isReached: ({ faultsFired }) => 'shard-move' in faultsFired,
+    },
+    (seeds: readonly number[]) =>
+      simulate(studio, {
+        workload: async (w) =>
+          void (await Promise.all(['x', 'y', 'z'].map((album) => fillAlbum(w, album)))),
+        instances: { gallery: 2 },
+        faults: ['shard-move', 'shard-revert', 'response-loss', 'duplicate', 'crash'],
+        faultDuration: '8s',
+        seeds,
+      }),
+  )
 })
 
 test('a push to a channel of another bucket fails instead of being lost', async () => {

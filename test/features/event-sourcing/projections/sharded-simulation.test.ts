@@ -5,6 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Projection, projection, type SqlExecutor } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { byLevel } from '../../../support/level.ts'
+import { findProtectedRun } from '../../../support/seeds.ts'
 import { account, ledger, selectDifferences, shardedRelease, totals } from './ledger/system.ts'
 
 /** `test:extended` sets this to try more seeds. */
@@ -47,20 +49,26 @@ const scenario: SimulateOptions = {
 const both = shardedRelease([totals(1, { batchSize: 2 }), totals(2, { mode: 'inline' })])
 
 test('projections apply each event once through moves, reverts and crashes', async () => {
-  const { violations, unreached, faultsFired } = await simulate(both, {
-    ...scenario,
-    seeds: 2 * SCALE,
-    faults: ['shard-move', 'shard-revert', 'crash', 'response-loss'],
-  })
-
-  assert.deepEqual([violations, unreached], [[], []])
-  assert.ok((faultsFired['crash'] ?? 0) > 0)
+  await findProtectedRun(
+    {
+      recorded: 1,
+      searchUpTo: byLevel({ push: 20, full: 2 * SCALE }),
+      isReached: ({ unreached, faultsFired }) => unreached.length === 0 && 'crash' in faultsFired,
+    },
+    (seeds: readonly number[]) =>
+      simulate(both, {
+        ...scenario,
+        seeds,
+        faults: ['shard-move', 'shard-revert', 'crash', 'response-loss'],
+      }),
+  )
 })
 
 test('projections apply each event once under all faults', async () => {
-  const { violations } = await simulate(both, { ...scenario, seeds: SCALE })
+  const { violations, faultsFired } = await simulate(both, { ...scenario, seeds: SCALE })
 
   assert.deepEqual(violations, [])
+  assert.notDeepEqual(faultsFired, {})
 })
 
 test('the rehearsal names a projection that writes the rows of another bucket', async () => {

@@ -4,11 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { byLevel } from '../../../support/level.ts'
+import { findProtectedRun } from '../../../support/seeds.ts'
 import { ledger, release, selectDifferences, totals } from './ledger/system.ts'
 
 function scenario(isInline: boolean): SimulateOptions {
   return {
-    seeds: 4,
     instances: { ledger: 2 },
     workload: (world) =>
       world.concurrently(3, async (client) => {
@@ -41,13 +42,19 @@ for (const mode of ['async', 'inline'] as const) {
   test(`${mode}: a version that is built during a rolling deploy, under all faults, equals the incremental one`, async () => {
     const [v1, v2] = [totals(1, { mode, batchSize: 2 }), totals(2, { mode, batchSize: 2 })]
 
-    const { violations, coverage } = await simulate(release([v1, v2]), {
-      ...scenario(mode === 'inline'),
-      previousVersion: release([v1]),
-    })
-
-    assert.deepEqual(violations, [])
-    assert.ok(coverage.some(({ faults }) => faults['crash']))
+    await findProtectedRun(
+      {
+        recorded: 1,
+        searchUpTo: byLevel({ push: 20, full: 4 }),
+        isReached: ({ coverage }) => coverage.some(({ faults }) => faults['crash']),
+      },
+      (seeds: readonly number[]) =>
+        simulate(release([v1, v2]), {
+          ...scenario(mode === 'inline'),
+          seeds,
+          previousVersion: release([v1]),
+        }),
+    )
   })
 }
 

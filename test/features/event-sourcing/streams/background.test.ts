@@ -15,6 +15,7 @@ import {
 } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { assertProtected } from '../../../support/seeds.ts'
 import { readerDatabase as database } from './accounts.ts'
 
 const Job = z.object({ id: z.string() })
@@ -59,7 +60,7 @@ const jobsService = service(jobs, database, {
 })
 
 test('background work appends once for each event, saga and slot', async () => {
-  const { violations } = await simulate(system('jobs', { services: [jobsService] }), {
+  const result = await simulate(system('jobs', { services: [jobsService] }), {
     seeds: 3,
     instances: { jobs: 2 },
     workload: (w) =>
@@ -85,5 +86,5 @@ test('background work appends once for each event, saga and slot', async () => {
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })
