@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { redrive } from '../../packages/holdfast/src/events/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
@@ -18,6 +19,7 @@ import {
   type RigOptions,
   waitUntil,
 } from '../support/broker-rig.ts'
+import { byLevel } from '../support/level.ts'
 
 /** A broker to test, with the subscription options to test it with. */
 export interface BrokerUnderTest {
@@ -68,7 +70,7 @@ export function defineBrokerSuite({
       await withFixture({}, async (rig) => {
         await rig.emit('placed', buildSteps(40))
 
-        await waitUntil('all events are consumed', async () => (await rig.seen()).length >= 120)
+        await waitUntil('all events are consumed', async () => (await rig.count()) >= 120)
         await waitUntil('the outbox is empty', async () => (await rig.outboxRows()).length === 0)
         await waitUntil(
           'the broker is empty',
@@ -211,7 +213,7 @@ export function defineBrokerSuite({
         await rig.emit('placed', buildSteps(200).slice(300))
         await interrupted
 
-        await waitUntil('all events are consumed', async () => (await rig.seen()).length >= 600)
+        await waitUntil('all events are consumed', async () => (await rig.count()) >= 600)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(200), b: upTo(200), c: upTo(200) })
         assert.deepEqual(await rig.deadLetters(), [])
       })
@@ -226,6 +228,8 @@ export function defineBrokerSuite({
           )
         let count = 0
         await waitUntil('the broker rejects new messages', async () => {
+          // An end-to-end delivery fails only at its timeout, and the backlog grows until then.
+          if (count > 2 * STORED_MESSAGES_MAX) await pause(byLevel({ push: 250, full: 0 }))
           count += 1
           await rig.emit(
             'placed',
@@ -244,10 +248,7 @@ export function defineBrokerSuite({
 
         await rig.startConsumer()
 
-        await waitUntil(
-          'all events are consumed',
-          async () => (await rig.seen()).length >= 3 * count,
-        )
+        await waitUntil('all events are consumed', async () => (await rig.count()) >= 3 * count)
         assert.deepEqual(byKey(await rig.seen()), {
           a: upTo(count),
           b: upTo(count),

@@ -18,6 +18,7 @@ import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/
 import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { installGlobals } from '../../packages/dev/src/sim/node/patch/install.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
 
 const SCHEMA = `
   drop table if exists entry, name, account;
@@ -27,7 +28,7 @@ const SCHEMA = `
   insert into account select id, 100 from generate_series(1, 3) as id`
 
 const SESSIONS = 3
-const SCHEDULES = 60
+const SCHEDULES = byLevel({ push: 30, full: 60 })
 const STEPS = 60
 
 /**
@@ -228,7 +229,9 @@ describe('the interleaver compared with a real server', () => {
     }
 
     assert.ok(
-      counts.completed > 1_000 && counts.waited > 50 && counts.deadlocks > 0,
+      counts.completed > byLevel({ push: 500, full: 1_000 }) &&
+        counts.waited > byLevel({ push: 25, full: 50 }) &&
+        counts.deadlocks > 0,
       JSON.stringify(counts),
     )
     assert.ok(counts.lost < counts.completed / 50, JSON.stringify(counts))

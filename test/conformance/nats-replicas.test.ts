@@ -17,6 +17,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/b
 import { NatsQueues } from '../../packages/holdfast/src/adapters/nats/queues.ts'
 import { EDGE, waitUntil } from '../support/broker-rig.ts'
 import { eventSystem } from '../support/event-world.ts'
+import { byLevel } from '../support/level.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 
 const noNetwork = {
@@ -145,7 +146,7 @@ describe('stream replicas', () => {
 
   test('S5: a full stream keeps making progress and loses no messages', async () => {
     const queues = await openQueues('full', 20)
-    const messageCount = 150
+    const messageCount = byLevel({ push: 50, full: 150 })
     const parts = Array.from({ length: PARTITIONS }, (_, part) => part)
     const ids = Array.from({ length: messageCount }, (_, n) => String(n))
     let rejections = 0

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
 import { registerOperations } from '../../../packages/holdfast/src/host/admin/index.ts'
 import { eventually } from '../../chaos/console-process.ts'
+import { isFull } from '../../support/level.ts'
 import { assertAuditedOnce, byCommand, CHANGES, type Request } from './changes.ts'
 import { startOffice, TOKENS } from './rig.ts'
 
@@ -22,6 +23,8 @@ test('every changing operation has a case', () => {
 
 for (const isSharded of [false, true]) {
   for (const route of ['command line', 'admin API']) {
+    // A push checks the command line with shards, and a service without shards through the API.
+    if (!isFull && !isSharded && route === 'command line') continue
     test(`the ${route} audits each change once, ${isSharded ? 'with' : 'without'} shards`, async (t) => {
       await using started = await startOffice(isSharded)
       const { office, databases } = started

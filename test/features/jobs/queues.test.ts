@@ -3,6 +3,7 @@ import { suite, test } from 'node:test'
 import { job } from 'holdfast'
 import { purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
 import { engines } from '../../support/databases.ts'
+import { isFull } from '../../support/level.ts'
 import { database, defaults, entries, eventually, Gate, JobRig, log, media } from './rig.ts'
 
 const logging = job(media, database, {
@@ -136,22 +137,24 @@ for (const engine of engines) {
       end()
     })
 
-    test('a new worker reaches every key and tenant behind more blocked ones than it remembers', async () => {
-      const encode = job(media, database, {
-        ...defaults,
-        key: (input) => input,
-        rate: { maxPerKey: 1, per: '1d' },
-        run() {},
+    // A push checks this on PostgreSQL.
+    if (isFull || engine.name === 'postgres')
+      test('a new worker reaches every key and tenant behind more blocked ones than it remembers', async () => {
+        const encode = job(media, database, {
+          ...defaults,
+          key: (input) => input,
+          rate: { maxPerKey: 1, per: '1d' },
+          run() {},
+        })
+        await using rig = await JobRig.open(engine, { jobs: [encode] })
+        await rig.stop()
+        await rig.outside().enqueueMany(
+          encode,
+          entries(1_000, (index) => String(index % 500)),
+        )
+        await rig.db.query('update hf.job set tenant = key where key::int < 250')
+        await rig.addInstance({ jobs: [encode] })
+        await eventually(() => rig.count('completed') === 500)
       })
-      await using rig = await JobRig.open(engine, { jobs: [encode] })
-      await rig.stop()
-      await rig.outside().enqueueMany(
-        encode,
-        entries(1_000, (index) => String(index % 500)),
-      )
-      await rig.db.query('update hf.job set tenant = key where key::int < 250')
-      await rig.addInstance({ jobs: [encode] })
-      await eventually(() => rig.count('completed') === 500)
-    })
   })
 }

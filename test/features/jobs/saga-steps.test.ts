@@ -5,6 +5,7 @@ import { job, saga, service } from 'holdfast'
 import { z } from 'zod'
 import { retrySaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
 import { engines } from '../../support/databases.ts'
+import { byLevel } from '../../support/level.ts'
 import { defaults as common, rooms, SagaRig, trips } from '../sagas/rig.ts'
 import { database, defaults, eventually, JobRig, log, media, until } from './rig.ts'
 
@@ -151,6 +152,7 @@ for (const engine of engines) {
     })
 
     test('a fan-out runs each item once within its concurrency, and counts the failures that it allows', async () => {
+      const items = byLevel({ push: 60, full: 150 })
       const unfinished: number[] = []
       const send = job(media, database, {
         ...defaults,
@@ -159,7 +161,7 @@ for (const engine of engines) {
           unfinished.push(
             (await read((tx) => tx.query('select from hf.job where expires_at is null'))).rowCount,
           )
-          return input % 50 === 0 ? fail('bounced') : undefined
+          return input % (items / 3) === 0 ? fail('bounced') : undefined
         },
       })
       const flow = saga(media, database, {
@@ -168,14 +170,14 @@ for (const engine of engines) {
           steps.fanOut('all', send, {
             concurrency: 10,
             maxFailures: 3,
-            items: ({ after = -1, limit }) => range(after + 1, limit, 150),
+            items: ({ after = -1, limit }) => range(after + 1, limit, items),
             save: ({ completed, failed }) => ({ note: `${completed}/${failed}` }),
           }),
       })
       await using rig = await JobRig.open(engine, { sagas: [flow], jobs: [send] }, 2)
       await rig.handle(({ sagas }) => sagas.start(flow, { id: 'a' }))
-      assert.equal((await until(rig, flow, 'a', 'completed')).state.note, '147/3')
-      assert.deepEqual([unfinished.length, Math.max(...unfinished)], [150, 10])
+      assert.equal((await until(rig, flow, 'a', 'completed')).state.note, `${items - 3}/3`)
+      assert.deepEqual([unfinished.length, Math.max(...unfinished)], [items, 10])
     })
 
     test('each cycle has its own keys and pivot, and a cancellation after the pivot ends the next one', async () => {

@@ -7,12 +7,13 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { byLevel } from '../../../support/level.ts'
 
 const LIBRARIES = ['zod', 'valibot', 'arktype', 'other']
 const FIELDS = ['rows', 'record', 'strict', 'union', 'tree']
 const ITEMS = ['{}', '[]', '0', '""', 'null', '{"f0":0}', '[{},{}]', '{"rows":[{}]}']
 const BODY_BYTES = 1_000_000
-const REQUESTS_PER_LIBRARY = 10
+const REQUESTS_PER_LIBRARY = FIELDS.length * byLevel({ push: 1, full: 2 })
 
 /** A request takes about 100 ms on average. Without the limits, the first one takes the heap. */
 const CPU_MS_PER_REQUEST_MAX = 3_000

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { follow, type SqlExecutor } from 'holdfast'
 import { engines } from '../../../support/databases.ts'
+import { byLevel } from '../../../support/level.ts'
 import { account, bank, createFollower, deposit, open, toBank } from './accounts.ts'
 import { StreamRig } from './rig.ts'
 
@@ -36,14 +37,17 @@ for (const engine of engines) {
   test(`${engine.name}: a follower that is deployed first waits for the owner, and takes over under load`, async () => {
     await using rig = await StreamRig.open(engine, { hasTenancy: true })
     const senders = [{ tenant: 'acme' }, { tenant: `ü:${'𠮷'.repeat(253)}` }]
-    for (const sender of senders) for (const id of ['a', 'b']) await append(rig, id, 210, sender)
+    for (const sender of senders) {
+      await append(rig, 'a', 210, sender)
+      await append(rig, 'b', byLevel({ push: 10, full: 210 }), sender)
+    }
     const release = { hasTenancy: true, follower: createFollower() }
 
     await rig.deploy('reports', release)
     await rig.waitFor('reports', `select last_error = 'HF_STREAM_NOT_SUBSCRIBED' from hf.follower`)
     assert.deepEqual(await rig.column('reports', 'select 1 from seen'), [])
     await rig.deploy('bank', release)
-    for (let round = 0; round < 10; round += 1) {
+    for (let round = 0; round < byLevel({ push: 5, full: 10 }); round += 1) {
       const load = senders.flatMap((sender) =>
         ['a', 'b', `new${round}`].map((id) => append(rig, id, 2, sender)),
       )

@@ -8,6 +8,7 @@ import { recoverStalledCutOvers } from '../../../../packages/holdfast/src/featur
 import { readDirectory } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { type DatabaseEngine, engines } from '../../../support/databases.ts'
+import { isFull } from '../../../support/level.ts'
 import { eventually, type ExtraTables, MoveRig, unreachable } from './rig.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'
 
@@ -54,7 +55,10 @@ for (const engine of engines) {
     await assert.rejects(rig.mover().revert(move.id), /is already reverted: .* on 'a'/)
     await rig.assertIntact()
   })
+}
 
+// A push runs the remaining tests only on PostgreSQL.
+for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')) {
   test(`${engine.name}: a retry that straddles a move replays its response`, async () => {
     await using rig = await open(engine)
     const request = await rig.deposit(rig.ownerIn(1))

@@ -9,6 +9,7 @@ import {
   type Move,
 } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { whileOpen } from '../../../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
+import { byLevel } from '../../../support/level.ts'
 import { eventually, type MoveRig, startLoad, unreachable } from './rig.ts'
 import { connect, openOnServers } from './servers.ts'
 import { BUCKETS } from './system.ts'
@@ -55,7 +56,7 @@ test('one shard grows to three under load, although the mover is killed at every
   ]
   {
     await using running = new AsyncDisposableStack()
-    running.use(startLoad(rig, owners))
+    running.use(startLoad(rig, owners, byLevel({ push: 2, full: 4 })))
     // Each point kills one mover, and each move has a mover killed in each of several steps.
     const grow = async (part: number): Promise<void> => {
       const buckets = Array.from({ length: 10 }, (_, index) => 10 * part + index)

@@ -23,6 +23,7 @@ import {
 } from '../../../../packages/holdfast/src/features/event-sourcing/streams/index.ts'
 import { nodeTimers, sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { runCli } from '../../../support/command-line.ts'
+import { byLevel } from '../../../support/level.ts'
 import {
   declareEventSourced,
   PROJECTION_TABLES,
@@ -116,7 +117,7 @@ for (const method of ['logical', 'held'] as const) {
         startLoad(
           rig,
           buckets.map((bucket) => rig.ownerIn(bucket)),
-          2,
+          byLevel({ push: 1, full: 2 }),
         ),
       )
       const { id } = await rig.move({ buckets: [1, 2], to: 'b', method })
