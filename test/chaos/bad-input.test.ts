@@ -11,8 +11,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { runCli, spawnCli } from '../support/command-line.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
 import { staffToken } from '../support/market-tokens.ts'
-import { holdfast, Market, marketFolder } from './market-process.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
+import { Market, marketFolder } from './market-process.ts'
 
 /** Asserts that the text contains the given parts and no stack trace. */
 function assertClear(text: string, ...parts: readonly (string | RegExp)[]): void {
@@ -24,7 +28,7 @@ suite('over HTTP', () => {
   let market: Market
 
   before(async () => {
-    market = await Market.open()
+    market = await Market.open({ DATABASE_URL: await freshPostgresUrl() })
     market.start()
     await market.ready()
   })
@@ -131,7 +135,10 @@ suite('over HTTP', () => {
 
 suite('on the command line', () => {
   let directory: string
-  before(async () => (directory = await mkdtemp(join(tmpdir(), 'holdfast-bad-'))))
+  before(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'holdfast-bad-'))
+    await linkTemplate(join(directory, 'data'))
+  })
   after(async () => rm(directory, { recursive: true, force: true }))
 
   const environment = (): Record<string, string> => ({
@@ -141,16 +148,16 @@ suite('on the command line', () => {
 
   test('an unknown command or option is reported, with exit code 2', async () => {
     for (const args of [['fly'], ['dev', '--fast'], ['sim', marketFolder, '--seeds', 'many']]) {
-      const { code, stderr } = await holdfast(args)
-      assert.equal(code, 2, stderr)
-      assertClear(stderr, /fly|--fast|--seeds/)
+      const { code, errors } = await (args[0] === 'sim' ? spawnCli : runCli)(args)
+      assert.equal(code, 2, errors)
+      assertClear(errors, /fly|--fast|--seeds/)
     }
   })
 
   test('a folder without a system is reported', async () => {
-    const { code, stderr } = await holdfast(['dev', directory])
+    const { code, errors } = await spawnCli(['dev', directory])
     assert.equal(code, 2)
-    assertClear(stderr, 'HF_SYSTEM_NOT_FOUND', 'system.ts')
+    assertClear(errors, 'HF_SYSTEM_NOT_FOUND', 'system.ts')
   })
 
   test('all invalid environment variables are reported together, without passwords', async () => {
@@ -159,18 +166,18 @@ suite('on the command line', () => {
       PORT: 'eighty',
       DATABASE_URL: 'mysql://me:hunter2@localhost/x',
     }
-    const { code, stderr } = await holdfast(['dev', marketFolder], invalid)
+    const { code, errors } = await spawnCli(['dev', marketFolder], invalid)
     assert.equal(code, 3)
-    assertClear(stderr, 'HF_CONFIG_INVALID', 'PORT', 'DATABASE_URL')
-    assert.doesNotMatch(stderr, /hunter2/)
+    assertClear(errors, 'HF_CONFIG_INVALID', 'PORT', 'DATABASE_URL')
+    assert.doesNotMatch(errors, /hunter2/)
   })
 
   test('an unreachable database is reported without its password', async () => {
     const unreachable = { ...environment(), DATABASE_URL: 'postgres://me:hunter2@127.0.0.1:1/shop' }
-    const { code, stderr } = await holdfast(['migrate', marketFolder], unreachable)
+    const { code, errors } = await runCli(['migrate', marketFolder], unreachable)
     assert.equal(code, 3)
-    assertClear(stderr, 'HF_DB_UNREACHABLE', /127\.0\.0\.1:1/)
-    assert.doesNotMatch(stderr, /hunter2/)
+    assertClear(errors, 'HF_DB_UNREACHABLE', /127\.0\.0\.1:1/)
+    assert.doesNotMatch(errors, /hunter2/)
   })
 
   test('a port that is in use is reported, and nothing is left running', async () => {
@@ -178,13 +185,14 @@ suite('on the command line', () => {
     await new Promise<void>((resolve) => blocker.listen(0, '127.0.0.1', resolve))
     const address = blocker.address()
     assert.ok(typeof address === 'object' && address !== null)
-    const { code, stderr } = await holdfast(['dev', marketFolder], {
+    const folder = byLevel({ push: 'examples/bank', full: marketFolder })
+    const { code, errors } = await spawnCli(['dev', folder], {
       ...environment(),
       PORT: String(address.port),
     })
     blocker.close()
     assert.equal(code, 3)
-    assertClear(stderr, 'HF_PORT_IN_USE', String(address.port))
+    assertClear(errors, 'HF_PORT_IN_USE', String(address.port))
   })
 
   test('a migration that was changed after it was applied is rejected by name', async () => {
@@ -194,15 +202,15 @@ suite('on the command line', () => {
     await linkPackage(copy, repository)
     // Only one service is selected, because creating a database is slow.
     const onlyOrders = { ...environment(), HOLDFAST_SERVICES: 'orders' }
-    const first = await holdfast(['migrate', copy, '--json'], onlyOrders)
-    assert.equal(first.code, 0, first.stderr)
+    const first = await runCli(['migrate', copy, '--json'], onlyOrders)
+    assert.equal(first.code, 0, first.errors)
 
     const file = join(copy, 'orders/migrations/0001_orders.sql')
     await writeFile(file, `${await readFile(file, 'utf8')}\n-- a later edit`)
-    const second = await holdfast(['migrate', copy], onlyOrders)
+    const second = await runCli(['migrate', copy], onlyOrders)
 
     assert.equal(second.code, 3)
-    assertClear(second.stderr, 'HF_MIGRATION_CHANGED', '0001_orders')
+    assertClear(second.errors, 'HF_MIGRATION_CHANGED', '0001_orders')
   })
 })
 

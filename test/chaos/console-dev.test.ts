@@ -7,6 +7,8 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { ExplorerResponse, MapEdge } from '../../packages/dev/src/console/api.ts'
 import { Storage } from '../../packages/dev/src/console/store/storage.ts'
+import { runCli } from '../support/command-line.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 import { eventually, startCommand, SYSTEM } from './console-process.ts'
 
@@ -15,6 +17,7 @@ const EVENT = 'shop>stock:started'
 
 test('the console of holdfast dev', async (t) => {
   const folder = await project(t, { 'system.ts': SYSTEM })
+  await linkTemplate(fileURLToPath(folder.url('.holdfast')))
   await using dev = await startCommand(folder.url('.'), ['dev'], {
     PORT: '0',
     HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
@@ -136,7 +139,9 @@ test('the console of holdfast dev', async (t) => {
     // An attached console has created its file later, but has read nothing.
     new Storage(fileURLToPath(folder.url('.holdfast/console/store-attached.sqlite'))).close()
 
-    const { code, output } = await folder.holdfast('incident', '--since', '2h')
+    const cwd = fileURLToPath(folder.url('.'))
+    const { code, out, errors } = await runCli(['incident', '--since', '2h'], {}, cwd)
+    const output = out + errors
 
     assert.equal(code, 0, output)
     assert.match(

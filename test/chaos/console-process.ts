@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { Routes } from '../../packages/dev/src/console/api.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
 
@@ -30,9 +31,9 @@ export async function startCommand(
   args: readonly string[],
   env: Record<string, string>,
 ): Promise<ConsoleProcess> {
-  const child = spawn(process.execPath, ['--conditions=holdfast-src', MAIN, ...args], {
+  const child = spawn(process.execPath, [...NODE_FLAGS, MAIN, ...args], {
     cwd,
-    env: { NO_COLOR: '1', ...env },
+    env: { ...COMPILE_CACHE, NO_COLOR: '1', ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const closed = once(child, 'close')

@@ -24,6 +24,7 @@ import { shop } from '../dev/deploy/project/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { resolveCompose } from '../support/docker-compose.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 import { createCa, issueFor } from '../support/test-pki.ts'
 
 type Variables = Readonly<Record<string, string>>
@@ -57,8 +58,8 @@ function run(command: readonly string[] | null | undefined, env: Variables): Con
     .map((each) =>
       each.replace('node_modules/holdfast/bin/holdfast.js', 'packages/holdfast/src/cli/main.ts'),
     )
-  const flags = ['--conditions=holdfast-src', '--import=./test/dev/deploy/container-network.ts']
-  const child = spawn(process.execPath, [...flags, ...args], { env })
+  const flags = [...NODE_FLAGS, '--import=./test/dev/deploy/container-network.ts']
+  const child = spawn(process.execPath, [...flags, ...args], { env: { ...COMPILE_CACHE, ...env } })
   children.push(child)
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text))

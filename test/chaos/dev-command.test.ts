@@ -8,6 +8,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { observeLogs } from '../../packages/dev/src/cli/map/observed.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
 import { sendRaw } from '../support/raw-socket.ts'
 import { project } from '../support/sim-project.ts'
 
@@ -19,9 +21,11 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
     'system.ts': SYSTEM,
     '.env': '\uFEFFSHOP_NAME="from file"\nSHOP_FEE=1\nCARDS_URL=https://cards.example\nPORT=0\n',
   })
-  const dev = spawn(process.execPath, ['--conditions=holdfast-src', MAIN, 'dev'], {
+  await linkTemplate(fileURLToPath(folder.url('.holdfast')))
+  const dev = spawn(process.execPath, [...NODE_FLAGS, MAIN, 'dev'], {
     cwd: folder.url('.'),
     env: {
+      ...COMPILE_CACHE,
       NO_COLOR: '1',
       HOLDFAST_RELEASE: 'v7',
       SHOP_FEE: '2',

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-/** Four fresh databases and their template take about 150 MB. */
+/** Large enough for the market's fresh databases. */
 const DISK_MEGABYTES = 260
 
 test('a full disk rejects orders with HF_DB_FULL, loses none, and recovers when space is freed', async () => {

@@ -4,6 +4,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { checkFencing } from 'holdfast-dev/check'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 
 interface Instance {
@@ -95,7 +96,7 @@ export class LeaderGroup implements Disposable {
 
   async #add(): Promise<void> {
     const child = fork(new URL('./leader-process.ts', import.meta.url), {
-      execArgv: ['--conditions=holdfast-src'],
+      execArgv: [...NODE_FLAGS],
       env: { ...process.env, PORT: '0', DATABASE_URL_LEDGER: this.#url, ...this.#environment },
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import { connectService } from '../../packages/holdfast/src/adapters/index.ts'
 import { readConfig } from '../../packages/holdfast/src/host/index.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import type { AcknowledgedOrder } from '../../examples/market/load.ts'
 import { market as system } from '../../examples/market/system.ts'
@@ -58,9 +58,16 @@ export async function audit(
   market: Market,
   acknowledged: readonly AcknowledgedOrder[],
 ): Promise<void> {
+  await using stack = new AsyncDisposableStack()
+  // Opening an embedded database is slow, so each is opened once.
+  const databases = new Map<string, Database>()
   const lines = async (service: string, line: string, from: string): Promise<string[]> => {
-    const rows = await queryRows(market, service, `select concat_ws(' ', ${line}) as line ${from}`)
-    return rows.map((row) => String(row['line'])).toSorted()
+    const database = databases.get(service) ?? (await connect(stack, market, service))
+    databases.set(service, database)
+    const { rows } = await database.query<{ line: string }>(
+      `select concat_ws(' ', ${line}) as line ${from}`,
+    )
+    return rows.map((row) => row.line).toSorted()
   }
   assert.deepEqual(
     await lines('orders', 'order_id', 'from orders'),
@@ -113,6 +120,16 @@ export async function queryRows<Row = Record<string, unknown>>(
   name: string,
   text: string,
 ): Promise<Row[]> {
+  await using stack = new AsyncDisposableStack()
+  const database = await connect(stack, market, name)
+  return (await database.query<Row>(text)).rows
+}
+
+async function connect(
+  stack: AsyncDisposableStack,
+  market: Market,
+  name: string,
+): Promise<Database> {
   const service = system.services.find((each) => each.name === name)
   assert.ok(service)
   const connections = await connectService(readConfig(market.environment, system), service)
@@ -121,9 +138,5 @@ export async function queryRows<Row = Record<string, unknown>>(
     timers: nodeTimers,
     random: nodeRandom,
   })
-  try {
-    return (await database.query<Row>(text)).rows
-  } finally {
-    await database.close()
-  }
+  return stack.adopt(database, async (each) => each.close())
 }

@@ -9,6 +9,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { NODE_FLAGS } from '../support/node-options.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
 import type { ListedCharge } from '../support/provider/charge-log.ts'
 import { market } from '../../examples/market/system.ts'
 import { marketIssuer } from '../support/market-tokens.ts'
@@ -32,37 +34,13 @@ const BUSY_RATE = 0.1
 const READY_TRIES_MAX = 1_800
 /** How long a process may take to shut down gracefully before it is killed, in ms. */
 const STOP_MS_MAX = 70_000
-/** How long a CLI command may run, in ms. Like startup, it may have to create four databases. */
-const COMMAND_MS_MAX = 300_000
 
 /** Environment variables for a child process. `undefined` removes a variable. */
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/** The exit code and output of a command. */
-export interface CommandResult {
-  readonly code: number | null
-  readonly stdout: string
-  readonly stderr: string
-}
-
-/** Runs the CLI until it exits, and kills it after `COMMAND_MS_MAX`. */
-export async function holdfast(
-  args: readonly string[],
-  environment: Environment = {},
-): Promise<CommandResult> {
-  const child = start([cli, ...args], environment)
-  const output = { stdout: '', stderr: '' }
-  child.stdout?.on('data', (chunk: Buffer) => (output.stdout += chunk.toString()))
-  child.stderr?.on('data', (chunk: Buffer) => (output.stderr += chunk.toString()))
-  const limit = setTimeout(() => child.kill('SIGKILL'), COMMAND_MS_MAX)
-  const [code] = (await once(child, 'close')) as [number | null]
-  clearTimeout(limit)
-  return { code, ...output }
-}
-
 /** Starts a Node program that uses Holdfast's TypeScript sources. */
 export function start(args: readonly string[], environment: Environment): ChildProcess {
-  return spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
+  return spawn(process.execPath, [...NODE_FLAGS, ...args], {
     cwd: repository,
     env: { ...process.env, NO_COLOR: '1', ...environment },
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -135,6 +113,7 @@ export class Market {
    */
   static async open(overrides: Environment = {}, parent: string = tmpdir()): Promise<Market> {
     const directory = await mkdtemp(join(parent, 'holdfast-chaos-'))
+    if (overrides['DATABASE_URL'] === undefined) await linkTemplate(directory)
     return new Market(directory, await freePorts(MARKET_PORTS), await freePorts(1), overrides)
   }
 

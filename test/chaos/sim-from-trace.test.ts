@@ -7,10 +7,12 @@ import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { simulate } from 'holdfast-dev/sim'
 import type { Trace } from '../../packages/dev/src/console/api.ts'
 import { callApi, eventually } from '../dev/console/running-market.ts'
 import { startDev } from '../support/dev-process.ts'
+import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 import { createTheater } from '../dev/sim/generated/theater.ts'
 
@@ -26,7 +28,8 @@ test('a trace from the console reproduces its double charge', { timeout: 300_000
     'system.ts': `import { createTheater } from '${new URL('../dev/sim/generated/theater.ts', import.meta.url).href}'
 export const app = createTheater('repeated-charge')`,
   })
-  await using dev = startDev(t, files, [], {
+  await linkTemplate(fileURLToPath(files.url('.holdfast')))
+  await using dev = startDev(t, files, ['--no-watch'], {
     HOLDFAST_URL_BANK: `http://127.0.0.1:${(bank.address() as AddressInfo).port}`,
   })
   const origin = await dev.find(/"origin":"(.+?)"/)

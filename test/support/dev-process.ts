@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import type { TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { COMPILE_CACHE, NODE_FLAGS } from './node-options.ts'
 import type { Project } from './sim-project.ts'
 
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
@@ -28,14 +29,10 @@ export function startDev(
   args: readonly string[],
   variables: Readonly<Record<string, string>> = {},
 ): DevProcess {
-  const child = spawn(
-    process.execPath,
-    ['--conditions=holdfast-src', MAIN, 'dev', '--json', ...args],
-    {
-      cwd: folder.url('.'),
-      env: { PORT: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000', ...variables },
-    },
-  )
+  const child = spawn(process.execPath, [...NODE_FLAGS, MAIN, 'dev', '--json', ...args], {
+    cwd: folder.url('.'),
+    env: { ...COMPILE_CACHE, PORT: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000', ...variables },
+  })
   t.signal.addEventListener('abort', () => child.kill('SIGKILL'))
   let output = ''
   let isClosed = false

@@ -12,6 +12,7 @@ import { openDevIssuer } from 'holdfast-dev/tokens'
 import { market } from '../../../examples/market/system.ts'
 import { buildConsole } from '../../../packages/console/build.ts'
 import type { Routes } from '../../../packages/dev/src/console/api.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../../support/node-options.ts'
 import { linkTemplate } from '../../support/pglite-template.ts'
 
 /** Only a hang takes this long, even on a loaded machine. */
@@ -40,8 +41,9 @@ export async function startMarket(
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
   await linkTemplate(directory)
   const cli = resolve('packages/holdfast/src/cli/main.ts')
-  const dev = spawn(process.execPath, ['--conditions=holdfast-src', cli, 'dev', folder], {
+  const dev = spawn(process.execPath, [...NODE_FLAGS, cli, 'dev', folder], {
     env: {
+      ...COMPILE_CACHE,
       ...variables,
       NO_COLOR: '1',
       PORT: '0',

@@ -14,6 +14,7 @@ import { freePorts } from '../../support/free-ports.ts'
 import { waitFor } from '../../support/leaders/wait-for.ts'
 import { marketIssuer } from '../../support/market-tokens.ts'
 import { startNginx } from '../../support/nginx-server.ts'
+import { COMPILE_CACHE } from '../../support/node-options.ts'
 import { startPostgres } from '../../support/postgres-server.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -93,7 +94,7 @@ export async function startProcess(
 ): Promise<string> {
   const child = spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
     cwd: ROOT,
-    env: { ...variables, PORT: String(port) },
+    env: { ...COMPILE_CACHE, ...variables, PORT: String(port) },
     stdio: ['ignore', process.env['TEST_LOGS'] ? 'inherit' : 'ignore', 'inherit'],
   })
   const exited = once(child, 'exit')
