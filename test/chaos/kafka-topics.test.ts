@@ -392,8 +392,9 @@ test('a sharded consumer drops the messages that it reads again after its bucket
   }
   await consumeStep(1)
   assert.ok((await shop.count()) > 0)
+  const inOneMove = ['--batch-size', '1024', '--max-pause', '60s']
   const moved = await runCli(
-    ['shards', 'move', '0-1023', '--to', 'b', 'test/support/kafka-shop/sharded'],
+    ['shards', 'move', '0-1023', '--to', 'b', ...inOneMove, 'test/support/kafka-shop/sharded'],
     environment,
   )
   assert.equal(moved.code, 0, moved.errors + moved.out)
