@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { serve } from 'holdfast/node'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { mixed } from '../dev/wire/system.ts'
-import { runCli } from '../support/command-line.ts'
+import { spawnCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { project } from '../support/sim-project.ts'
 
@@ -24,12 +24,15 @@ test('a Holdfast service passes every rule, but not under the identity of anothe
   await using _ = { [Symbol.asyncDispose]: async () => running.drain() }
   const command = ['conform', running.services[0]?.origin ?? '', 'test/dev/wire']
 
-  const { code, out, errors } = await runCli(command, { HOLDFAST_DIR })
+  const { code, out, errors } = await spawnCli(command, { HOLDFAST_DIR })
   assert.equal(code, 0, out + errors)
   // No edge allows `forward`.
   assert.match(out, /ledger: 26 passed, 0 failed, 0 not observed, 5 skipped/)
 
-  const other = await runCli(command, { ...tls, HOLDFAST_IDENTITY_LEDGER: 'spiffe://other/ledger' })
+  const other = await spawnCli(command, {
+    ...tls,
+    HOLDFAST_IDENTITY_LEDGER: 'spiffe://other/ledger',
+  })
   assert.equal(other.code, 2, other.out + other.errors)
   assert.match(other.out, /instead of 'URI:spiffe:\/\/other\/ledger'[^]*ledger: 0 passed/)
 })

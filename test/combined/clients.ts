@@ -89,7 +89,10 @@ export async function eventually(
   }
 }
 
-/** Runs a `holdfast` command beside the tenants' load, and returns its output. Throws if it fails. */
+/**
+ * Runs a `holdfast` command and returns its output. Throws if it fails. The command has its own process,
+ * because commands can overlap, and `profile.ts` reads the environment when it is imported.
+ */
 export async function operate({ environment }: Databases, ...args: string[]): Promise<string> {
   const { code, out, errors } = await spawnCli([...args, 'test/combined'], environment)
   assert.equal(code, 0, out + errors)

@@ -2,6 +2,9 @@
  * Runs the shop on real PostgreSQL and Kafka, configured through the environment.
  */
 import assert from 'node:assert/strict'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { Pool } from 'pg'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
@@ -81,7 +84,14 @@ export class Deployment {
   }
 
   async cli(...args: readonly string[]): Promise<CliResult> {
-    return runCli([...args, import.meta.dirname], {
+    // A module is evaluated only once, so each shop's system needs its own file.
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'holdfast-shop-'))
+    await writeFile(
+      join(folder.path, 'system.ts'),
+      `import { declareShop } from '${import.meta.resolve('./system.ts')}'
+       export const { shop } = declareShop('${this.name}')`,
+    )
+    return await runCli([...args, folder.path], {
       ...this.environment,
       HOLDFAST_SERVICES: 'ledger',
     })

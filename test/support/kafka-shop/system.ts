@@ -84,5 +84,5 @@ export function declareShop(name: string, options: ShopOptions = {}) {
   return { orders, billing, shop: system(name, { services, external: [external(billing)] }) }
 }
 
-/** The system for the command line. */
-export const shop: System = declareShop(process.env['SHOP'] ?? 'shop').shop
+/** The system with the default options. */
+export const shop: System = declareShop('shop').shop
