@@ -5,8 +5,9 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
-import { runCli } from '../support/command-line.ts'
+import { spawnCli } from '../support/command-line.ts'
 import { rulesWith } from '../support/handwritten-service.ts'
+import { byLevel } from '../support/level.ts'
 import { startLoyalty } from '../support/python-service.ts'
 import { project } from '../support/sim-project.ts'
 
@@ -17,7 +18,7 @@ async function conform(
 ) {
   const HOLDFAST_DIR = fileURLToPath((await project(t, {})).url('.'))
   const origin = await startLoyalty(t, await ensureCertificates(HOLDFAST_DIR, ['loyalty']), patch)
-  return runCli(['conform', origin, 'examples/interop', ...flags], { HOLDFAST_DIR })
+  return spawnCli(['conform', origin, 'examples/interop', ...flags], { HOLDFAST_DIR })
 }
 
 test('the Python service passes every rule', async (t) => {
@@ -27,7 +28,7 @@ test('the Python service passes every rule', async (t) => {
   assert.match(out, /loyalty: 25 passed, 0 failed, 0 not observed, 0 skipped/)
 })
 
-for (const [fault, patch, rules, detail] of [
+const VARIANTS = [
   [
     'repeats the effect, but returns the stored response',
     ['if call:\n', 'if call:\n        add_points(db, order["customer"], -order["points"])\n'],
@@ -52,7 +53,10 @@ for (const [fault, patch, rules, detail] of [
     ['expired-deadline'],
     /whose body took 1500 ms, left 1 effect instead of 0/,
   ],
-] as const) {
+] as const
+
+// On a push, test/dev/wire/rules.test.ts checks which rules each mistake fails.
+for (const [fault, patch, rules, detail] of byLevel({ push: [VARIANTS[0]], full: VARIANTS })) {
   test(`the check names the fault of a variant that ${fault}`, async (t) => {
     // Whether a forgotten compensation also fails this rule depends on which request wins.
     const { code, out, errors } = await conform(

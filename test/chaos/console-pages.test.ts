@@ -18,6 +18,7 @@ import {
 } from '../dev/console/running-market.ts'
 import { launchBrowser } from '../support/browser.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
 
 const HOSTILE = `"><img src=x onerror=alert(1) data-hostile><script data-hostile>alert(2)</script>`
 
@@ -254,13 +255,15 @@ suite('the console in a browser', () => {
     await page.getByRole('dialog').waitFor({ state: 'detached' })
   })
 
-  test('axe-core reports no violations on any page in either theme', async () => {
-    for (const [name, address] of Object.entries(await listViews(market))) {
+  test('every page opens, and axe-core reports no violations in either theme', async () => {
+    const views = await listViews(market)
+    const audited = byLevel({ push: ['map-edge'], full: Object.keys(views) })
+    for (const [name, address] of Object.entries(views)) {
       await openView(page, address)
       assert.equal(await page.getByText('This page failed').count(), 0, name)
       // Pausing updates keeps the page the same while axe-core reads it.
       await page.keyboard.press('p')
-      await assertAccessible(name)
+      if (audited.includes(name)) await assertAccessible(name)
     }
   })
 

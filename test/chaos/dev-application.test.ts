@@ -9,9 +9,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { ExplorerResponse, Status, Trace } from '../../packages/dev/src/console/api.ts'
 import { callApi, eventually } from '../dev/console/running-market.ts'
+import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { type DevProcess, startDev } from '../support/dev-process.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { byLevel } from '../support/level.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 
@@ -102,7 +104,10 @@ async function readTrace(dev: DevProcess, response: Response): Promise<Trace> {
   })
 }
 
-for (const framework of ['express', 'fastify', 'hono', 'nestjs']) {
+// On a push, the conformance suite for mounting covers each framework.
+const FRAMEWORKS = byLevel({ push: ['hono'], full: ['express', 'fastify', 'hono', 'nestjs'] })
+
+for (const framework of FRAMEWORKS) {
   test(`the example runs in ${framework}, with its user and the console`, OPTIONS, async (t) => {
     const start = fileURLToPath(import.meta.resolve('../../examples/mount/start.ts'))
     await using dev = startDev(t, await project(t, {}), ['--no-watch', start, framework], {
@@ -137,6 +142,10 @@ test('an application on an embedded database', OPTIONS, async (t) => {
   await using dev = startDev(t, folder, ['main.ts', `${port}`, '--app-url', url])
   await dev.find(LISTENING)
   const consoleUrl = await dev.find(CONSOLE)
+  const db = async (...args: string[]) => {
+    const { code, out, errors } = await runCli(['db', ...args], {}, fileURLToPath(folder.url('.')))
+    return { code, output: out + errors }
+  }
 
   await t.test(
     'the explorer reaches it, its stub responds, and unused pages are hidden',
@@ -182,9 +191,9 @@ test('an application on an embedded database', OPTIONS, async (t) => {
   await t.test('seeded data and the addresses survive a reload', async () => {
     const address = folder.url('.holdfast/addresses/notes.db')
     const before = readFileSync(address, 'utf8')
-    assert.equal((await folder.holdfast('db', 'seed')).code, 0)
-    assert.equal((await folder.holdfast('db', 'seed', 'seed.sql')).code, 0)
-    assert.match((await folder.holdfast('db', 'seed', 'bad.sql')).output, /division by zero/)
+    assert.equal((await db('seed')).code, 0)
+    assert.equal((await db('seed', 'seed.sql')).code, 0)
+    assert.match((await db('seed', 'bad.sql')).output, /division by zero/)
     appendFileSync(folder.url('main.ts'), '\n')
     await dev.find(LISTENING, 2)
 
@@ -192,20 +201,17 @@ test('an application on an embedded database', OPTIONS, async (t) => {
     assert.equal(await (await post(`${url}/notes`, { text: 'c' })).json(), 'A,C,SCRIPT,SQL')
     assert.equal(await dev.find(CONSOLE, 2), consoleUrl)
     // Another test can take the port during the restart.
-    assert.equal(
-      new URL((await folder.holdfast('db', 'url')).output).password,
-      new URL(before).password,
-    )
+    assert.equal(new URL((await db('url')).output).password, new URL(before).password)
     assert.equal(statSync(address).mode & 0o777, 0o600)
   })
 
   await t.test('a reset needs --yes and a stopped system', async () => {
     const data = folder.url('.holdfast/db/notes/data')
-    assert.match((await folder.holdfast('db', 'reset', '--yes')).output, /Nothing was deleted/)
+    assert.match((await db('reset', '--yes')).output, /Nothing was deleted/)
     assert.equal(await dev.stop(), 0)
-    await folder.holdfast('db', 'reset')
+    await db('reset')
     assert.ok(existsSync(data))
-    await folder.holdfast('db', 'reset', '--yes')
+    await db('reset', '--yes')
     assert.ok(!existsSync(data))
   })
 })

@@ -1,5 +1,5 @@
 /**
- * Three real workers run 10,000 jobs, while one is killed and another is paused beyond its leases.
+ * Three real workers run thousands of jobs, while one is killed and another is paused beyond its leases.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
@@ -10,9 +10,11 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { entries, eventually, JobRig } from '../features/jobs/rig.ts'
 import { postgres } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 import { endless, LIMITS, pay } from './jobs-process.ts'
 
-const JOBS = 10_000
+const JOBS = byLevel({ push: 2_000, full: 10_000 })
 
 /** Records the leases that are held when a claim commits. */
 const OBSERVE_CLAIMS = `
@@ -39,7 +41,7 @@ test('each job completes once within its limits, and a canceled one never runs a
     (await rig.db.query<{ n: number }>(`select count(*)::int as n from ${from}`)).rows[0]?.n ?? 0
   const startWorker = async (): Promise<ChildProcess> => {
     const child = fork(new URL('jobs-process.ts', import.meta.url), [rig.pool.url ?? '', file], {
-      execArgv: ['--conditions=holdfast-src'],
+      execArgv: [...NODE_FLAGS],
     })
     t.after(() => child.kill('SIGKILL'))
     assert.equal((await Promise.race([once(child, 'message'), once(child, 'exit')]))[0], 'ready')

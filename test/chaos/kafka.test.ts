@@ -1,5 +1,5 @@
 /**
- * Sends 20,000 events through three Kafka brokers to three consumer processes, while leaders and
+ * Sends up to 20,000 events through three Kafka brokers to three consumer processes, while leaders and
  * consumers are killed, paused and restarted. Half of the events use an edge, and half a shared topic.
  *
  * A killed broker also loses its copy of these topics, as it would lose its page cache in a power failure.
@@ -14,11 +14,13 @@ import { Admin } from '@platformatic/kafka'
 import { waitUntil } from '../support/broker-rig.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
+import { byLevel, isFull } from '../support/level.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 
-const KEYS_PER_EVENT = 50
-const STEPS = 200
+const KEYS_PER_EVENT = byLevel({ push: 15, full: 50 })
+const STEPS = byLevel({ push: 40, full: 200 })
 const EVENTS = 2 * KEYS_PER_EVENT * STEPS
-const ROUNDS = 4
+const ROUNDS = byLevel({ push: 1, full: 4 })
 
 /** Longer than the session timeout of 10 seconds. */
 const PAUSE_MS = 15_000
@@ -46,7 +48,7 @@ class Instance {
     const env = { ...process.env, ...this.#shop.environment, HOLDFAST_SERVICES: 'ledger' }
     const child = fork(new URL('../support/kafka-shop/consumer.ts', import.meta.url), {
       env,
-      execArgv: ['--conditions=holdfast-src'],
+      execArgv: [...NODE_FLAGS],
     })
     this.#child = child
     assert.equal((await Promise.race([once(child, 'message'), once(child, 'exit')]))[0], 'ready')
@@ -94,7 +96,7 @@ async function runChaos(shop: Deployment): Promise<void> {
   const consumers = [0, 1, 2].map(() =>
     resources.adopt(new Instance(shop), async (each) => each.stop('SIGKILL')),
   )
-  for (const each of consumers) await each.restart('SIGKILL')
+  await Promise.all(consumers.map(async (each) => each.restart('SIGKILL')))
   let n = 0
   const send = async (steps: number, intervalMs: number): Promise<void> => {
     for (const last = n + steps; n < last; await pause(intervalMs)) {
@@ -158,20 +160,22 @@ test('with three replicas, each event takes effect once and in order (kafkajs#33
     assert.deepEqual(steps, expected, key)
 })
 
-test('with one replica, the same faults lose acknowledged events, and the consumer stops', async (context) => {
-  await using shop = await Deployment.create('single', cluster.url, 1)
-  await runChaos(shop)
-  assert.ok((await shop.count("hf.kafka_position where problem like '%lost acknowledged%'")) > 0)
+// On a push, the last test of kafka-topics.test.ts checks that a single broker's loss stops the consumer.
+if (isFull)
+  test('with one replica, the same faults lose acknowledged events, and the consumer stops', async (context) => {
+    await using shop = await Deployment.create('single', cluster.url, 1)
+    await runChaos(shop)
+    assert.ok((await shop.count("hf.kafka_position where problem like '%lost acknowledged%'")) > 0)
 
-  // Events are still missing after the consumer has continued to the last event of every key.
-  await shop.start('ledger', { isLooped: true })
-  await poll('every key has reached its last event', async () => {
-    await shop.ledger.query(
-      'update hf.kafka_position set is_loss_accepted = true where problem is not null',
-    )
-    return (await shop.count(`seen where n = ${STEPS}`)) === 2 * KEYS_PER_EVENT
+    // Events are still missing after the consumer has continued to the last event of every key.
+    await shop.start('ledger', { isLooped: true })
+    await poll('every key has reached its last event', async () => {
+      await shop.ledger.query(
+        'update hf.kafka_position set is_loss_accepted = true where problem is not null',
+      )
+      return (await shop.count(`seen where n = ${STEPS}`)) === 2 * KEYS_PER_EVENT
+    })
+    const lost = EVENTS - (await shop.count())
+    context.diagnostic(`${lost} of ${EVENTS} events were lost`)
+    assert.ok(lost > 0)
   })
-  const lost = EVENTS - (await shop.count())
-  context.diagnostic(`${lost} of ${EVENTS} events were lost`)
-  assert.ok(lost > 0)
-})

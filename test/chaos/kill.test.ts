@@ -1,5 +1,5 @@
 /**
- * Runs 1,000 checkouts on three real processes and PostgreSQL, while the processes are killed and
+ * Runs checkouts on three real processes and PostgreSQL, while the processes are killed and
  * paused. Every saga must end completed or compensated, money and stock must balance, and no write
  * of a replaced leader may commit.
  *
@@ -14,14 +14,15 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { isHoldfastError } from 'holdfast'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
 import { staffToken } from '../support/market-tokens.ts'
 import { audit, queryRows, waitUntilSettled } from './market-audit.ts'
 import { MarketInstance } from './market-instance.ts'
 import { Market } from './market-process.ts'
 
-const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? 30)
+const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 3, full: 30 }))
 const PAUSES = Math.ceil(KILLS / 10)
-/** 33 faults make 1,023 checkouts. */
+/** The 33 faults of `--full` make 1,023 checkouts. */
 const ORDERS_PER_FAULT = 31
 /** Longer than a leader's lease and a saga's claim, which last 10 seconds. */
 const PAUSE_MS_MIN = 12_000
@@ -57,7 +58,7 @@ const POSTPONE_RECONCILIATION = `
   update hf.reconciliation set finished_at = now() + interval '1 day'
   where finished_at is not null returning name`
 
-test(`checkouts survive ${KILLS} kills and ${PAUSES} pauses of three instances`, async (t) => {
+test('checkouts survive kills and pauses of three instances', async (t) => {
   const market = await Market.open({
     DATABASE_URL: await freshPostgresUrl(),
   })

@@ -3,10 +3,19 @@
  */
 import { test } from 'node:test'
 import { startEtcd } from '../support/etcd-server.ts'
+import { byLevel } from '../support/level.ts'
 import { LeaderGroup } from './leader-group.ts'
 
 // A stopped member accepts connections and never responds, which a killed one does not.
-for (const signal of ['SIGKILL', 'SIGSTOP'] as const) {
+const RUNS = byLevel({
+  push: [['SIGSTOP', 'before the fence', 'before the commit']],
+  full: [
+    ['SIGKILL', 'before the fence'],
+    ['SIGSTOP', 'before the commit'],
+  ],
+} as const)
+
+for (const [signal, ...points] of RUNS) {
   test(`no stale write commits while instances fail and etcd loses its own leader to ${signal}`, async () => {
     await using etcd = await startEtcd(3)
     using group = await LeaderGroup.start({ HOLDFAST_ETCD_URL: etcd.endpoints.join() })
@@ -14,8 +23,8 @@ for (const signal of ['SIGKILL', 'SIGSTOP'] as const) {
 
     await etcd.signalLeader(signal)
     await group.killLeader()
-    await group.pauseLeader(signal === 'SIGKILL' ? 'before the fence' : 'before the commit')
+    for (const point of points) await group.pauseLeader(point)
 
-    await group.assertConsistent(3)
+    await group.assertConsistent(2 + points.length)
   })
 }

@@ -21,21 +21,23 @@ import type { Acknowledgement } from '../../packages/holdfast/src/model/index.ts
 import { nats } from '../../packages/holdfast/src/adapters/nats/nats.ts'
 import { byKey, Rig, waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
 import { NatsCluster, natsVersion } from '../support/nats-server.ts'
 import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 
-const KILLS = Math.min(20, Number(process.env['HOLDFAST_KILLS'] ?? 2))
+const KILLS = Math.min(20, Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 1, full: 2 })))
 /** Longer than the client's ping timeout. */
 const PAUSE_MS = 7_000
 const KEYS = 6
 /** The delay between transactions, in ms. Each transaction emits one event for every key. */
-const EMIT_INTERVAL_MS = 40
+const EMIT_INTERVAL_MS = byLevel({ push: 200, full: 40 })
 /** Long enough for leader elections and backoffs to finish on a busy machine. */
 const SETTLE_MS_MAX = 300_000
+const POLL_MS = 200
 
-for (const ack of ['broker', 'end-to-end'] as const) {
+for (const ack of byLevel({ push: ['broker'], full: ['broker', 'end-to-end'] } as const)) {
   const title = `acknowledged by ${ack === 'broker' ? 'the broker' : 'the consumer'}`
-  test(`${KILLS} leader kills and three pauses lose no events, ${title}`, async (t) => {
+  test(`leader kills and three pauses lose no events, ${title}`, async (t) => {
     // The PostgreSQL server outlives this test, so start it before taking the baseline.
     await freshPostgresUrl()
     const baseline = listActiveResources()
@@ -120,6 +122,7 @@ class Producer {
   async verify(): Promise<string> {
     const all = KEYS * this.#emitted
     const isComplete = async (): Promise<boolean> => {
+      await pause(POLL_MS)
       await this.#rig.retryNow()
       return (await this.#rig.count()) >= all
     }
@@ -178,6 +181,7 @@ async function waitForReplicas({ urls }: NatsCluster, stream: string): Promise<s
   await waitUntil(
     `the replicas of ${stream} have caught up`,
     async () => {
+      await pause(POLL_MS)
       const servers = urls.map((each) => each.slice(7))
       const connection = await connect({ servers, timeout: 2_000 })
       try {

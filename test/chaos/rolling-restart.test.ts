@@ -11,7 +11,9 @@ import { Client } from 'pg'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
+import { byLevel } from '../support/level.ts'
 import { type Nginx, startNginx } from '../support/nginx-server.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 
 /** How many more requests nginx balances over an instance after its readiness has failed. */
 const LAG_REQUESTS = 12
@@ -24,6 +26,7 @@ class Instance implements Disposable {
   constructor(port: number, url: string, delayMs: number) {
     this.port = port
     this.#environment = {
+      ...COMPILE_CACHE,
       NODE_ENV: 'production',
       PORT: String(port),
       DATABASE_URL_BANK: url,
@@ -34,7 +37,7 @@ class Instance implements Disposable {
   }
 
   async start(): Promise<void> {
-    const args = ['--conditions=holdfast-src', 'test/chaos/bank-process.ts']
+    const args = [...NODE_FLAGS, 'test/chaos/bank-process.ts']
     this.#process = spawn(process.execPath, args, {
       env: this.#environment,
       stdio: ['ignore', 'ignore', 'inherit'],
@@ -147,10 +150,8 @@ test('with the shutdown delay, a rolling restart fails no request', async () => 
   // The steps within the delay take about 0.3 seconds on an idle machine.
   const { url, first, second, nginx, load } = await startBank(stack, 8_000)
 
-  for (const [instance, other] of [
-    [first, second],
-    [second, first],
-  ] as const) {
+  for (const instance of byLevel({ push: [first], full: [first, second] })) {
+    const other = instance === first ? second : first
     const probe = await stop(instance, other, nginx, load)
     assert.deepEqual([probe?.status, probe?.connection], [503, 'close'])
     await instance.start()

@@ -11,6 +11,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { byLevel, isFull } from '../support/level.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 import { assertNoLeaksReported } from './leak-detector.ts'
 import { instrumentFlag } from './market-process.ts'
 
@@ -29,14 +31,7 @@ async function runAndInterrupt(
   ...options: readonly string[]
 ): Promise<{ readonly code: unknown; readonly progress: string; readonly summary: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-fuzz-'))
-  const args = [
-    '--conditions=holdfast-src',
-    instrumentFlag,
-    CLI,
-    'sim',
-    join(ROOT, path),
-    ...options,
-  ]
+  const args = [...NODE_FLAGS, instrumentFlag, CLI, 'sim', join(ROOT, path), ...options]
   // The command writes its files to the working directory.
   const leakReport = join(folder, 'leaks.json')
   const env = { ...process.env, LEAK_REPORT: leakReport }
@@ -59,7 +54,7 @@ async function runAndInterrupt(
 }
 
 test('without a terminal, a fuzzing run prints its progress, and Ctrl-C ends it with a summary', async () => {
-  const flags = ['--duration', '30m', '--seed', '1', '--workers', '2']
+  const flags = ['--duration', '30m', '--seed', '1', '--workers', byLevel({ push: '1', full: '2' })]
 
   const { code, progress, summary } = await runAndInterrupt('examples/bank', ...flags)
 
@@ -72,14 +67,16 @@ test('without a terminal, a fuzzing run prints its progress, and Ctrl-C ends it 
   assert.equal(code, 130, 'the exit code tells the shell that the run was interrupted')
 })
 
-test('a fuzzing run without --seed starts at a random seed, and a violation determines the exit code after Ctrl-C', async () => {
-  const flags = ['--duration', '30m', '--workers', '1', '--keep-going']
+// On a push, the test above checks the summary and the exit code after Ctrl-C.
+if (isFull)
+  test('a fuzzing run without --seed starts at a random seed, and a violation determines the exit code after Ctrl-C', async () => {
+    const flags = ['--duration', '30m', '--workers', '1', '--keep-going']
 
-  const { code, summary } = await runAndInterrupt(
-    'test/dev/sim/memory-leak/memory-leak.sim.ts',
-    ...flags,
-  )
+    const { code, summary } = await runAndInterrupt(
+      'test/dev/sim/memory-leak/memory-leak.sim.ts',
+      ...flags,
+    )
 
-  assert.equal(code, 1)
-  assert.match(summary, /seeds? \([2-9]\d{3}|seeds? \(\d{5}/)
-})
+    assert.equal(code, 1)
+    assert.match(summary, /seeds? \([2-9]\d{3}|seeds? \(\d{5}/)
+  })
