@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { NODE_FLAGS } from './node-options.ts'
 
 /** The exit code and output of a command. */
 export interface CliResult {
@@ -45,7 +46,7 @@ export async function spawnCli(
   const result = await new Promise<CliResult>((resolve) => {
     execFile(
       process.execPath,
-      ['--conditions=holdfast-src', MAIN, ...args],
+      [...NODE_FLAGS, MAIN, ...args],
       { cwd, encoding: 'utf8', env: { ...process.env, NO_COLOR: '1', ...environment } },
       (error, out, errors) => resolve({ code: error === null ? 0 : error.code, out, errors }),
     )

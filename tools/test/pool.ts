@@ -8,6 +8,7 @@
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
+import { NODE_FLAGS } from '../../test/support/node-options.ts'
 
 /** One run of one file. */
 export interface Job {
@@ -51,12 +52,6 @@ export interface FileReport extends Omit<Result, 'label' | 'wallMs'> {
 
 /** Many tests start the CLI from its TypeScript sources. With a cache, that takes half the time. */
 const NODE_COMPILE_CACHE = fileURLToPath(new URL('../../node_modules/.cache/node', import.meta.url))
-
-/**
- * `--liftoff-only` turns off the optimizing compiler for WebAssembly. On PGlite, that compiler adds up to 500 MB to
- * the peak memory of a process, and takes as much time as it saves in a test.
- */
-const NODE_FLAGS = ['--conditions=holdfast-src', '--liftoff-only']
 
 const FILE_TIMEOUT_MS = 20 * 60_000
 /** Covers the removal of several hundred test databases, which takes minutes on a loaded machine. */
