@@ -10,6 +10,10 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { withoutHeartbeat } from './heartbeat.ts'
 
 const MAIN = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
+const REUSE_WORKER = new URL('reuse-sim-worker.ts', import.meta.url).href
+
+/** In a short process, optimizing PGlite's WebAssembly takes more time than it saves. */
+const NODE_FLAGS = ['--conditions=holdfast-src', '--liftoff-only']
 
 /** Only a hang takes this long. */
 const TIMEOUT_MS = 300_000
@@ -27,6 +31,8 @@ export interface Project {
   node(...args: readonly string[]): Promise<Exit>
   /** Runs the command line in the folder. */
   holdfast(...args: readonly string[]): Promise<Exit>
+  /** Runs `holdfast sim` with one worker process for all reruns, so it cannot detect leaked state. */
+  sim(...args: readonly string[]): Promise<Exit>
 }
 
 /** Writes the files to a new folder, which is removed after the test. */
@@ -47,7 +53,7 @@ export async function project(
     new Promise((resolve, reject) => {
       const env = { ...process.env, NO_COLOR: '1' }
       const options = { cwd: folder, env, timeout: TIMEOUT_MS, killSignal: 'SIGKILL' } as const
-      const flags = ['--conditions=holdfast-src', ...args]
+      const flags = [...NODE_FLAGS, ...args]
       execFile(process.execPath, flags, options, (error, stdout, stderr) => {
         const output = stdout + withoutHeartbeat(stderr)
         if (error?.killed === true) reject(new Error(`the process did not end: ${output}`))
@@ -58,5 +64,6 @@ export async function project(
     url: (path) => pathToFileURL(join(folder, path)),
     node,
     holdfast: async (...args) => node(MAIN, ...args),
+    sim: async (...args) => node('--import', REUSE_WORKER, MAIN, 'sim', '--workers', '1', ...args),
   }
 }

@@ -160,7 +160,14 @@ async function run(
   cwd: string,
   files: readonly string[],
 ): Promise<{ output: string; exit: unknown }> {
-  const flags = ['--conditions=holdfast-src', '--import', REUSE_WORKER, PROGRAM, ...files]
+  const flags = [
+    '--conditions=holdfast-src',
+    '--liftoff-only',
+    '--import',
+    REUSE_WORKER,
+    PROGRAM,
+    ...files,
+  ]
   return new Promise((resolve) => {
     execFile(process.execPath, flags, { cwd, timeout: TIMEOUT_MS }, (error, stdout, stderr) =>
       resolve({ output: `${stdout}${stderr}`, exit: error?.code ?? 0 }),

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { byLevel } from '../../support/level.ts'
 import { runForHash } from './run-for-hash.ts'
 
 test('the same seeds give the same hash in one process, with faults and real SQL', async () => {
@@ -13,14 +14,11 @@ test('the same seeds give the same hash in one process, with faults and real SQL
   assert.equal(again.events, first.events)
 })
 
-test('another process gives the same hash, regardless of which seeds ran earlier', async () => {
+const OTHER_LOCALE = { TZ: 'Asia/Kathmandu', LANG: 'tr_TR.UTF-8', LC_ALL: 'tr_TR.UTF-8' }
+const SMALL_HEAP = { TZ: 'America/St_Johns', NODE_OPTIONS: '--max-old-space-size=700' }
+
+test('another process gives the same hash, regardless of earlier seeds, locale, time zone and heap size', async () => {
   await runForHash([3])
-  const local = await runForHash([2])
-
-  assert.equal(await hashInChild('2'), local.traceHash)
-})
-
-test('three processes give the same hash with several instances, CPU costs and connection faults', async () => {
   const seeds = Array.from({ length: 17 }, (_, index) => index + 1)
   const local = await runForHash(seeds, { isMultiInstance: true })
 
@@ -33,35 +31,23 @@ test('three processes give the same hash with several instances, CPU costs and c
     'dns-misroute',
   ])
     assert.ok((local.faultsFired[kind] ?? 0) > 0, `${kind}: ${JSON.stringify(local.faultsFired)}`)
-  assert.equal(await hashInChild(seeds.join(), 'multi-instance'), local.traceHash)
-  assert.equal(await hashInChild(seeds.join(), 'multi-instance'), local.traceHash)
+  const environments = byLevel({
+    push: [{ ...SMALL_HEAP, ...OTHER_LOCALE }],
+    full: [OTHER_LOCALE, SMALL_HEAP],
+  })
+  for (const settings of environments)
+    assert.equal(await hashInChild(seeds, settings), local.traceHash)
 })
 
-test('a different locale, time zone or heap size gives the same hash', async () => {
-  const local = await runForHash([1, 2])
-  const otherLocale = { TZ: 'Asia/Kathmandu', LANG: 'tr_TR.UTF-8', LC_ALL: 'tr_TR.UTF-8' }
-  const smallHeap = {
-    TZ: 'America/St_Johns',
-    NODE_OPTIONS: '--max-old-space-size=700',
-  }
-
-  assert.equal(await hashInChildWithEnv(otherLocale, '1,2'), local.traceHash)
-  assert.equal(await hashInChildWithEnv(smallHeap, '1,2'), local.traceHash)
-})
-
-/** Runs the simulation in a child process and returns its trace hash. */
-async function hashInChild(...args: readonly string[]): Promise<string> {
-  return hashInChildWithEnv({}, ...args)
-}
-
-async function hashInChildWithEnv(
+/** Runs the simulation with several instances in a child process, and returns its trace hash. */
+async function hashInChild(
+  seeds: readonly number[],
   settings: Readonly<Record<string, string>>,
-  ...args: readonly string[]
 ): Promise<string> {
   const script = fileURLToPath(new URL('./run-for-hash.ts', import.meta.url))
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--conditions=holdfast-src', script, ...args],
+    ['--conditions=holdfast-src', '--liftoff-only', script, seeds.join()],
     { env: { ...process.env, ...settings } },
   )
   return stdout.trim()

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { byLevel } from '../../support/level.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
 import { project } from '../../support/sim-project.ts'
 
@@ -23,7 +24,7 @@ const createTable = (
 ): string => `create table note (id int generated always as identity (start ${first}));
   insert into note default values; create table old (id int); drop table old`
 
-for (const database of ['pglite', 'postgres']) {
+for (const database of byLevel({ push: ['pglite'], full: ['pglite', 'postgres'] })) {
   test(`${database}: a cached database gives the same trace, and a changed migration does not use it`, async (t) => {
     const files = await project(t, {
       'system.js': SYSTEM,

@@ -4,11 +4,11 @@
  * directory may be unwritable.
  */
 import assert from 'node:assert/strict'
-import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { spawnCli } from '../../support/command-line.ts'
 import { withoutHeartbeat } from '../../support/heartbeat.ts'
 
 const CRASHING_SCENARIO = `
@@ -27,12 +27,8 @@ const CRASHING_SCENARIO = `
 
 suite('reporting violations when the fuzzing run fails', () => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-hunted-')))
-  const sim = (...options: readonly string[]): SpawnSyncReturns<string> => {
-    const main = new URL('../../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
-    const flags = ['--conditions=holdfast-src', main, 'sim', 'crashing.sim.ts', ...options]
-    const env = { ...process.env, NO_COLOR: '1' }
-    return spawnSync(process.execPath, flags, { cwd: root, encoding: 'utf8', env })
-  }
+  const sim = async (...options: readonly string[]) =>
+    spawnCli(['sim', 'crashing.sim.ts', ...options], {}, root)
 
   before(() => {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
@@ -41,37 +37,37 @@ suite('reporting violations when the fuzzing run fails', () => {
 
   after(() => rmSync(root, { recursive: true }))
 
-  test('K1: a violation is reported with its repro token even if the results cannot be saved', () => {
+  test('K1: a violation is reported with its repro token even if the results cannot be saved', async () => {
     writeFileSync(join(root, '.holdfast'), 'not a directory')
 
-    const { status, stdout, stderr } = sim('--seeds', '1')
+    const { code, out, errors } = await sim('--seeds', '1')
 
     rmSync(join(root, '.holdfast'))
-    assert.equal(status, 1, stderr)
-    assert.match(stdout, /the till is empty/)
-    assert.match(stdout, /replay {3}holdfast replay hf1\.1\.\S+ crashing\.sim\.ts/)
+    assert.equal(code, 1, errors)
+    assert.match(out, /the till is empty/)
+    assert.match(out, /replay {3}holdfast replay hf1\.1\.\S+ crashing\.sim\.ts/)
     assert.match(
-      withoutHeartbeat(stderr),
+      withoutHeartbeat(errors),
       /^Shrinking seed 1, .*: holdfast replay hf1\.1\.none crashing\.sim\.ts\n! could not save the results in \.holdfast\/sim: .*\n$/,
     )
   })
 
-  test('R3: seeds that finished before a worker died are reported, including a seed from the corpus', () => {
+  test('R3: seeds that finished before a worker died are reported, including a seed from the corpus', async () => {
     mkdirSync(join(root, '.holdfast/sim'), { recursive: true })
     writeFileSync(join(root, 'seeds.txt'), 'crashing, 40, -, it was empty\n')
 
-    const { status, stdout, stderr } = sim('--seeds', '40', '--workers', '2', '--keep-going')
+    const { code, out, errors } = await sim('--seeds', '40', '--workers', '2', '--keep-going')
 
-    assert.equal(status, 1, stderr)
-    assert.match(stdout, /\d seeds \(1, 40, \d/)
-    assert.match(stdout, /^also ran {2}1 saved regression seed \(40\)$/m)
-    assert.match(stderr, /a simulation worker failed: it exited with SIGKILL/)
+    assert.equal(code, 1, errors)
+    assert.match(out, /\d seeds \(1, 40, \d/)
+    assert.match(out, /^also ran {2}1 saved regression seed \(40\)$/m)
+    assert.match(errors, /a simulation worker failed: it exited with SIGKILL/)
   })
 
-  test('--mode is rejected together with options that would ignore it', () => {
+  test('--mode is rejected together with options that would ignore it', async () => {
     for (const other of ['--duration', '--check-determinism'])
       assert.match(
-        sim(other, '1', '--mode', 'exhaustive-crash').stderr,
+        (await sim(other, '1', '--mode', 'exhaustive-crash')).errors,
         /--mode .* cannot be used with/,
       )
   })

@@ -10,9 +10,13 @@ import { findEntry } from '../../../packages/dev/src/cli/sim/init/find-entry.ts'
 import { findSchema } from '../../../packages/dev/src/cli/sim/init/find-schema.ts'
 import { ProjectFiles } from '../../../packages/dev/src/cli/sim/init/project-files.ts'
 import { loadTarget } from '../../../packages/dev/src/cli/sim/load-target.ts'
+import { runCli } from '../../support/command-line.ts'
 import { type Project, project } from '../../support/sim-project.ts'
 
 const folderOf = (files: Project): string => fileURLToPath(files.url('.'))
+
+const init = async (files: Project, ...args: readonly string[]) =>
+  runCli(['sim', 'init', ...args], {}, folderOf(files))
 
 async function runScenario(files: Project): Promise<SimulationResult> {
   const { system, scenario } = await loadTarget(folderOf(files))
@@ -36,16 +40,16 @@ require('express')().post('/', async (_, response) => response.json(await knex('
   })
   await symlink(new URL('../../../node_modules', import.meta.url), files.url('node_modules'))
 
-  const first = await files.holdfast('sim', 'init')
+  const first = await init(files)
   const text = await readFile(files.url('shop-api.sim.mjs'), 'utf8')
-  const second = await files.holdfast('sim', 'init', 'src/server.js')
+  const second = await init(files, 'src/server.js')
   const { violations, outcomes } = await runScenario(files)
 
-  assert.equal(first.code, 0, first.output)
+  assert.equal(first.code, 0, first.errors)
   assert.match(text, /POST \/ \(src\/server\.js\)/)
   assert.match(text, /\/\/ hosts: \{ 'api\.credits\.example': null \},/)
-  assert.doesNotMatch(text + first.output, /do-not-copy/)
-  assert.match(second.output, /already has a scenario, shop-api\.sim\.mjs/)
+  assert.doesNotMatch(text + first.out + first.errors, /do-not-copy/)
+  assert.match(second.out + second.errors, /already has a scenario, shop-api\.sim\.mjs/)
   assert.deepEqual([violations, Object.keys(outcomes)], [[], ['shop-api POST /']])
 })
 
@@ -53,7 +57,7 @@ test('the scenario of a Holdfast project generates requests', async (t) => {
   const source = new URL('counter/system.ts', import.meta.url)
   const files = await project(t, { 'system.ts': `export * from '${source.href}'` })
 
-  await files.holdfast('sim', 'init')
+  await init(files)
   const { violations, outcomes } = await runScenario(files)
 
   assert.deepEqual(
@@ -136,7 +140,7 @@ test("only the files in Drizzle's journal are applied", async (t) => {
     'index.js': 'export const fetch = () => new Response()',
   })
 
-  await files.holdfast('sim', 'init')
+  await init(files)
 
   const { violations } = await runScenario(files)
   assert.deepEqual(

@@ -43,7 +43,6 @@ export async function runForHash(
 }
 
 if (import.meta.main) {
-  const [, , seeds = '', variant] = argv
-  const isMultiInstance = variant === 'multi-instance'
-  console.log((await runForHash(seeds.split(',').map(Number), { isMultiInstance })).traceHash)
+  const [, , seeds = ''] = argv
+  console.log((await runForHash(seeds.split(',').map(Number), { isMultiInstance: true })).traceHash)
 }

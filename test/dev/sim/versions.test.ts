@@ -7,12 +7,10 @@
  * there, although the same seeds pass with one version.
  */
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { after, before, suite, test } from 'node:test'
-import { withoutHeartbeat } from '../../support/heartbeat.ts'
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import { suite, test, type TestContext } from 'node:test'
+import { type Project, project } from '../../support/sim-project.ts'
 
 /** The input schema of the payments command, and the input that orders sends. */
 interface Version {
@@ -27,69 +25,74 @@ const WIDENED: Version = {
   sent: `id: input.id, note: 'x'`,
 }
 
-suite('two versions of a system together', () => {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-versions-')))
+/** In seed 4, payments runs the old version and orders the new one for seven seconds. Seed 5 is the reverse. */
+const SEEDS = ['--seed', '4', '--seeds', '2']
+
+async function createRepository(t: TestContext, current: Version): Promise<Project> {
+  const files = await project(t, {
+    '.gitignore': 'node_modules\n.holdfast',
+    'migrations/0001_bookings.sql': 'create table bookings (id text)',
+  })
   const git = (...args: readonly string[]): void => {
     const identity = ['-c', 'user.name=a', '-c', 'user.email=a@b']
-    execFileSync('git', ['-C', root, ...identity, ...args], { stdio: 'ignore' })
+    execFileSync('git', [...identity, ...args], { cwd: files.url('.'), stdio: 'ignore' })
   }
+  mkdirSync(files.url('node_modules'))
+  for (const path of ['node_modules/holdfast', 'node_modules/zod'])
+    symlinkSync(realpathSync(path), files.url(path))
+  write(files, COMMITTED)
+  git('init', '--quiet')
+  git('add', '.')
+  git('commit', '--quiet', '--message', 'shop: initial commit')
+  write(files, current)
+  return files
+}
 
-  before(() => {
-    mkdirSync(join(root, 'node_modules'))
-    mkdirSync(join(root, 'migrations'))
-    symlinkSync(realpathSync('node_modules/holdfast'), join(root, 'node_modules/holdfast'))
-    symlinkSync(realpathSync('node_modules/zod'), join(root, 'node_modules/zod'))
-    writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
-    writeFileSync(join(root, '.gitignore'), 'node_modules\n.holdfast')
-    writeFileSync(join(root, 'migrations/0001_bookings.sql'), 'create table bookings (id text)')
-    write(root, COMMITTED)
-    git('init', '--quiet')
-    git('add', '.')
-    git('commit', '--quiet', '--message', 'shop: initial commit')
+suite('two versions of a system together', () => {
+  test('a renamed field passes alone but fails next to the previous version', async (t) => {
+    const files = await createRepository(t, RENAMED)
+
+    const alone = await files.sim(...SEEDS)
+    const mixed = await files.sim(...SEEDS, '--previous-version', 'git:HEAD')
+
+    assert.equal(alone.code, 0, alone.output)
+    assert.equal(mixed.code, 1, mixed.output)
+    assert.match(mixed.output, /orders>payments\.charge: HF_INPUT_INVALID/)
   })
 
-  after(() => rmSync(root, { recursive: true }))
+  test('a new optional field passes next to the previous version', async (t) => {
+    const files = await createRepository(t, WIDENED)
 
-  test('a renamed field passes alone but fails next to the previous version', () => {
-    write(root, RENAMED)
+    const { code, output } = await files.sim(...SEEDS, '--previous-version', 'git:HEAD')
 
-    const alone = sim(root, [])
-    const mixed = sim(root, ['--previous-version', 'git:HEAD'])
-
-    assert.equal(alone.status, 0, alone.text)
-    assert.equal(mixed.status, 1, mixed.text)
-    assert.match(mixed.text, /orders>payments\.charge: HF_INPUT_INVALID/)
+    assert.equal(code, 0, output)
   })
 
-  test('a new optional field passes next to the previous version', () => {
-    write(root, WIDENED)
+  test('an unknown revision is reported by name', async (t) => {
+    const files = await createRepository(t, COMMITTED)
 
-    const { status, text } = sim(root, ['--previous-version', 'git:HEAD'])
+    const { code, output } = await files.sim(...SEEDS, '--previous-version', 'git:v9')
 
-    assert.equal(status, 0, text)
+    assert.equal(code, 2)
+    assert.match(output, /revision 'v9' does not exist in this repository/)
   })
 
-  test('an unknown revision is reported by name', () => {
-    const { status, text } = sim(root, ['--previous-version', 'git:v9'])
+  test('a version without the git: prefix is rejected with an example', async (t) => {
+    const files = await createRepository(t, COMMITTED)
 
-    assert.equal(status, 2)
-    assert.match(text, /revision 'v9' does not exist in this repository/)
-  })
+    const { code, output } = await files.sim(...SEEDS, '--previous-version', 'v9')
 
-  test('a version without the git: prefix is rejected with an example', () => {
-    const { status, text } = sim(root, ['--previous-version', 'v9'])
-
-    assert.equal(status, 2)
+    assert.equal(code, 2)
     assert.match(
-      text,
+      output,
       /--previous-version must be git: followed by a branch, tag or commit, such as git:main, not 'v9'/,
     )
   })
 })
 
-function write(root: string, { input, sent }: Version): void {
+function write(files: Project, { input, sent }: Version): void {
   writeFileSync(
-    join(root, 'system.ts'),
+    files.url('system.ts'),
     `import { command, contract, edge, service, sql, system, withPrepare } from 'holdfast'
      import { z } from 'zod'
      const db = () => sql({ migrations: new URL('./migrations/', import.meta.url) })
@@ -108,7 +111,7 @@ function write(root: string, { input, sent }: Version): void {
      ] })`,
   )
   writeFileSync(
-    join(root, 'shop.sim.ts'),
+    files.url('shop.sim.ts'),
     `import { orders } from './system.ts'
      export const scenario = {
        faults: [],
@@ -122,21 +125,4 @@ function write(root: string, { input, sent }: Version): void {
        }),
      }`,
   )
-}
-
-function sim(
-  root: string,
-  options: readonly string[],
-): { readonly status: number | null; readonly text: string } {
-  const main = new URL('../../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
-  // In seed 4, payments runs the old version and orders the new one for seven seconds. Seed 5 is
-  // the reverse.
-  const seeds = ['--seed', '4', '--seeds', '2', '--workers', '1']
-  const flags = ['--conditions=holdfast-src', main, 'sim', '.', ...seeds]
-  const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, ...options], {
-    cwd: root,
-    encoding: 'utf8',
-    env: { ...process.env, NO_COLOR: '1' },
-  })
-  return { status, text: stdout + withoutHeartbeat(stderr) }
 }

@@ -9,8 +9,9 @@ import { simulate } from 'holdfast-dev/sim'
 import { scenario } from '../../../examples/bank/bank.sim.ts'
 import { banking } from '../../../examples/bank/system.ts'
 import { Workers } from '../../../packages/dev/src/cli/sim/workers.ts'
+import { byLevel } from '../../support/level.ts'
 
-const SEEDS = [1, 2, 3, 4, 5, 6]
+const SEEDS = byLevel({ push: [1, 2, 3], full: [1, 2, 3, 4, 5, 6] })
 const folder = fileURLToPath(new URL('../../../examples/bank', import.meta.url))
 
 const leaking = fileURLToPath(new URL('./memory-leak/memory-leak.sim.ts', import.meta.url))

@@ -6,6 +6,7 @@ import { readFile, symlink } from 'node:fs/promises'
 import { test, type TestContext } from 'node:test'
 import { system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
+import { findFailure } from '../../../support/seeds.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
 const START = `import express from 'express'
@@ -59,7 +60,7 @@ test("a recording of the project's tests has no credentials, and is enough to fi
   const files = await createProject(t, { 'tests.js': TESTS, 'app.sim.js': scenario() })
 
   await files.holdfast('sim', 'record', 'notes', '--', process.execPath, 'tests.js')
-  const { code, output } = await files.holdfast('sim', '--seeds', '1')
+  const { code, output } = await files.sim('--seeds', '1')
 
   assert.doesNotMatch(await readFile(files.url('notes.recording.json'), 'utf8'), /private/)
   assert.equal(code, 1, output)
@@ -78,11 +79,13 @@ test("requests from an OpenAPI document sign in, pass IDs on, and never go to th
     openapi: files.url('openapi.yaml'),
   }
 
-  const { violations } = await simulate(system('plain', { services: [] }), {
-    programs: { app },
-    seeds: 3,
-    faults: [],
-  })
+  const { violations } = await findFailure({ recorded: 1, searchUpTo: 3 }, (seeds) =>
+    simulate(system('plain', { services: [] }), {
+      programs: { app },
+      seeds,
+      faults: [],
+    }),
+  )
 
   assert.deepEqual(
     [...new Set(violations.map(({ check }) => check))],
@@ -104,7 +107,7 @@ app.use((q, s) => s.end()).listen(3000)`,
     ),
   })
 
-  const { code, output } = await files.holdfast('sim', '--seeds', '10', '--workers', '1')
+  const { code, output } = await files.sim('--seeds', '10')
 
   assert.equal(code, 1, output)
   assert.match(output, /FAIL {2}“every service starts again after a crash in its first start”/)

@@ -102,7 +102,7 @@ suite('a run that stops advancing', { concurrency: true }, () => {
 crypto.subtle.digest = () => (++calls === 1 ? Promise.resolve() : new Promise(() => {}))`
     const files = await server(t, `${STUCK_CALL}; void Promise.reject(new Error('bug'))`, setUp)
 
-    const { code, output } = await files.holdfast(...ONE_SEED)
+    const { code, output } = await files.sim('app.sim.js', '--seeds', '1')
 
     assert.match(output, /has no uncaught errors/)
     assert.match(output, STUCK)
@@ -145,24 +145,14 @@ crypto.subtle.digest = () => (++calls === 1 ? Promise.resolve() : new Promise(()
     assert.equal(code, 'SIGKILL')
   })
 
-  test('is not reported if the process was only suspended', async (t) => {
+  test('is not reported if the process was only suspended, or if the scenario leaves a timer running', async (t) => {
     const setUp = `import { spawn } from 'node:child_process'
+import timers from 'node:timers'
 const script = 'kill -STOP $PPID; sleep 12; kill -CONT $PPID'
-await new Promise((resolve) => spawn('sh', ['-c', script]).once('exit', resolve))`
+await new Promise((resolve) => spawn('sh', ['-c', script]).once('exit', resolve))
+timers.setInterval(() => {}, 100)`
 
     const { code, output } = await (await server(t, '', setUp)).holdfast(...ONE_SEED)
-
-    assert.equal(code, 0, output)
-  })
-
-  test('is not caused by a timer that the scenario leaves running', async (t) => {
-    const files = await server(
-      t,
-      '',
-      `import timers from 'node:timers'\ntimers.setInterval(() => {}, 100)`,
-    )
-
-    const { code, output } = await files.holdfast(...ONE_SEED)
 
     assert.equal(code, 0, output)
   })

@@ -2,15 +2,13 @@
  * The simulator must not pass a system whose handlers fail, or whose workload never gets a result.
  */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { mkdtempDisposableSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { describe, test } from 'node:test'
 import { system } from 'holdfast'
 import { explain, type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import type { SimulationResult } from 'holdfast-dev/sim'
-import { runCli } from '../../../support/command-line.ts'
+import { findProtectedRun } from '../../../support/seeds.ts'
+import { project } from '../../../support/sim-project.ts'
 import { addresses, withProvider } from './failing-handler-passes-sim/external.ts'
 import { markedLine } from './failing-handler-passes-sim/lines.ts'
 import { app, reports, stock } from './failing-handler-passes-sim/system.ts'
@@ -140,27 +138,33 @@ describe('a handler failure that no fault explains is a violation', () => {
 
   test('failures that injected faults cause are not violations', async () => {
     const errors = new Set<string>()
-    const { violations } = await simulate(app, {
-      seeds: 50,
-      faults: [
-        'sql-error',
-        'db-connection-lost',
-        'connection-refused',
-        'crash',
-        'response-corruption',
-        'dns-misroute',
-      ],
-      workload: (w) =>
-        w.concurrently(40, (n) =>
-          w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n }),
-        ),
-      onTelemetry: (event) =>
-        void (event.type === 'error' && errors.add(`${event.operation} ${event.code}`)),
-    })
+    const runWithFaults = async (seeds: readonly number[]) =>
+      simulate(app, {
+        seeds,
+        faults: [
+          'sql-error',
+          'db-connection-lost',
+          'connection-refused',
+          'crash',
+          'response-corruption',
+          'dns-misroute',
+        ],
+        workload: (w) =>
+          w.concurrently(40, (n) =>
+            w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n }),
+          ),
+        onTelemetry: (event) =>
+          void (event.type === 'error' && errors.add(`${event.operation} ${event.code}`)),
+      })
 
-    assert.deepEqual(violations, [])
-    assert.ok(errors.has('reports.insert HF_DB_READ_ONLY'), [...errors].join())
-    assert.ok(errors.has('reports.reactsToFailure HF_HANDLER_FAILED'), [...errors].join())
+    for (const [error, recorded] of [
+      ['reports.reactsToFailure HF_HANDLER_FAILED', 5],
+      ['reports.insert HF_DB_READ_ONLY', 8],
+    ] as const) {
+      const isReached = (): boolean => errors.has(error)
+      if (!isReached())
+        await findProtectedRun({ recorded, searchUpTo: 50, isReached }, runWithFaults)
+    }
   })
 
   test('allow.errors permits only the named error of the named operation', async () => {
@@ -177,24 +181,19 @@ describe('a handler failure that no fault explains is a violation', () => {
     assert.match(result.violations[0]?.detail ?? '', /status 500.*TypeError.*program\/server\.ts:4/)
   })
 
-  test('holdfast sim exits with 1, names the line, and prints a token that replays it', async () => {
+  test('holdfast sim exits with 1, names the line, and prints a token that replays it', async (t) => {
     // The command writes its findings into the working directory.
-    using directory = mkdtempDisposableSync(join(tmpdir(), 'holdfast-verdict-'))
+    const files = await project(t, {})
     const path = resolve(FOLDER, 'throws.sim.ts')
-    const cli = ['--conditions=holdfast-src', resolve('packages/holdfast/src/cli/main.ts')]
 
-    const { status: code, stdout: out } = spawnSync(
-      process.execPath,
-      [...cli, 'sim', path, '--seeds', '3', '--workers', '1'],
-      { cwd: directory.path, encoding: 'utf8' },
-    )
-    const [, token = ''] = /holdfast replay (\S+)/.exec(out) ?? []
-    const replayed = await runCli(['replay', token, path])
+    const { code, output } = await files.sim(path, '--seeds', '3')
+    const [, token = ''] = /holdfast replay (\S+)/.exec(output) ?? []
+    const replayed = await files.holdfast('replay', token, path)
 
     const report = new RegExp(`reports\\.throws.*TypeError.*${markedLine('throws')}`)
     assert.deepEqual([code, replayed.code], [1, 1])
-    assert.match(out, report)
-    assert.match(replayed.out, report)
+    assert.match(output, report)
+    assert.match(replayed.output, report)
   })
 })
 
@@ -222,18 +221,18 @@ describe('an external response that does not match its contract', () => {
 
   test('is not reported if an injected fault corrupted it', async () => {
     const failures: string[] = []
+    const isReached = (): boolean => failures.includes('addresses>geo.city HF_RESPONSE_INVALID')
 
-    const { violations } = await simulate(withProvider, {
-      ...responding('Bern'),
-      seeds: 15,
-      faults: ['response-corruption'],
-      workload: (w) => w.concurrently(100, (n) => w.client(addresses).city({ n })),
-      onTelemetry: (each) =>
-        void (each.type === 'call.completed' && failures.push(`${each.edge} ${each.code}`)),
-    })
-
-    assert.deepEqual(violations, [])
-    assert.ok(failures.includes('addresses>geo.city HF_RESPONSE_INVALID'))
+    await findProtectedRun({ recorded: 6, searchUpTo: 15, isReached }, (seeds) =>
+      simulate(withProvider, {
+        ...responding('Bern'),
+        seeds,
+        faults: ['response-corruption'],
+        workload: (w) => w.concurrently(100, (n) => w.client(addresses).city({ n })),
+        onTelemetry: (each) =>
+          void (each.type === 'call.completed' && failures.push(`${each.edge} ${each.code}`)),
+      }),
+    )
   })
 })
 
@@ -285,12 +284,13 @@ describe('every operation of the workload must produce a result', () => {
     assert.deepEqual(checksOf(await run(idle, { allow: { emptyWorkload: true } })), [])
   })
 
-  test('holdfast sim adds up the outcomes of its workers, and exits with 1', async () => {
-    const args = ['sim', `${FOLDER}/program`, '--seeds', '20', '--workers', '2', '--json']
+  test('holdfast sim adds up the outcomes of its workers, and exits with 1', async (t) => {
+    const files = await project(t, {})
+    const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '20', '--workers', '2', '--json']
 
-    const { code, out } = await runCli(args)
+    const { code, output } = await files.holdfast(...args)
 
-    const result = JSON.parse(out) as SimulationResult
+    const result = JSON.parse(output) as SimulationResult
     assert.equal(code, 1)
     assert.deepEqual(result.outcomes, {
       'shop GET /item/:id': { 404: 20 },
@@ -299,14 +299,15 @@ describe('every operation of the workload must produce a result', () => {
     assert.deepEqual(checksOf(result), ['no-result: shop GET /item/:id produces a result'])
   })
 
-  test('the exhaustive modes print the outcomes and exit with 1', async () => {
-    const args = ['sim', `${FOLDER}/program`, '--seeds', '1', '--mode', 'exhaustive-crash']
+  test('the exhaustive modes print the outcomes and exit with 1', async (t) => {
+    const files = await project(t, {})
+    const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '1', '--mode', 'exhaustive-crash']
 
-    const { code, out } = await runCli([...args, '--coverage'])
+    const { code, output } = await files.holdfast(...args, '--coverage')
 
     assert.equal(code, 1)
-    assert.match(out, /^outcomes {2}shop GET \/items\/:id +200 1×$/m)
-    assert.match(out, /^✗ shop GET \/item\/:id produces a result .*only 404 1×/m)
+    assert.match(output, /^outcomes {2}shop GET \/items\/:id +200 1×$/m)
+    assert.match(output, /^✗ shop GET \/item\/:id produces a result .*only 404 1×/m)
   })
 })
 
