@@ -18,6 +18,8 @@ import {
 } from 'holdfast'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected, findFailure } from '../../support/seeds.ts'
 import { sleep } from './small-system.ts'
 
 const OPERATIONS = 30
@@ -63,7 +65,6 @@ async function runDeposits(
   options: Partial<SimulateOptions>,
 ): Promise<SimulationResult> {
   return simulate(createAuditedSystem(ack), {
-    seeds: 6,
     workload: async (world) =>
       world.concurrently(OPERATIONS, async (index) => {
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
@@ -80,18 +81,19 @@ async function runDeposits(
 
 test('B1: a reliable broker loses no events under any fault, in either acknowledgement mode', async () => {
   for (const ack of ['broker', 'end-to-end'] as const) {
-    const { violations } = await runDeposits(ack, { broker: 'reliable' })
-    assert.deepEqual(violations, [])
+    const result = await runDeposits(ack, {
+      broker: 'reliable',
+      seeds: byLevel({ push: 2, full: 6 }),
+    })
+    assertProtected(result, ['crash', 'response-loss'])
   }
 })
 
 test('an edge that relies on broker acknowledgements loses the events that a faulty broker drops', async () => {
-  const { violations, coverage } = await runDeposits('broker', {
-    broker: 'faulty',
-    faults: ['broker-loss'],
-  })
+  const { violations, coverage } = await findFailure({ recorded: 2, searchUpTo: 6 }, (seeds) =>
+    runDeposits('broker', { seeds, broker: 'faulty', faults: ['broker-loss'] }),
+  )
 
-  assert.ok(violations.length > 0)
   assert.equal(violations[0]?.check, 'every deposit is audited once')
   const brokerCoverage = coverage.find(({ target }) => target === 'broker:bank>audit')
   assert.ok((brokerCoverage?.faults['broker-loss'] ?? 0) > 0)
@@ -100,7 +102,8 @@ test('an edge that relies on broker acknowledgements loses the events that a fau
 test('with end-to-end acknowledgements, a broker that drops, duplicates and reorders does no harm', async () => {
   const { violations, faultsFired } = await runDeposits('end-to-end', {
     broker: 'faulty',
-    seeds: 12,
+    // Between them, the seeds of a push have a high probability of each fault.
+    seeds: byLevel({ push: [2, 4, 8, 12], full: 12 }),
   })
 
   assert.deepEqual(violations, [])
@@ -110,7 +113,7 @@ test('with end-to-end acknowledgements, a broker that drops, duplicates and reor
 
 test('with a broker the same seed has the same hash', async () => {
   const [one, other] = [1, 2].map(async () =>
-    runDeposits('end-to-end', { broker: 'faulty', seeds: 3 }),
+    runDeposits('end-to-end', { broker: 'faulty', seeds: byLevel({ push: 1, full: 3 }) }),
   )
 
   assert.equal((await one)?.traceHash, (await other)?.traceHash)

@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { command, contract, event, service, sql, subscribe, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 
 const Order = z.object({ id: z.string() })
 const orders = contract('orders', {
@@ -41,8 +43,8 @@ const shop = system('shop', {
 
 test('a reminder is delivered if and only if it was not canceled', async () => {
   const results = new Set<unknown>()
-  const { violations } = await simulate(shop, {
-    seeds: 10,
+  const result = await simulate(shop, {
+    seeds: byLevel({ push: 3, full: 10 }),
     instances: { orders: 2 },
     workload: (world) =>
       world.concurrently(20, async (index) => {
@@ -62,6 +64,6 @@ test('a reminder is delivered if and only if it was not canceled', async () => {
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash', 'response-loss'])
   assert.deepEqual(results, new Set([0, 1]))
 })

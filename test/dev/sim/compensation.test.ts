@@ -16,6 +16,8 @@ import {
 } from 'holdfast'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected, findFailure } from '../../support/seeds.ts'
 
 const Order = z.object({ id: z.string() })
 const wallet = contract('wallet', {
@@ -36,7 +38,10 @@ const add =
   }
 
 /** With `isConditional`, the downstream call is undone only if the original committed. */
-async function run(isConditional: boolean): Promise<SimulationResult> {
+async function run(
+  isConditional: boolean,
+  seeds: number | readonly number[],
+): Promise<SimulationResult> {
   const paymentsService = service(payments, database, {
     uses: [funds],
     handlers: {
@@ -61,7 +66,7 @@ async function run(isConditional: boolean): Promise<SimulationResult> {
   })
   const walletService = service(wallet, database, { handlers: { hold: add(1), unhold: add(-1) } })
   return simulate(system('shop', { services: [paymentsService, walletService] }), {
-    seeds: 12,
+    seeds,
     instances: { payments: 2 },
     workload: (world) =>
       world.concurrently(10, async (index) => {
@@ -85,10 +90,18 @@ async function run(isConditional: boolean): Promise<SimulationResult> {
   })
 }
 
+const FAILING_SEED = 1
+
 test('a compensation leaves no effect in either service', async () => {
-  assert.deepEqual((await run(false)).violations, [])
+  const result = await run(false, byLevel({ push: [FAILING_SEED, 2, 3], full: 12 }))
+
+  assertProtected(result, ['crash', 'response-loss'])
 })
 
 test('undoing the downstream call only after a commit leaves funds held', async () => {
-  assert.match(JSON.stringify((await run(true)).violations), /nothing is held or authorized/)
+  const { violations } = await findFailure({ recorded: FAILING_SEED, searchUpTo: 12 }, (seeds) =>
+    run(true, seeds),
+  )
+
+  assert.match(JSON.stringify(violations), /nothing is held or authorized/)
 })

@@ -11,7 +11,10 @@ import { test } from 'node:test'
 import { withPrepare, contract, edge, query, service, sql, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
 
+/** With these seeds, the database pool has more than one connection. Seed 8 has all three kinds of wrong result. */
+const SEEDS = byLevel({ push: [8], full: [2, 3] })
 const SECONDS = 60
 const EVERY_MS = 12.5
 
@@ -42,8 +45,7 @@ const shop = system('shop', {
 test('every call reaches an instance with spare capacity while service discovery flaps', async () => {
   const failed = new Set<string>()
   const { violations, coverage } = await simulate(shop, {
-    // With these seeds, the database pool has more than one connection.
-    seeds: [2, 3],
+    seeds: SEEDS,
     plan: DISCOVERY_FAULTS,
     faultDuration: '90s',
     instances: { shelf: 3 },
@@ -63,5 +65,5 @@ test('every call reaches an instance with spare capacity while service discovery
   assert.deepEqual([...failed].slice(0, 5), [])
   const injected =
     coverage.find(({ target }) => target === 'page>shelf')?.faults['discovery-flap'] ?? 0
-  assert.equal(injected, 2 * DISCOVERY_FAULTS.length)
+  assert.equal(injected, SEEDS.length * DISCOVERY_FAULTS.length)
 })

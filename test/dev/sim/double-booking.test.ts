@@ -11,9 +11,11 @@ import { command, contract, service, sql, type SqlExecutor, system } from 'holdf
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'
+import { findFailure } from '../../support/seeds.ts'
 
 /** About one seed in eight shows the race. */
 const SEEDS = 60
+const FAILING_SEED = 25
 const GUESTS = 6
 
 const Guest = z.object({ guest: z.string() })
@@ -48,32 +50,42 @@ const halls = system('halls', {
   ],
 })
 
-const variants = [
-  ['plain', false],
-  ['guarded', false],
-  ['locked', true],
-] as const
-
-for (const [variant, isSafe] of variants) {
-  test(`a ${variant} booking ${isSafe ? 'never' : 'sometimes'} books a seat twice`, async () => {
-    const { violations } = await simulate(halls, {
-      seeds: isSafe ? byLevel({ push: 3, full: SEEDS }) : SEEDS,
-      faults: [],
-      workload: async (world) => {
-        await world.concurrently(GUESTS, async (n) =>
-          world.client(hall)[variant]({ guest: `${n}` }),
-        )
+async function bookSeat(
+  variant: 'plain' | 'guarded' | 'locked',
+  seeds: number | readonly number[],
+) {
+  return simulate(halls, {
+    seeds,
+    faults: [],
+    workload: async (world) => {
+      await world.concurrently(GUESTS, async (n) => world.client(hall)[variant]({ guest: `${n}` }))
+    },
+    finally: {
+      'a seat has one guest': async ({ sql: read }) => {
+        const [row] = await read('hall')`
+          select (select count(*) from booking)::int + (select count(*) from guarded)::int as guests`
+        return row?.['guests'] === 1
       },
-      finally: {
-        'a seat has one guest': async ({ sql: read }) => {
-          const [row] = await read('hall')`
-            select (select count(*) from booking)::int + (select count(*) from guarded)::int as guests`
-          return row?.['guests'] === 1
-        },
-      },
-    })
+    },
+  })
+}
 
-    assert.equal(violations.length === 0, isSafe)
+for (const variant of ['plain', 'guarded'] as const) {
+  test(`a ${variant} booking sometimes books a seat twice`, async () => {
+    const { violations } = await findFailure(
+      { recorded: FAILING_SEED, searchUpTo: SEEDS },
+      (seeds) => bookSeat(variant, seeds),
+    )
+
     for (const { check } of violations) assert.equal(check, 'a seat has one guest')
   })
 }
+
+test('a locked booking never books a seat twice', async () => {
+  const { violations } = await bookSeat(
+    'locked',
+    byLevel({ push: [1, 2, FAILING_SEED], full: SEEDS }),
+  )
+
+  assert.deepEqual(violations, [])
+})

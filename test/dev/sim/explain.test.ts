@@ -6,12 +6,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory as postgres } from '../../../packages/dev/src/pglite/index.ts'
 import { simulateExhaustively, parseReproToken } from '../../../packages/dev/src/sim/index.ts'
-import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { explain, simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { system } from 'holdfast'
 import { scenario as ofBank } from '../../../examples/bank/bank.sim.ts'
 import { moveWithoutLock } from '../../../examples/bank/transfers.ts'
 import { bank as bankContract } from '../../../examples/bank/contract.ts'
 import { createBankService } from '../../../examples/bank/service.ts'
+import { findFailure } from '../../support/seeds.ts'
 import { bank, smallSystem } from './small-system.ts'
 
 /** The number of clients that have started in the current run. */
@@ -40,14 +41,18 @@ const retryingScenario: SimulateOptions = {
   },
 }
 
+const hasFaultsToShrink = ({ violations }: SimulationResult): boolean =>
+  violations.some(({ faults }) => faults.length > 3)
+
 test('a bug that needs one fault is shrunk to one fault and one client, and the summary names the handler', async () => {
   const options = {
     ...retryingScenario,
-    // Enough seeds that one of the violations has several faults to shrink.
-    seeds: 10,
     faults: ['request-loss', 'delay', 'duplicate', 'crash'] as const,
   }
-  const { violations } = await simulate(smallSystem, options)
+  const { violations } = await findFailure(
+    { recorded: 7, searchUpTo: 10, isFailure: hasFaultsToShrink },
+    (seeds: readonly number[]) => simulate(smallSystem, { ...options, seeds }),
+  )
   const withMostFaults = violations.toSorted(
     (one, other) => other.faults.length - one.faults.length,
   )[0]
@@ -67,7 +72,9 @@ test('a bug that needs one fault is shrunk to one fault and one client, and the 
 
 test('a repro token replays the faults of the shrunk run', async () => {
   const options = { ...retryingScenario, faults: ['duplicate', 'delay'] as const }
-  const { violations } = await simulate(smallSystem, options)
+  const { violations } = await findFailure({ recorded: 2, searchUpTo: 5 }, (seeds) =>
+    simulate(smallSystem, { ...options, seeds }),
+  )
   assert.ok(violations[0])
   const explained = await explain(smallSystem, options, violations[0])
   const repro = parseReproToken(explained?.token ?? '')
@@ -125,7 +132,9 @@ test('a lost update reproduces with few clients and no faults', async () => {
           .transfer({ id: `t${n}`, source: 'ada', target: 'ben', cents: 1 + n }),
       ),
   }
-  const { violations } = await simulate(banking, { ...scenario, seeds: 5 })
+  const { violations } = await findFailure({ recorded: 2, searchUpTo: 5 }, (seeds) =>
+    simulate(banking, { ...scenario, seeds }),
+  )
   assert.ok(violations[0])
 
   const explained = await explain(banking, scenario, violations[0])

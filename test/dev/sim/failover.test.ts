@@ -11,6 +11,8 @@ import { test } from 'node:test'
 import { service, sql as sqlDatabase, subscribe, system } from 'holdfast'
 import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
+import { byLevel, isFull } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 import { audit, bank, bankService, smallSystem } from './small-system.ts'
 
 const SEEDS = 4
@@ -66,7 +68,7 @@ test('A1: a failover to a lagging standby loses the last acknowledged commits', 
 })
 
 test('no commit is lost if no standby is declared', async () => {
-  const { result, lost } = await runDeposits({})
+  const { result, lost } = await runDeposits({ seeds: byLevel({ push: 2, full: SEEDS }) })
 
   assert.equal(result.faultsFired['failover'], undefined)
   assert.ok(lost.every((some) => some.length === 0))
@@ -107,15 +109,12 @@ test('a failover combined with other faults leaves nothing stuck', async () => {
         'response-loss',
         'duplicate',
       ],
-      seeds: 5,
+      seeds: byLevel({ push: 2, full: 5 }),
     },
     system('small', { services: [bankService, auditService] }),
   )
 
-  assert.deepEqual(
-    result.violations.map(({ check, detail }) => `${check}: ${detail}`),
-    [],
-  )
+  assertProtected(result, ['failover', 'crash'])
 })
 
 test('a standby of an unknown database is rejected with its name', async () => {
@@ -140,6 +139,7 @@ test('A3: a failover that outlasts the workload completes before the final check
     if (trace.some((line) => line.includes('failover:bank#'))) failedOver.push(`seed ${seed}`)
     if (trace.some((line) => line.includes('the standby is the primary bank')))
       promoted.push(`seed ${seed}`)
+    if (!isFull && failedOver.length > 0) break
   }
 
   assert.ok(failedOver.length > 0)

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { system } from 'holdfast'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
+import { byLevel } from '../../support/level.ts'
 import { bank, smallSystem } from './small-system.ts'
 
 const programUrl = (file: string): URL => new URL(`programs/${file}`, import.meta.url)
@@ -68,7 +69,10 @@ test('I2: calls and events are distributed over all instances', async () => {
 })
 
 test('faults affect individual instances, and nothing is lost or duplicated', async () => {
-  const { violations, coverage } = await runDeposits({ seeds: 12 })
+  // The seeds of a push have a high probability of crashes.
+  const { violations, coverage } = await runDeposits({
+    seeds: byLevel({ push: [1, 2, 4, 8, 14], full: 12 }),
+  })
 
   assert.deepEqual(violations, [])
   const crashes = coverage.flatMap(({ target, faults }) =>

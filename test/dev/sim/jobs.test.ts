@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { formatJobCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'
+import { assertProtected } from '../../support/seeds.ts'
 import { jobSystem, work } from './job-system.ts'
 
 function expectTotal(wanted: number): NonNullable<SimulateOptions['finally']> {
@@ -69,16 +70,19 @@ test('a run ends after three cycles of an endless saga, unless `eventually` need
 })
 
 test('children, cycles and rate limits cause no violation under all faults', async () => {
-  await pass({
+  const children = await pass({
     seeds: 4,
     workload: async (w) => void (await w.client(work).start.outcome({ id: 'batch' })),
     finally: expectTotal(0),
   })
-  await pass({
+  const cycles = await pass({
     seeds: 2,
     workload: async (w) => {
       await w.client(work).send.outcome({ to: ['a', 'a', 'a'] })
       await w.client(work).start.outcome({ id: 'billing' })
     },
   })
+
+  assertProtected(children, ['saga-crash', 'job-cancel'])
+  assertProtected(cycles, ['crash'])
 })

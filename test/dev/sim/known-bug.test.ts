@@ -5,13 +5,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type FaultKind, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { byLevel } from '../../support/level.ts'
+import { findFailure } from '../../support/seeds.ts'
 import { audit, bank, smallSystem } from './small-system.ts'
 
 const INTENTS = 20
 
-async function runTicks(faults: readonly FaultKind[]): Promise<SimulationResult> {
+async function runTicks(
+  faults: readonly FaultKind[],
+  seeds: number | readonly number[],
+): Promise<SimulationResult> {
   return simulate(smallSystem, {
-    seeds: 6,
+    seeds,
     faults,
     workload: async (world) =>
       world.concurrently(INTENTS, async () => {
@@ -33,17 +38,18 @@ async function runTicks(faults: readonly FaultKind[]): Promise<SimulationResult>
 
 for (const fault of ['response-loss', 'duplicate'] as const) {
   test(`'${fault}' makes a command without an idempotency key run twice`, async () => {
-    const { violations, faultsFired } = await runTicks([fault])
+    const { violations, faultsFired } = await findFailure({ recorded: 2, searchUpTo: 6 }, (seeds) =>
+      runTicks([fault], seeds),
+    )
 
     assert.ok((faultsFired[fault] ?? 0) > 0)
-    assert.ok(violations.length > 0)
     assert.ok(violations.every(({ check }) => check === 'each intent ticks once'))
     assert.ok(violations[0]?.faults.some((name) => name.startsWith(`${fault}:client>bank#`)))
   })
 }
 
 test('without the fault the same bug stays hidden', async () => {
-  const { violations, faultsFired } = await runTicks([])
+  const { violations, faultsFired } = await runTicks([], byLevel({ push: 2, full: 6 }))
 
   assert.deepEqual(violations, [])
   assert.deepEqual(faultsFired, {})
@@ -52,7 +58,7 @@ test('without the fault the same bug stays hidden', async () => {
 test('a command with an idempotency key survives every fault, and every event arrives', async () => {
   const done = new Set<string>()
   const { violations, faultsFired } = await simulate(smallSystem, {
-    seeds: 6,
+    seeds: byLevel({ push: 3, full: 6 }),
     workload: async (world) => {
       done.clear()
       await world.concurrently(10, async (index) => {

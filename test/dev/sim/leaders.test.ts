@@ -11,11 +11,15 @@ import { simulateExhaustively } from '../../../packages/dev/src/sim/index.ts'
 import { simulateEach } from '../../../packages/dev/src/sim/run/simulate.ts'
 import { importScenario } from '../../support/leaders/scenario.ts'
 import { createBooks, toBank } from '../../support/leaders/system.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 
 const books = createBooks()
 
 test('with all faults, each round of a leader takes effect once, and a leader exists afterward', async () => {
-  const { violations, faultsFired } = await simulate(books, { ...importScenario, seeds: 12 })
+  const { violations, faultsFired } = await simulate(books, {
+    ...importScenario,
+    seeds: byLevel({ push: 2, full: 12 }),
+  })
 
   assert.deepEqual(violations, [])
   assert.ok((faultsFired['process-pause'] ?? 0) > 0)
@@ -81,6 +85,7 @@ test('the simulator reports a fence that lets a replaced leader commit', async (
     postgres: openPgliteMemory,
     kind: 'process-pause',
     runsMax: 10,
+    stopsAtFailure: !isFull,
   })
 
   assert.ok(violations.length > 0)

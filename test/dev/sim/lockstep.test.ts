@@ -16,7 +16,9 @@ import { banking } from '../../../examples/bank/system.ts'
 import { findPrograms } from '../../../packages/dev/src/sim/database/lockstep/programs.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
 import { waitFor } from '../../support/leaders/wait-for.ts'
+import { byLevel } from '../../support/level.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 import { project } from '../../support/sim-project.ts'
 import { noRows, noServices, statementScenario } from '../../support/sim-statements.ts'
 import { simulateSchedule } from '../isolation/simulate-schedule.ts'
@@ -136,7 +138,10 @@ test('a service passes with crashes and lost connections, and a seed does not de
   } as const
 
   const before = await simulate(banking, { ...options, seeds: [2] })
-  const { violations, faultsFired } = await simulate(banking, { ...options, seeds: [1, 3, 4] })
+  const { violations, faultsFired } = await simulate(banking, {
+    ...options,
+    seeds: byLevel({ push: [1], full: [1, 3, 4] }),
+  })
   const after = await simulate(banking, { ...options, seeds: [2] })
 
   assert.deepEqual(violations, [])
@@ -149,23 +154,29 @@ test('a service passes with crashes and lost connections, and a seed does not de
 
 test('a service with read replicas survives failovers', async () => {
   const { tickets, shop } = buildTicketShop({ sold: 'read-your-writes' })
+  const faults = ['failover', 'replica-pause'] as const
 
-  const { violations, faultsFired } = await simulate(shop, {
-    database: 'postgres',
-    seeds: 4,
-    standby: { tickets: '300ms' },
-    faults: ['failover', 'replica-pause'],
-    workload: async (w) => {
-      for (let round = 0; round < 12; round += 1) {
-        await w.client(tickets).sell.outcome({ id: `${round}` })
-        await w.client(tickets).sold.outcome({})
-        await w.sleep('300ms')
-      }
+  await findProtectedRun(
+    {
+      recorded: 7,
+      searchUpTo: 4,
+      isReached: ({ faultsFired }) => faults.every((kind) => kind in faultsFired),
     },
-  })
-
-  assert.deepEqual(violations, [])
-  assert.ok('failover' in faultsFired && 'replica-pause' in faultsFired)
+    (seeds: readonly number[]) =>
+      simulate(shop, {
+        database: 'postgres',
+        seeds,
+        standby: { tickets: '300ms' },
+        faults,
+        workload: async (w) => {
+          for (let round = 0; round < 12; round += 1) {
+            await w.client(tickets).sell.outcome({ id: `${round}` })
+            await w.client(tickets).sold.outcome({})
+            await w.sleep('300ms')
+          }
+        },
+      }),
+  )
 })
 
 test('if the programs are missing, the error says how to install them', () => {

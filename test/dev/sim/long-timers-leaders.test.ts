@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, leader, service, sql, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../../support/level.ts'
 
 const database = sql({ migrations: new URL('./reminders/migrations/', import.meta.url) })
 
@@ -15,7 +16,7 @@ test('a leader runs again before a long sleep ends, and the skipped rounds cost 
     leaders: [leader('sweep', { every: '1s' }, () => void rounds.push(Date.now()))],
   })
   const { violations } = await simulate(system('leading', { services: [jobs] }), {
-    seeds: 4,
+    seeds: byLevel({ push: 2, full: 4 }),
     faults: [],
     instances: { jobs: [1, 2] },
     allow: { emptyWorkload: true },

@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { command, contract, event, saga, service, sql, system } from 'holdfast'
 import { explain, type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected, findFailure } from '../../support/seeds.ts'
 
 const Order = z.object({ id: z.string() })
 const shop = contract('shop', {
@@ -64,16 +66,19 @@ test('a saga with a 72-hour timeout costs about as much as one with 20 seconds',
 })
 
 test('a saga with a 72-hour timeout finishes under all faults', async () => {
-  const options = { ...ORDERS, seeds: 6, instances: { shop: [1, 2] } } as const
+  const options = {
+    ...ORDERS,
+    seeds: byLevel({ push: 2, full: 6 }),
+    instances: { shop: [1, 2] },
+  } as const
 
-  assert.deepEqual((await simulate(createShop('72h'), options)).violations, [])
+  assertProtected(await simulate(createShop('72h'), options), ['crash'])
 })
 
 test('a bug in the step after a 72-hour timeout shrinks to at most three faults', async () => {
   let closed: string[] = []
   const buggy = createShop('72h', (id) => void closed.push(id))
   const options: SimulateOptions = {
-    seeds: 30,
     faults: ['db-connection-lost', 'sql-error'],
     workload: async (w) => {
       closed = []
@@ -81,7 +86,10 @@ test('a bug in the step after a 72-hour timeout shrinks to at most three faults'
     },
     finally: { 'each order is closed once': () => new Set(closed).size === closed.length },
   }
-  const [violation] = (await simulate(buggy, options)).violations
+  const { violations } = await findFailure({ recorded: 10, searchUpTo: 30 }, (seeds) =>
+    simulate(buggy, { ...options, seeds }),
+  )
+  const [violation] = violations
   assert.ok(violation !== undefined)
 
   const explained = await explain(buggy, options, violation)

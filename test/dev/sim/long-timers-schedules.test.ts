@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { contract, type Duration, event, schedule, service, sql, subscribe, system } from 'holdfast'
 import { type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 
 const jobs = contract('jobs', { later: event({ payload: z.object({}) }) })
 const database = sql({ migrations: new URL('./reminders/migrations/', import.meta.url) })
@@ -26,7 +28,7 @@ async function countRuns(
     ],
   })
   const runs: number[] = []
-  const { violations } = await simulate(system('ticking', { services: [tick] }), {
+  const result = await simulate(system('ticking', { services: [tick] }), {
     seeds: 1,
     faults: [],
     allow: { emptyWorkload: true },
@@ -36,7 +38,8 @@ async function countRuns(
     },
     ...options,
   })
-  assert.deepEqual(violations, [])
+  if (options.faults === undefined) assert.deepEqual(result.violations, [])
+  else assertProtected(result, options.faults)
   return runs
 }
 
@@ -44,8 +47,9 @@ test('a daily schedule runs in every slot, also under faults', async () => {
   assert.deepEqual(await countRuns({ cron: '0 3 * * *', sleep: '5d' }), [5])
   assert.deepEqual(await countRuns({ cron: '0,5 9 * * *', sleep: '3d' }), [6])
   const faults = ['crash', 'sql-error', 'db-connection-lost', 'process-pause'] as const
-  const runs = await countRuns({ cron: '0 3 * * *', sleep: '3d' }, { seeds: 4, faults })
-  assert.deepEqual(runs, [3, 3, 3, 3])
+  const seeds = byLevel({ push: 1, full: 4 })
+  const runs = await countRuns({ cron: '0 3 * * *', sleep: '3d' }, { seeds, faults })
+  assert.deepEqual(runs, Array(seeds).fill(3))
 })
 
 test('a schedule that runs every minute misses the skipped slots', async () => {

@@ -11,9 +11,12 @@ import {
   type SimulateOptions,
   simulate,
   type CustomServer,
+  type Violation,
 } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { renderReport, simulateEach } from '../../../packages/dev/src/sim/index.ts'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected, findFailure } from '../../support/seeds.ts'
 import { createReminderSystem, every, reminders } from './reminder-system.ts'
 import { sleep } from './small-system.ts'
 
@@ -165,7 +168,7 @@ test('an idempotency key expires during a skip, as it would in production', asyn
 
 test('a correct system passes with all faults, which also occur around a 30-day timer', async () => {
   for (const extra of [{}, { broker: 'reliable', instances: { reminders: 2 } }] as const) {
-    const options = { ...extra, seeds: 4, postgres: openPgliteMemory }
+    const options = { ...extra, seeds: byLevel({ push: 1, full: 4 }), postgres: openPgliteMemory }
     const results = await simulateEach(reminding, {
       ...options,
       workload: remindAfter(30 * DAY, 3),
@@ -181,8 +184,8 @@ test('a correct system passes with all faults, which also occur around a 30-day 
 })
 
 test('clock drift does not add up over skipped time', async () => {
-  await measure({
-    seeds: 4,
+  const result = await simulate(reminding, {
+    seeds: byLevel({ push: [3], full: 4 }),
     faults: ['clock-skew'],
     workload: async (w) => {
       await w.client(reminders).set({ id: 'a', seconds: 300 * DAY })
@@ -199,13 +202,16 @@ test('clock drift does not add up over skipped time', async () => {
       mailed: mailed(1),
     },
   })
+
+  assertProtected(result, ['clock-skew'])
 })
+
+const hasManyFaults = ({ faults }: Violation): boolean => faults.length > 3
 
 test('a bug behind a 72-hour timer is found and shrinks to at most three faults', async () => {
   let mails: string[] = []
   const buggy = createReminderSystem((id) => void mails.push(id))
   const options: SimulateOptions = {
-    seeds: 12,
     faults: ['duplicate', 'db-connection-lost', 'sql-error', 'response-loss'],
     workload: async (w) => {
       mails = []
@@ -213,8 +219,11 @@ test('a bug behind a 72-hour timer is found and shrinks to at most three faults'
     },
     finally: { 'each reminder is mailed once': () => new Set(mails).size === mails.length },
   }
-  const { violations } = await simulate(buggy, options)
-  const violation = violations.find(({ faults }) => faults.length > 3)
+  const result = await findFailure(
+    { recorded: 4, searchUpTo: 12, isFailure: ({ violations }) => violations.some(hasManyFaults) },
+    (seeds) => simulate(buggy, { ...options, seeds }),
+  )
+  const violation = result.violations.find(hasManyFaults)
   assert.ok(violation !== undefined)
 
   const explained = await explain(buggy, options, violation)

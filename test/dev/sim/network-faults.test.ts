@@ -15,42 +15,60 @@ import {
   simulate,
   type SimulationResult,
 } from 'holdfast-dev/sim'
+import { byLevel } from '../../support/level.ts'
+import { findFailure, findProtectedRun } from '../../support/seeds.ts'
 import { bank, smallSystem } from './small-system.ts'
 
 const programUrl = (file: string): URL => new URL(`programs/${file}`, import.meta.url)
 
+type Seeds = number | readonly number[]
+
 const SEEDS = 6
 const ORDERS = 30
 
-/** For each fault, the weakness that it exposes and the invariant that fails. */
-const CASES: readonly (readonly [FaultKind, 'naive error handling' | 'unsafe retries', string])[] =
-  [
-    ['connection-refused', 'naive error handling', 'every acknowledged order is paid'],
-    ['dns-misroute', 'naive error handling', 'every acknowledged order is paid'],
-    ['slow-link', 'naive error handling', 'no order is paid twice'],
-    ['client-disconnect', 'naive error handling', 'every order is shipped'],
-    ['connection-reset', 'unsafe retries', 'each intent ticks once'],
-    ['response-corruption', 'unsafe retries', 'each intent ticks once'],
-  ]
+/** For each fault, the weakness that it exposes, the invariant that fails, and a seed in which it fails. */
+const CASES = [
+  ['connection-refused', 'naive error handling', 'every acknowledged order is paid', 1],
+  ['dns-misroute', 'naive error handling', 'every acknowledged order is paid', 1],
+  ['slow-link', 'naive error handling', 'no order is paid twice', 3],
+  ['client-disconnect', 'naive error handling', 'every order is shipped', 1],
+  ['connection-reset', 'unsafe retries', 'each intent ticks once', 5],
+  ['response-corruption', 'unsafe retries', 'each intent ticks once', 1],
+] as const
 
-for (const [kind, weakness, invariant] of CASES) {
-  test(`'${kind}' breaks a system with ${weakness}, which passes without faults`, async () => {
+test('both fragile systems pass without faults', async () => {
+  const seeds = byLevel({ push: [...new Set(CASES.map((each) => each[3]))], full: SEEDS })
+
+  assert.deepEqual((await runNaiveOrders([], seeds)).violations, [])
+  assert.deepEqual((await runUnsafeRetries([], seeds)).violations, [])
+})
+
+for (const [kind, weakness, invariant, recorded] of CASES) {
+  test(`'${kind}' breaks a system with ${weakness}`, async () => {
     const runFragile = weakness === 'naive error handling' ? runNaiveOrders : runUnsafeRetries
 
-    const { violations } = await runFragile([kind])
+    const { violations } = await findFailure(
+      {
+        recorded,
+        searchUpTo: SEEDS,
+        isFailure: (result) => result.violations.some(({ check }) => check === invariant),
+      },
+      (seeds: Seeds) => runFragile([kind], seeds),
+    )
 
-    assert.ok(violations.length > 0)
-    assert.ok(violations.some(({ check }) => check === invariant))
     assert.ok(violations.every(({ faults }) => faults.every((name) => name.startsWith(kind))))
-    assert.deepEqual((await runFragile([])).violations, [])
   })
 
   test(`'${kind}' does not harm an idempotent command or an event sent over an edge`, async () => {
-    const { violations, faultsFired, coverage } = await runIdempotent([kind])
-
-    assert.deepEqual(violations, [])
-    assert.ok((faultsFired[kind] ?? 0) > 0)
-    assert.ok(coverage.some(({ faults }) => (faults[kind] ?? 0) > 0))
+    await findProtectedRun(
+      {
+        recorded,
+        searchUpTo: SEEDS,
+        isReached: ({ faultsFired, coverage }) =>
+          kind in faultsFired && coverage.some(({ faults }) => (faults[kind] ?? 0) > 0),
+      },
+      (seeds: Seeds) => runIdempotent([kind], seeds),
+    )
   })
 }
 
@@ -66,11 +84,14 @@ async function staggerClients(
 }
 
 /** Places orders with an unmodified program that ignores the responses of its dependency. */
-async function runNaiveOrders(faults: readonly FaultKind[]): Promise<SimulationResult> {
+async function runNaiveOrders(
+  faults: readonly FaultKind[],
+  seeds: Seeds,
+): Promise<SimulationResult> {
   const env = { PAYMENTS_URL: 'http://payments' }
   const acknowledged = new Set<string>()
   return simulate(system('plain', { services: [] }), {
-    seeds: SEEDS,
+    seeds,
     faults,
     // Long enough for a client to disconnect during the request.
     cpu: { payments: '20ms' },
@@ -109,10 +130,13 @@ async function runNaiveOrders(faults: readonly FaultKind[]): Promise<SimulationR
 /**
  * Runs clients that retry a command without an idempotency key until they get a parsable response.
  */
-async function runUnsafeRetries(faults: readonly FaultKind[]): Promise<SimulationResult> {
+async function runUnsafeRetries(
+  faults: readonly FaultKind[],
+  seeds: Seeds,
+): Promise<SimulationResult> {
   const tick = { method: 'POST', path: '/tick', body: {} }
   return simulate(smallSystem, {
-    seeds: SEEDS,
+    seeds,
     faults,
     workload: async (world) =>
       staggerClients(world, async () => {
@@ -139,10 +163,13 @@ function isReadable(text: string): boolean {
 }
 
 /** Runs the same number of commands with idempotency keys, each of which emits an event. */
-async function runIdempotent(faults: readonly FaultKind[]): Promise<SimulationResult> {
+async function runIdempotent(
+  faults: readonly FaultKind[],
+  seeds: Seeds,
+): Promise<SimulationResult> {
   const made = new Set<string>()
   return simulate(smallSystem, {
-    seeds: SEEDS,
+    seeds,
     faults,
     workload: async (world) => {
       made.clear()

@@ -10,6 +10,7 @@ import { test } from 'node:test'
 import { contract, query, service, sql, system, type System } from 'holdfast'
 import { type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
 
 const EVERY_MS = 14
 const SPIKE = { fromMs: 3_000, untilMs: 5_000, everyMs: 14 / 3 }
@@ -42,9 +43,10 @@ async function runLoad(
   target: System,
   options: Partial<SimulateOptions>,
   send: (context: WorkloadContext) => Promise<boolean>,
+  endMs = END_MS,
 ): Promise<LoadResult> {
   const [good, all]: [number[], number[]] = [[], []]
-  const rejected = Array.from({ length: Math.ceil(END_MS / 1_000) }, () => 0)
+  const rejected = Array.from({ length: Math.ceil(endMs / 1_000) }, () => 0)
   let second = 0
   const one = async (context: WorkloadContext, startSecond: number): Promise<void> => {
     all[startSecond] = (all[startSecond] ?? 0) + 1
@@ -64,7 +66,7 @@ async function runLoad(
     workload: async (context) => {
       const callers: Promise<void>[] = []
       let atMs = 0
-      while (atMs < END_MS) {
+      while (atMs < endMs) {
         second = Math.floor(atMs / 1_000)
         callers.push(one(context, second))
         const isSpike = atMs >= SPIKE.fromMs && atMs < SPIKE.untilMs
@@ -119,7 +121,7 @@ test('an unmodified program stays busy with abandoned requests long after the sp
 
 test('behind the server pipeline, the same service recovers after the spike', async () => {
   const spikeRatios: number[] = []
-  for (const seed of [1, 2, 3, 4]) {
+  for (const seed of byLevel({ push: [1], full: [1, 2, 3, 4] })) {
     const { successRatios, rejected } = await runLoad(declared, { seeds: [seed] }, callOverEdge)
     spikeRatios.push(...successRatios.slice(3, 5))
 
@@ -169,6 +171,7 @@ test('two instances have twice the capacity', async () => {
     system('plain', { services: [] }),
     twice,
     callWithRetryLoop,
+    SPIKE.fromMs + 1_000,
   )
 
   assert.ok(before(successRatios).every((ratio) => ratio > 0.95))
@@ -179,6 +182,7 @@ test('C1: without a CPU cost, work takes no time and every request succeeds', as
     system('plain', { services: [] }),
     { ...programOptions, cpu: {} },
     callWithRetryLoop,
+    byLevel({ push: SPIKE.untilMs, full: END_MS }),
   )
 
   assert.ok(successRatios.every((ratio) => ratio === 1))

@@ -10,6 +10,7 @@ import {
   type SimulateOptions,
   type SimulationResult,
 } from 'holdfast-dev/sim'
+import { findFailure, findProtectedRun } from '../../support/seeds.ts'
 
 const programUrl = (file: string): URL => new URL(`programs/${file}`, import.meta.url)
 
@@ -229,14 +230,14 @@ test('COPY is reported, and so is BEGIN on a pool with its source location', asy
 /**
  * Sends many requests while database connections are dropped, and collects the distinct responses.
  */
-async function runWithLostConnections(env: Readonly<Record<string, string>>): Promise<{
-  readonly result: SimulationResult
-  readonly responses: ReadonlySet<string>
-}> {
+async function runWithLostConnections(
+  env: Readonly<Record<string, string>>,
+  seeds: readonly number[],
+): Promise<SimulationResult & { readonly responses: ReadonlySet<string> }> {
   const responses = new Set<string>()
   const result = await simulate(system('plain', { services: [] }), {
     programs: { one: { entry: programUrl('driver.ts'), schema: programUrl('drafts.sql'), env } },
-    seeds: 20,
+    seeds,
     faults: ['db-connection-lost'],
     workload: async (w) =>
       w.concurrently(20, async () => {
@@ -244,19 +245,23 @@ async function runWithLostConnections(env: Readonly<Record<string, string>>): Pr
         responses.add(response.text)
       }),
   })
-  return { result, responses }
+  return { ...result, responses }
 }
 
+const LOST_CONNECTION = { recorded: 1, searchUpTo: 20 }
+
 test('a lost connection crashes a program that has no error listener, as in production', async () => {
-  const { result } = await runWithLostConnections({})
+  const result = await findFailure(LOST_CONNECTION, (seeds) => runWithLostConnections({}, seeds))
 
   assert.match(result.violations[0]?.detail ?? '', /Connection terminated unexpectedly/)
 })
 
 test('a program with an error listener gets the error that pg raises for a lost connection, without a SQLSTATE', async () => {
-  const { result, responses } = await runWithLostConnections({ LISTENS: 'yes' })
+  const { responses } = await findProtectedRun(
+    { ...LOST_CONNECTION, isReached: (result) => result.responses.size > 1 },
+    (seeds: readonly number[]) => runWithLostConnections({ LISTENS: 'yes' }, seeds),
+  )
 
-  assert.deepEqual(result.violations, [])
   assert.deepEqual([...responses].toSorted(), [
     '"ok"',
     '["Error: Connection terminated unexpectedly",false,[]]',

@@ -12,6 +12,7 @@ import {
   simulate,
   type SimulationResult,
 } from 'holdfast-dev/sim'
+import { isFull } from '../../support/level.ts'
 
 const programUrl = (file: string): URL => new URL(`programs/${file}`, import.meta.url)
 const SERVER = { entry: programUrl('server.ts'), schema: programUrl('notes.sql') }
@@ -241,15 +242,17 @@ test('services that name the same database share it', async () => {
   assert.deepEqual(seen, [{ id: 'b' }, { id: 'c' }])
 })
 
-test('a run with an endlessly busy program ends at the event limit and reports the unsatisfied check', async () => {
-  const { violations, events, simulatedMs } = await simulate(system('plain', { services: [] }), {
-    programs: { one: { entry: programUrl('busy.ts') } },
-    seeds: [1],
-    faults: [],
-    workload: async (w) => w.sleep('100ms'),
-    eventually: { 'the program gets a response': () => false },
-  })
+// Reaching the limit takes 200,000 events. On a push, `long-timers.test.ts` checks that endless work ends a run.
+if (isFull)
+  test('a run with an endlessly busy program ends at the event limit and reports the unsatisfied check', async () => {
+    const { violations, events, simulatedMs } = await simulate(system('plain', { services: [] }), {
+      programs: { one: { entry: programUrl('busy.ts') } },
+      seeds: [1],
+      faults: [],
+      workload: async (w) => w.sleep('100ms'),
+      eventually: { 'the program gets a response': () => false },
+    })
 
-  assert.equal(violations[0]?.check, 'the program gets a response')
-  assert.ok(events < 201_000 && simulatedMs < 600_000, `${events} events, ${simulatedMs} ms`)
-})
+    assert.equal(violations[0]?.check, 'the program gets a response')
+    assert.ok(events < 201_000 && simulatedMs < 600_000, `${events} events, ${simulatedMs} ms`)
+  })

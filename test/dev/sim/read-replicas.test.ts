@@ -7,10 +7,16 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { command, contract, edge, service, sql, subscribe, system, withPrepare } from 'holdfast'
 import { z } from 'zod'
-import { type Scenario, simulate } from 'holdfast-dev/sim'
+import {
+  type Scenario,
+  simulate,
+  type SimulateOptions,
+  type SimulationResult,
+} from 'holdfast-dev/sim'
 import { CommitLog } from '../../../packages/dev/src/sim/features/replicas/commit-log.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
 import { byLevel } from '../../support/level.ts'
+import { assertProtected, findFailure, findProtectedRun } from '../../support/seeds.ts'
 
 type Tickets = ReturnType<typeof buildTicketShop>['tickets']
 
@@ -41,6 +47,12 @@ function claimToBeCaughtUp(t: TestContext): void {
   )
 }
 
+const ROUTES = [
+  'read-your-writes declared',
+  'read-your-writes behind',
+  'bounded-staleness declared',
+]
+
 for (const isolation of ['read committed', 'serializable'] as const) {
   test(`the router keeps the declared levels under all faults, at ${isolation}`, async () => {
     const { tickets, shop } = buildTicketShop(
@@ -48,19 +60,21 @@ for (const isolation of ['read committed', 'serializable'] as const) {
       { isolation },
     )
     const routes = new Set<string>()
-    const { violations, faultsFired } = await simulate(shop, {
-      seeds: 10,
-      standby: { tickets: '500ms' },
-      workload: sellAndRead(tickets),
-      onTelemetry: (event) => {
-        if (event.type === 'query.routed') routes.add(`${event.level} ${event.reason}`)
-      },
-    })
+    const isReached = ({ faultsFired }: SimulationResult): boolean =>
+      'replica-pause' in faultsFired &&
+      'failover' in faultsFired &&
+      ROUTES.every((each) => routes.has(each))
 
-    assert.deepEqual(violations, [])
-    assert.ok(routes.has('read-your-writes declared') && routes.has('read-your-writes behind'))
-    assert.ok(routes.has('bounded-staleness declared'))
-    assert.ok((faultsFired['replica-pause'] ?? 0) > 0 && (faultsFired['failover'] ?? 0) > 0)
+    await findProtectedRun({ recorded: 7, searchUpTo: 10, isReached }, (seeds: readonly number[]) =>
+      simulate(shop, {
+        seeds,
+        standby: { tickets: '500ms' },
+        workload: sellAndRead(tickets),
+        onTelemetry: (event) => {
+          if (event.type === 'query.routed') routes.add(`${event.level} ${event.reason}`)
+        },
+      }),
+    )
   })
 }
 
@@ -68,7 +82,10 @@ test('a read that misses its own write is explained, and replays from its faults
   claimToBeCaughtUp(t)
   const { tickets, shop } = buildTicketShop({ sold: 'read-your-writes', poster: 'eventual' })
   const scenario: Scenario = { faults: ['replica-pause'], workload: sellAndRead(tickets) }
-  const [found] = (await simulate(shop, { ...scenario, seeds: 5 })).violations
+  const { violations } = await findFailure({ recorded: 2, searchUpTo: 5 }, (seeds) =>
+    simulate(shop, { ...scenario, seeds }),
+  )
+  const [found] = violations
   assert.ok(found !== undefined)
   const rerun = async (onlyFaults: readonly string[]) =>
     (await simulate(shop, { ...scenario, seeds: [found.seed], onlyFaults })).violations
@@ -112,27 +129,30 @@ test('a write is followed through another service and through an event', async (
     ],
   })
   const shop = system('shop', { services: [ticketsService, kioskService] })
-  const run = async (
-    isDirect: boolean,
-    options: Pick<Scenario, 'faults'> = { faults: ['replica-pause'] },
-  ) => {
+  const run = async (isDirect: boolean, options: SimulateOptions) => {
     const workload: Scenario['workload'] = async (w) => {
       await w.concurrently(8, async (n) => {
         await w.sleep(`${n * 250}ms`)
         await (isDirect ? w.client(tickets).sell : w.client(kiosk).buy)({ id: `t${n}` })
       })
     }
-    return (await simulate(shop, { seeds: 5, workload, ...options })).violations
+    return simulate(shop, { workload, ...options })
+  }
+  const recorded = 2
+  const findDetail = async (isDirect: boolean): Promise<string> => {
+    const { violations } = await findFailure({ recorded, searchUpTo: 5 }, (seeds) =>
+      run(isDirect, { seeds, faults: ['replica-pause'] }),
+    )
+    return violations[0]?.detail ?? ''
   }
 
-  assert.deepEqual(await run(false, {}), [])
+  assertProtected(await run(false, { seeds: byLevel({ push: [recorded, 4], full: 5 }) }), [
+    'replica-pause',
+  ])
   claimToBeCaughtUp(t)
-  assert.match((await run(true))[0]?.detail ?? '', /part of the trace that led to this call/)
+  assert.match(await findDetail(true), /part of the trace that led to this call/)
   readsOnEvent = false
-  assert.match(
-    (await run(false))[0]?.detail ?? '',
-    /The caller had received the response to that write/,
-  )
+  assert.match(await findDetail(false), /The caller had received the response to that write/)
 })
 
 test('a read that is older than its bound is reported', async (t) => {
@@ -146,28 +166,31 @@ test('a read that is older than its bound is reported', async (t) => {
     },
   )
   const { tickets, shop } = buildTicketShop({ sold: '1s', poster: 'eventual' })
-  const { violations } = await simulate(shop, {
-    seeds: 10,
-    faults: ['replica-pause'],
-    workload: sellAndRead(tickets),
-  })
+  const { violations } = await findFailure({ recorded: 1, searchUpTo: 10 }, (seeds) =>
+    simulate(shop, { seeds, faults: ['replica-pause'], workload: sellAndRead(tickets) }),
+  )
 
   assert.equal(violations[0]?.check, 'tickets.sold is at most 1 s stale')
 })
 
-async function failOver(durability: 'server' | 'quorum') {
+async function failOver(durability: 'server' | 'quorum', seeds: number | readonly number[]) {
   const { tickets, shop } = buildTicketShop({ sold: 'linearizable' }, { durability })
-  const options = {
-    seeds: durability === 'server' ? 30 : byLevel({ push: 3, full: 10 }),
+  return simulate(shop, {
+    seeds,
+    faults: ['failover'],
     standby: { tickets: '2s' },
     workload: sellAndRead(tickets),
-  } as const
-  return (await simulate(shop, { ...options, faults: ['failover'] })).violations
+  })
 }
 
 test('a failover loses what a linearizable query returned, unless commits wait for a quorum', async () => {
-  assert.equal((await failOver('server'))[0]?.check, 'tickets.sold is linearizable')
-  assert.deepEqual(await failOver('quorum'), [])
+  const { violations } = await findFailure({ recorded: 10, searchUpTo: 30 }, (seeds) =>
+    failOver('server', seeds),
+  )
+  const [{ check, seed } = assert.fail()] = violations
+
+  assert.equal(check, 'tickets.sold is linearizable')
+  assertProtected(await failOver('quorum', byLevel({ push: [seed], full: 10 })), ['failover'])
 })
 
 test('replicaCount is rejected for a service that reads only its primary', async () => {

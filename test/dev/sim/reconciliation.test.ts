@@ -7,6 +7,7 @@ import { pagedRecords } from 'holdfast'
 import { type CheckContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { simulateExhaustively } from '../../../packages/dev/src/sim/index.ts'
+import { byLevel } from '../../support/level.ts'
 import {
   isInSync,
   isLost,
@@ -15,19 +16,20 @@ import {
   put,
 } from '../../support/reconciliation/scenario.ts'
 import { createMirror, providerEdge, sourceEdge } from '../../support/reconciliation/system.ts'
+import { assertProtected } from '../../support/seeds.ts'
 
 test('with all faults, dropped items are repaired, and none twice', async () => {
-  const { violations } = await simulate(createMirror({ drops: isLost }), {
+  const result = await simulate(createMirror({ drops: isLost }), {
     ...lossScenario,
-    seeds: 8,
+    seeds: byLevel({ push: 2, full: 8 }),
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash', 'db-connection-lost'])
 })
 
 test('R1: a repair whose leader crashes is repeated with the same key', async () => {
   // This repair leaves the difference in place, so only its key keeps it from taking effect again.
-  const { violations } = await simulateExhaustively(createMirror({ drops: isLost }), {
+  const result = await simulateExhaustively(createMirror({ drops: isLost }), {
     seeds: [1],
     postgres: openPgliteMemory,
     kind: 'crash',
@@ -46,7 +48,7 @@ test('R1: a repair whose leader crashes is repeated with the same key', async ()
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })
 
 /** Each change takes 5 seconds to reach the copy. One item changes all the time. */
@@ -91,8 +93,8 @@ test('the copy is reconciled with a provider that only lists its items, in any o
     next: (page, { offset }) => (page.items.length === 0 ? undefined : { offset: offset + 3 }),
     records: (page) => page.items.map(({ id, value }) => ({ key: id, value })),
   })
-  const { violations } = await simulate(createMirror({ expected, hasProvider: true }), {
-    seeds: 3,
+  const result = await simulate(createMirror({ expected, hasProvider: true }), {
+    seeds: byLevel({ push: 1, full: 3 }),
     stubs: {
       provider: () => ({
         fetch: async ({ url }) => {
@@ -111,7 +113,7 @@ test('the copy is reconciled with a provider that only lists its items, in any o
     },
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })
 
 async function hasFailed({ sql }: CheckContext, reason: string): Promise<boolean> {

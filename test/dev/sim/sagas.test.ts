@@ -13,6 +13,8 @@ import {
 import { foldPolling } from '../../../packages/dev/src/cli/sim/fold-polling.ts'
 import { parseReplayArgument } from '../../../packages/dev/src/cli/sim/replay.ts'
 import { formatSagaCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 import {
   type Bug,
   createCheckout,
@@ -20,7 +22,6 @@ import {
   scenario,
   shop,
 } from './checkout/system.ts'
-import { byLevel } from '../../support/level.ts'
 
 const SAGA_FAULTS: readonly FaultKind[] = [
   'saga-refusal',
@@ -46,14 +47,14 @@ test('a correct saga passes, and every case of each reached step is covered', as
 })
 
 test('a correct saga passes under all faults, on several instances, during a deploy', async () => {
-  const { violations } = await simulate(createCheckout(), {
+  const result = await simulate(createCheckout(), {
     ...scenario,
     seeds: byLevel({ push: 2, full: 6 }),
     instances: { shop: [1, 2] },
     previousVersion: createCheckout(),
   })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['crash'])
 })
 
 /** Returns the first violation under all kinds of fault. */
@@ -82,7 +83,7 @@ const BUGS: readonly (readonly [Bug, RegExp])[] = [
   ],
 ]
 
-for (const [bug, expected] of BUGS) {
+for (const [bug, expected] of byLevel({ push: BUGS.slice(0, 2), full: BUGS })) {
   test(`the bug ${bug} is found, shrinks to at most three faults, and replays`, async () => {
     const violation = await findViolation(bug)
 

@@ -11,6 +11,7 @@ import {
   simulateEach,
   simulateExhaustively,
 } from '../../../packages/dev/src/sim/index.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import { bank, bankScenario, deposit, POISON, shardedBank } from './sharded/system.ts'
 
 const busy = { ...bankScenario({ accounts: 3, deposits: 3 }), instances: { bank: 2 } }
@@ -19,6 +20,7 @@ const engine = { postgres: openPgliteMemory }
 
 /** `test:extended` sets this to try more seeds and every crash. */
 const SCALE = Number(process.env['SHARD_SIM_SCALE'] ?? 1)
+const SEEDS = byLevel({ push: 1, full: 2 }) * SCALE
 
 /** Returns every nth item, counted from the last. `test:extended` gets all of them. */
 const sample = (items: readonly string[], nth: number): readonly string[] =>
@@ -31,7 +33,7 @@ const hasLeftFirstShard = async ({ sql }: CheckContext, from: string): Promise<b
 test('rows, responses, events, timers and sagas survive moves under all faults', async () => {
   const { violations, faultsFired } = await simulate(shardedBank, {
     ...busy,
-    seeds: 2 * SCALE,
+    seeds: SEEDS,
     faultDuration: '8s',
   })
 
@@ -42,7 +44,7 @@ test('rows, responses, events, timers and sagas survive moves under all faults',
 test('a retry after a lost response is served by the new shard', async () => {
   const { violations, faultsFired, unreached } = await simulate(shardedBank, {
     ...busy,
-    seeds: Array.from({ length: 2 * SCALE }, (_, index) => 2 * index + 1),
+    seeds: Array.from({ length: SEEDS }, (_, index) => 2 * index + 1),
     faults: ['shard-move', 'shard-revert', 'response-loss'],
     sometimes: {
       'a response moves': async (context) => hasLeftFirstShard(context, 'from hf.inbox'),
@@ -57,13 +59,18 @@ test('a retry after a lost response is served by the new shard', async () => {
   assert.ok((faultsFired['response-loss'] ?? 0) > 0)
 })
 
-test('a seed with moves is repeatable', async () => {
-  const options: SimulateOptions = { ...small, seeds: [1], faults: ['shard-move'] }
-  const [one, other] = [await simulate(shardedBank, options), await simulate(shardedBank, options)]
+// On a push, `determinism.test.ts` checks that seeds are repeatable.
+if (isFull)
+  test('a seed with moves is repeatable', async () => {
+    const options: SimulateOptions = { ...small, seeds: [1], faults: ['shard-move'] }
+    const [one, other] = [
+      await simulate(shardedBank, options),
+      await simulate(shardedBank, options),
+    ]
 
-  assert.ok((one.faultsFired['shard-move'] ?? 0) > 0)
-  assert.equal(one.traceHash, other.traceHash)
-})
+    assert.ok((one.faultsFired['shard-move'] ?? 0) > 0)
+    assert.equal(one.traceHash, other.traceHash)
+  })
 
 test('exhaustive crashes include a move, and hit the service and its shards', async () => {
   const options = { ...small, ...engine, seeds: [1], kind: 'crash', runsMax: 6 * SCALE } as const
@@ -96,8 +103,9 @@ test('a move finishes after a crash of the mover at each commit, or a revert at 
   const crashes = points.filter((name) => name.startsWith('crash:bank-mover'))
 
   assert.ok(reverts.length >= 4 && crashes.length >= 4)
-  for (const crash of sample(crashes, 8)) await run(crash)
-  for (const revert of sample(reverts, 3)) {
+  for (const crash of sample(crashes, byLevel({ push: Math.ceil(crashes.length / 2), full: 8 })))
+    await run(crash)
+  for (const revert of sample(reverts, byLevel({ push: reverts.length, full: 3 }))) {
     const later = (await run(revert)).filter((name) => name.startsWith('crash:bank-reverter'))
     for (const crash of SCALE > 1 ? later : later.slice(3, 4)) await run(revert, crash)
   }
@@ -139,32 +147,34 @@ test('a dead letter moves with its bucket and still blocks the events behind it'
   )
 })
 
-test('a failure that needs a move is shrunk to that move, explained and replayed', async () => {
-  const options: SimulateOptions = {
-    ...small,
-    seeds: [1, 3, 5],
-    faults: ['shard-move', 'response-loss', 'delay'],
-    always: {
-      'nothing moves': async (context) => !(await hasLeftFirstShard(context, 'from accounts')),
-    },
-  }
-  const [violation = assert.fail()] = (await simulate(shardedBank, options)).violations
+// On a push, `explain.test.ts` shrinks, explains and replays other kinds of fault.
+if (isFull)
+  test('a failure that needs a move is shrunk to that move, explained and replayed', async () => {
+    const options: SimulateOptions = {
+      ...small,
+      seeds: [1, 3, 5],
+      faults: ['shard-move', 'response-loss', 'delay'],
+      always: {
+        'nothing moves': async (context) => !(await hasLeftFirstShard(context, 'from accounts')),
+      },
+    }
+    const [violation = assert.fail()] = (await simulate(shardedBank, options)).violations
 
-  const { summary, token } = (await explain(shardedBank, options, violation)) ?? assert.fail()
-  const { seed, onlyFaults, plan } = parseReproToken(token) ?? assert.fail()
-  const replayed = await simulate(shardedBank, {
-    ...options,
-    seeds: [seed],
-    onlyFaults,
-    ...(plan && { plan }),
+    const { summary, token } = (await explain(shardedBank, options, violation)) ?? assert.fail()
+    const { seed, onlyFaults, plan } = parseReproToken(token) ?? assert.fail()
+    const replayed = await simulate(shardedBank, {
+      ...options,
+      seeds: [seed],
+      onlyFaults,
+      ...(plan && { plan }),
+    })
+
+    assert.match(summary[1], /needs 1 of .*: buckets of bank moved to another shard\.$/)
+    assert.deepEqual(
+      replayed.violations.map(({ check }) => check),
+      ['nothing moves'],
+    )
   })
-
-  assert.match(summary[1], /needs 1 of .*: buckets of bank moved to another shard\.$/)
-  assert.deepEqual(
-    replayed.violations.map(({ check }) => check),
-    ['nothing moves'],
-  )
-})
 
 test('the built-in checks find two owners, a wrong route and rows that were left behind', async () => {
   assert.deepEqual(

@@ -1,7 +1,6 @@
 /**
  * Rolling deploys that add or remove a subscription, with several instances and injected faults.
  */
-import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   command,
@@ -16,6 +15,8 @@ import {
 } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 
 const Tick = z.object({ n: z.int() })
 
@@ -62,7 +63,7 @@ function release(...events: readonly ('ticked' | 'noted')[]): System {
 }
 
 const rollingDeploy = {
-  seeds: 4,
+  seeds: byLevel({ push: 1, full: 4 }),
   instances: { bank: 3, audit: 2 },
   workload: (world) =>
     world.concurrently(24, async (index) => {
@@ -102,8 +103,6 @@ const DEPLOYS: Readonly<Record<string, readonly [System, SimulateOptions]>> = {
 
 for (const [name, [current, options]] of Object.entries(DEPLOYS)) {
   test(`no event is missed during the deploy of ${name}`, async () => {
-    const { violations } = await simulate(current, options)
-
-    assert.deepEqual(violations, [])
+    assertProtected(await simulate(current, options), ['crash'])
   })
 }

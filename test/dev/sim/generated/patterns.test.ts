@@ -7,6 +7,8 @@ import { command, contract, query, service, sql, system } from 'holdfast'
 import { jwt } from 'holdfast/jwt'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { byLevel } from '../../../support/level.ts'
+import { assertProtected, findFailure } from '../../../support/seeds.ts'
 
 type Bug = 'unchecked-parent' | 'shared-cache' | 'repeated-number'
 
@@ -106,20 +108,22 @@ function createBoards(bug?: Bug) {
 }
 
 test('a public row, a link, a default response and a random color are no findings', async () => {
-  const { violations } = await simulate(createBoards(), { seeds: 10 })
+  const result = await simulate(createBoards(), { seeds: byLevel({ push: 3, full: 10 }) })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['response-loss'])
 })
 
-for (const [bug, onlyStage, check] of [
-  ['unchecked-parent', 'access', 'boards.getCard keeps users apart'],
-  ['shared-cache', 'access', 'boards.get keeps users apart'],
-  ['repeated-number', 'races', 'boards.draw has no race'],
+for (const [bug, onlyStage, check, recorded] of [
+  ['unchecked-parent', 'access', 'boards.getCard keeps users apart', 2],
+  ['shared-cache', 'access', 'boards.get keeps users apart', 3],
+  ['repeated-number', 'races', 'boards.draw has no race', 1],
 ] as const) {
   test(`${bug} is found`, async () => {
-    const options = { seeds: 10, onlyStage, allow: { data: ['boards.boards.color'] } }
+    const options = { onlyStage, allow: { data: ['boards.boards.color'] } }
 
-    const { violations } = await simulate(createBoards(bug), options)
+    const { violations } = await findFailure({ recorded, searchUpTo: 10 }, (seeds) =>
+      simulate(createBoards(bug), { ...options, seeds }),
+    )
 
     assert.deepEqual([...new Set(violations.map((each) => each.check))], [check])
   })

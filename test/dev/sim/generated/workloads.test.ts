@@ -5,12 +5,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { parseReplayArgument } from '../../../../packages/dev/src/cli/sim/replay.ts'
+import { byLevel } from '../../../support/level.ts'
+import { assertProtected, findFailure } from '../../../support/seeds.ts'
 import { createTheater } from './theater.ts'
 
 test('a correct system passes every check, and each of its operations succeeds', async () => {
-  const { violations, exercised } = await simulate(createTheater(), { seeds: 4 })
+  const { exercised, ...result } = await simulate(createTheater(), {
+    seeds: byLevel({ push: 2, full: 4 }),
+  })
 
-  assert.deepEqual(violations, [])
+  assertProtected(result, ['response-loss'])
   assert.deepEqual(Object.values(exercised?.operations ?? {}).map(Boolean), Array(5).fill(true))
   assert.deepEqual(Object.keys(exercised?.checks ?? {}).toSorted(), [
     'access',
@@ -29,7 +33,10 @@ test('a seed has the same runs each time', async () => {
 
 test('a race shrinks to two requests with the smallest values, and its token replays', async () => {
   const system = createTheater('unlocked-seats')
-  const [violation] = (await simulate(system, { seeds: 3, faults: [] })).violations
+  const { violations } = await findFailure({ recorded: 1, searchUpTo: 3 }, (seeds) =>
+    simulate(system, { seeds, faults: [] }),
+  )
+  const [violation] = violations
   assert.ok(violation)
 
   const shrunk = await explain(system, { faults: [] }, violation)
