@@ -47,7 +47,7 @@ export const app = createTheater('repeated-charge')`,
   await dev.stop()
   await writeFile(files.url('trace.json'), JSON.stringify({ spans, values }))
 
-  const { output } = await files.holdfast('sim', '--from-trace', 'trace.json', '--seeds', '1')
+  const { output } = await files.sim('--from-trace', 'trace.json', '--seeds', '1')
   const fixed = await simulate(createTheater(), {
     seeds: 1,
     generate: { trace: files.url('trace.json') },

@@ -16,6 +16,8 @@ type Environment = Readonly<Record<string, string>>
 
 const MAIN = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 
+const ENDS_PROCESS = /^(?:conform|replay|sim(?! init))\b/
+
 /** Separates a command's output from that of the test and its services. */
 const output = new AsyncLocalStorage<{ out: string; errors: string }>()
 let previousCommand: Promise<unknown> = Promise.resolve()
@@ -25,13 +27,14 @@ let previousCommand: Promise<unknown> = Promise.resolve()
  * contains a stack trace.
  *
  * Commands run one at a time, and `environment` and `cwd` apply to the whole process meanwhile. Each of the project's
- * modules is evaluated only once. Use `spawnCli` if any of that matters, or if the command ends its process.
+ * modules is evaluated only once. Use `spawnCli` if any of that matters.
  */
 export async function runCli(
   args: readonly string[],
   environment: Environment = {},
   cwd: string = '.',
 ): Promise<CliResult> {
+  assert.doesNotMatch(args.join(' '), ENDS_PROCESS, 'This command needs `spawnCli`.')
   const command = previousCommand.then(async () => runInProcess(args, environment, cwd))
   previousCommand = Promise.allSettled([command])
   return withoutStackTrace(await command)

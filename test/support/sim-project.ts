@@ -8,12 +8,10 @@ import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { withoutHeartbeat } from './heartbeat.ts'
+import { NODE_FLAGS } from './node-options.ts'
 
 const MAIN = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 const REUSE_WORKER = new URL('reuse-sim-worker.ts', import.meta.url).href
-
-/** In a short process, optimizing PGlite's WebAssembly takes more time than it saves. */
-const NODE_FLAGS = ['--conditions=holdfast-src', '--liftoff-only']
 
 /** Only a hang takes this long. */
 const TIMEOUT_MS = 300_000

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { loadGroup } from './entry.ts'
 import type { EntryResult } from './run.ts'
+import { NODE_FLAGS } from '../../support/node-options.ts'
 
 const RUN = fileURLToPath(new URL('run.ts', import.meta.url))
 
@@ -16,7 +17,7 @@ const RUN = fileURLToPath(new URL('run.ts', import.meta.url))
  * group therefore runs in a new process, as it would under `holdfast sim`.
  */
 async function runGroup(group: string): Promise<readonly EntryResult[]> {
-  const args = ['--conditions=holdfast-src', '--liftoff-only', RUN, group]
+  const args = [...NODE_FLAGS, RUN, group]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   return stdout
     .trim()

@@ -16,6 +16,7 @@ import {
   CPU_MS_MAX,
   SAMPLE_INTERVAL_MS,
 } from '../../../packages/dev/src/sim/node/patch/watchdog-thread.ts'
+import { NODE_FLAGS } from '../../support/node-options.ts'
 
 interface BadProgram {
   /** Code placed before the server (`top`) and in its request handler (`body`). */
@@ -160,14 +161,7 @@ async function run(
   cwd: string,
   files: readonly string[],
 ): Promise<{ output: string; exit: unknown }> {
-  const flags = [
-    '--conditions=holdfast-src',
-    '--liftoff-only',
-    '--import',
-    REUSE_WORKER,
-    PROGRAM,
-    ...files,
-  ]
+  const flags = [...NODE_FLAGS, '--import', REUSE_WORKER, PROGRAM, ...files]
   return new Promise((resolve) => {
     execFile(process.execPath, flags, { cwd, timeout: TIMEOUT_MS }, (error, stdout, stderr) =>
       resolve({ output: `${stdout}${stderr}`, exit: error?.code ?? 0 }),

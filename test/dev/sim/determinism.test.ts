@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { byLevel } from '../../support/level.ts'
 import { runForHash } from './run-for-hash.ts'
+import { NODE_FLAGS } from '../../support/node-options.ts'
 
 test('the same seeds give the same hash in one process, with faults and real SQL', async () => {
   const first = await runForHash([1, 2, 3])
@@ -47,7 +48,7 @@ async function hashInChild(
   const script = fileURLToPath(new URL('./run-for-hash.ts', import.meta.url))
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--conditions=holdfast-src', '--liftoff-only', script, seeds.join()],
+    [...NODE_FLAGS, script, seeds.join()],
     { env: { ...process.env, ...settings } },
   )
   return stdout.trim()

@@ -159,7 +159,7 @@ test('a service with read replicas survives failovers', async () => {
   await findProtectedRun(
     {
       recorded: 7,
-      searchUpTo: 4,
+      searchUpTo: byLevel({ push: 20, full: 4 }),
       isReached: ({ faultsFired }) => faults.every((kind) => kind in faultsFired),
     },
     (seeds: readonly number[]) =>
