@@ -13,7 +13,7 @@ import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'
 import { findFailure } from '../../support/seeds.ts'
 
-/** About one seed in eight shows the race. */
+/** Few seeds show the race. */
 const SEEDS = 60
 const FAILING_SEED = 25
 const GUESTS = 6
