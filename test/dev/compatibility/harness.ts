@@ -51,7 +51,10 @@ export async function testGroup(group: string): Promise<void> {
     })
 
     test(`${name}: the same seeds pass without the bug`, async () => {
-      assert.deepEqual((await getResult()).withoutBug, [])
+      const { withoutBug, hadFaults } = await getResult()
+
+      assert.deepEqual(withoutBug, [])
+      assert.ok(hadFaults.withoutBug || !hadFaults.withBug, 'only the bug was exposed to faults')
     })
   }
 }

@@ -15,6 +15,8 @@ export interface EntryResult {
   readonly hashes: readonly [string, string]
   readonly withBug: readonly Finding[]
   readonly withoutBug: readonly Finding[]
+  /** Whether any fault fired. Some bugs are races that need none. */
+  readonly hadFaults: { readonly withBug: boolean; readonly withoutBug: boolean }
   readonly wallMs: number
 }
 
@@ -28,6 +30,10 @@ const EMPTY_SYSTEM = system('compatibility', { services: [] })
 
 function listFindings({ violations }: SimulationResult): readonly Finding[] {
   return violations.map(({ seed, check, detail }) => ({ seed, check, detail }))
+}
+
+function hadFault({ faultsFired }: SimulationResult): boolean {
+  return Object.values(faultsFired).some((count) => count > 0)
 }
 
 async function runEntry(entry: Entry): Promise<EntryResult> {
@@ -50,6 +56,7 @@ async function runEntry(entry: Entry): Promise<EntryResult> {
     hashes: [first.traceHash, again.traceHash],
     withBug: withBug.flatMap(listFindings),
     withoutBug: [first, ...others].flatMap(listFindings),
+    hadFaults: { withBug: withBug.some(hadFault), withoutBug: [first, ...others].some(hadFault) },
     wallMs: Math.round([first, ...others, ...withBug, again].reduce((sum, r) => sum + r.wallMs, 0)),
   }
 }
