@@ -12,26 +12,28 @@ import { devHooks } from '../base/world/index.ts'
 /** The length at which the text of a statement, and of a whole round trip, is cut off. */
 const TEXT_CHARS_MAX = 2_000
 
-/** Records `work` as a span if the current operation is sampled, and returns `work` itself. */
-export function traceStatements<T>(statements: readonly Statement[], work: Promise<T>): Promise<T> {
+/** Starts the span of a round trip, if the current operation is sampled. */
+export function traceStatements(
+  statements: readonly Statement[],
+  work: Promise<unknown>,
+): Span | undefined {
   const parent = currentContext()?.trace
   // A background loop can keep the context of the operation that started it, long after its end.
-  if (!isSpan(parent) || !parent.isRecording) return work
+  if (!isSpan(parent) || !parent.isRecording) return undefined
   const span = startStatementSpan(parent, statements)
   devHooks.onStatements?.(
     span,
     statements.filter(({ isApplication }) => isApplication),
     work,
   )
-  work.then(
-    () => span?.end(),
-    (error: unknown) => {
-      const { code, data } = databaseError(error)
-      const sqlState: unknown = Reflect.get(Object(data), 'sqlState')
-      span?.end(code, typeof sqlState === 'string' ? { 'db.response.status_code': sqlState } : {})
-    },
-  )
-  return work
+  return span
+}
+
+/** Ends the span of a round trip that has failed. */
+export function endWithError(span: Span, error: unknown): void {
+  const { code, data } = databaseError(error)
+  const sqlState: unknown = Reflect.get(Object(data), 'sqlState')
+  span.end(code, typeof sqlState === 'string' ? { 'db.response.status_code': sqlState } : {})
 }
 
 /** The commands that the transaction adds before a statement. They only obscure it. */

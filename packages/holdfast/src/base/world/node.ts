@@ -39,12 +39,11 @@ export function afterIo(run: () => void): void {
 }
 
 /**
- * Runs a callback after the microtask queue has drained, within the same event-loop iteration. A
- * reader can use it to pause partway through a chunk of messages, so that the work for those
- * already read proceeds first.
+ * Runs a callback when the current code has nothing left to do but wait. After an `await`, that is
+ * when the microtask queue is empty. In the callback of a timer or of I/O, it is when that returns.
  */
 export function afterMicrotasks(run: () => void): void {
-  queueMicrotask(() => process.nextTick(run))
+  process.nextTick(run)
 }
 
 /**

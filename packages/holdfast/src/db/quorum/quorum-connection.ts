@@ -14,7 +14,7 @@ import { NOT_CONFIGURED, noQuorumError, type QuorumGate } from './quorum-gate.ts
 import { CONFIRM_QUORUM, REQUIRE_QUORUM } from './quorum-sql.ts'
 import { databaseError } from '../sqlstate.ts'
 
-const BEGIN: Statement = { text: 'begin isolation level read committed', isCommandList: true }
+const BEGIN: Statement = { text: 'begin isolation level read committed', isBegin: true }
 const REQUIRE: Statement = { text: REQUIRE_QUORUM, params: [], isPlannedOnce: true }
 const COMMIT: Statement = { text: 'commit', params: [], isPlannedOnce: true }
 
