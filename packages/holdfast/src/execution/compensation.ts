@@ -26,8 +26,7 @@ import { assert } from '../base/errors/index.ts'
 import type { Statement, Transaction } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
 import { runClaim } from './idempotent-transaction.ts'
-import { inboxId } from './inbox-id.ts'
-import { type Claim, idAndKind, lockKeyStatement } from './inbox.ts'
+import { type Claim, idAndKind, lockKeyStatement, rowIdOf } from './inbox.ts'
 
 /** What a compensation finds under the original call's key. */
 export type CompensatedCall =
@@ -75,25 +74,22 @@ export async function lockCompensated(tx: Transaction, claim: Claim): Promise<Co
 }
 
 /** Builds the statement that cancels a locked key and keeps the response for a later undo. */
-export function beginCompensationStatement({ scope, id }: Claim): Statement {
+export function beginCompensationStatement(claim: Claim): Statement {
   return {
     text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp() where id = $1`,
-    params: [inboxId(scope, id)],
+    params: [rowIdOf(claim)],
   }
 }
 
 /** Builds the statement that cancels a locked key and records that nothing is left to undo. */
-export function finishCompensationStatement(
-  { scope, id, fingerprint }: Claim,
-  wasUndone: boolean,
-): Statement {
+export function finishCompensationStatement(claim: Claim, wasUndone: boolean): Statement {
   return {
     text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp(),
              status = $3, response = null, fingerprint = $2
            where id = $1`,
     params: [
-      inboxId(scope, id),
-      fingerprint ?? null,
+      rowIdOf(claim),
+      claim.fingerprint ?? null,
       wasUndone ? UNDONE_STATUS : NOTHING_UNDONE_STATUS,
     ],
   }

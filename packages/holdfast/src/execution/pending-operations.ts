@@ -24,6 +24,10 @@ export class PendingOperations {
     readonly given: { isObserved: boolean }
   }[] = []
 
+  get isEmpty(): boolean {
+    return this.#operations.length === 0
+  }
+
   /** Returns the promise to give to the handler. */
   track<T>(work: Promise<T>): Promise<T> {
     const given = new ObservedPromise<T>((resolve, reject) => void work.then(resolve, reject))

@@ -47,6 +47,7 @@ export interface HandlerExecutor extends SqlExecutor {
    * statement, or with COMMIT, so it costs no round trip. Its parameters are copied at once.
    *
    * Its error cannot be caught: it fails the transaction, and names the line that called `defer`.
+   * If `NODE_ENV` is `production`, it names the SQL instead.
    * It may never run if the handler throws or returns a business error.
    *
    * @throws HF_DB_STATEMENT_FAILED if 10,000 statements are queued, or HF_DB_OUTSIDE_TRANSACTION if

@@ -78,6 +78,11 @@ export function createNodeTimerWheel(): Timers {
   }
 }
 
+/** True if the process's `NODE_ENV` is `production`. */
+export function isProduction(): boolean {
+  return process.env['NODE_ENV'] === 'production'
+}
+
 /** Encodes a string as UTF-8. `Buffer` is six times faster than `TextEncoder`. */
 export function utf8(text: string): Uint8Array {
   return Buffer.from(text)

@@ -11,8 +11,7 @@ export function sagaHooks(
   runtime: Pick<SagaRuntime, 'inTransaction' | 'outsideTransaction' | 'signal'>,
 ): ServiceHooks {
   return {
-    openWriteScope: (context, { tx, track }) => {
-      const bind = captureContext()
+    openWriteScope: (context, { tx, bind, track }) => {
       const writer = runtime.inTransaction(context, tx)
       const sagas: SagaWriter = {
         get: bind((saga, id) => track(writer.get(saga, id))),

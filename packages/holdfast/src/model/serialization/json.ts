@@ -85,11 +85,13 @@ export function canonicalJson(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'undefined'
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join()}]`
   if ('toJSON' in value && typeof value.toJSON === 'function') return canonicalJson(value.toJSON())
-  const fields = Object.entries(value)
-    .filter(([, inner]) => inner !== undefined)
-    .toSorted(([left], [right]) => (left < right ? -1 : 1))
-    .map(([key, inner]) => `${JSON.stringify(key)}:${canonicalJson(inner)}`)
-  return `{${fields.join()}}`
+  let fields = ''
+  for (const key of Object.keys(value).toSorted()) {
+    const inner: unknown = Reflect.get(value, key)
+    if (inner !== undefined)
+      fields += `${fields && ','}${JSON.stringify(key)}:${canonicalJson(inner)}`
+  }
+  return `{${fields}}`
 }
 
 /**
