@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { Database, Transaction } from '../../packages/holdfast/src/db/index.ts'
+import type { Transaction } from '../../packages/holdfast/src/db/index.ts'
 import {
   beginCompensationStatement,
   type CommandResponse,
@@ -13,10 +13,11 @@ import {
   executeTransaction,
   type HandlerResult,
   lockCompensated,
+  whenKeyIsFree,
 } from '../../packages/holdfast/src/execution/index.ts'
 import { insertRecordStatement } from '../../packages/holdfast/src/execution/inbox.ts'
 import type { TransactionIsolation } from '../../packages/holdfast/src/model/index.ts'
-import { nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { nodeClock, nodeTimers, type World } from '../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../support/databases.ts'
 import {
   createTestContext,
@@ -24,6 +25,7 @@ import {
   eventSystem,
   manualWorld,
 } from '../support/event-world.ts'
+import { waitFor } from '../support/leaders/wait-for.ts'
 
 type Handler = (tx: Transaction) => Promise<HandlerResult>
 
@@ -31,8 +33,8 @@ const claim = { scope: 'call:orders.touch:c', id: 'k' }
 const DONE: HandlerResult = { status: 200, body: 'done', events: [], isRefused: false }
 const REFUSED: HandlerResult = { status: 422, body: 'refused', events: [], isRefused: true }
 const WRITE = `insert into seen (key, n) values ('k', 1)`
-const WAITERS = `select from pg_locks where locktype = 'advisory' and not granted
-  and database = (select oid from pg_database where datname = current_database())`
+const OPEN_TRANSACTIONS = `select from pg_stat_activity where datname = current_database()
+  and backend_type = 'client backend' and xact_start is not null and pid <> pg_backend_pid()`
 
 const succeed: Handler = async (tx) => tx.query(WRITE).then(() => DONE)
 const refuse: Handler = async (tx) => tx.query(WRITE).then(() => REFUSED)
@@ -43,23 +45,21 @@ async function openRig(isolation: TransactionIsolation) {
   const database = await eventDatabase(fresh)
   const { system, orders } = eventSystem()
   const service = { ...orders, db: { ...orders.db, isolation } }
-  // A request that steps back continues when the test allows it, however slow the machine is.
-  const steppedBack: (() => void)[] = []
+  // A request that polls continues when the test allows it, however slow the machine is.
+  const waiting = new Set<() => void>()
   let isHolding = true
   const timers = {
-    ...nodeTimers,
-    after: (_: number, callback: () => void) => {
-      if (isHolding) steppedBack.push(callback)
-      else queueMicrotask(callback)
-      return () => {}
+    after: (ms: number, callback: () => void) => {
+      if (!isHolding) return nodeTimers.after(ms, callback)
+      waiting.add(callback)
+      return () => void waiting.delete(callback)
     },
   }
-  const newInstance = (on: Database = database) =>
-    createTestContext({ system, service }, { world: { ...manualWorld(), timers }, database: on })
+  const newInstance = (time: Partial<World> = { timers }) =>
+    createTestContext({ system, service }, { world: { ...manualWorld(), ...time }, database })
   const rig = {
     database,
     runs: 0,
-    steppedBack,
     newInstance,
     send: (handler: Handler, instance = newInstance(), timeoutMs = 20_000) =>
       executeCommand(instance, { claim, timeoutMs }, (tx) => {
@@ -81,18 +81,28 @@ async function openRig(isolation: TransactionIsolation) {
       }
       return { finish }
     },
-    cancel: () =>
-      executeTransaction(newInstance(), 20_000, async (tx) => {
-        const { kind } = await lockCompensated(tx, claim)
-        tx.beforeCommit(beginCompensationStatement(claim))
-        return kind
-      }),
+    cancel: (instance = newInstance()) =>
+      whenKeyIsFree(instance, claim, { timeoutMs: 20_000 }, (timeoutMs) =>
+        executeTransaction(instance, timeoutMs, async (tx) => {
+          const { kind } = await lockCompensated(tx, claim)
+          tx.beforeCommit(beginCompensationStatement(claim))
+          return kind
+        }),
+      ),
+    /** Lets each waiting request poll once. */
+    poll(): void {
+      for (const callback of waiting) callback()
+      waiting.clear()
+    },
     resume(): void {
       isHolding = false
-      for (const callback of steppedBack.splice(0)) callback()
+      rig.poll()
     },
+    /** Waits until this many requests wait, and checks that none of them has a connection. */
     async untilWaiting(count: number): Promise<void> {
-      while ((await database.query(WAITERS)).rows.length < count) continue
+      await waitFor(`${count} requests wait`, () => waiting.size === count)
+      const { rows } = await database.query(OPEN_TRANSACTIONS)
+      assert.ok(rows.length <= 1, 'only the holder of the key is in a transaction')
     },
     countWrites: async () => (await database.query('select from seen')).rows.length,
     [Symbol.asyncDispose]: () => fresh[Symbol.asyncDispose](),
@@ -153,15 +163,10 @@ for (const isolation of ['read committed', 'serializable'] as const) {
   test(`${isolation}: a duplicate that outwaits the lock timeout is in progress`, async () => {
     await using rig = await openRig(isolation)
     const original = await rig.hold(succeed)
-    const impatient: Database = Object.assign(Object.create(rig.database), {
-      transaction: ((options, work) =>
-        rig.database.transaction(
-          { ...options, lockTimeoutMs: 20 },
-          work,
-        )) satisfies Database['transaction'],
-    })
+    let nowMs = 0
+    const clock = { ...nodeClock, monotonicMs: () => (nowMs += 1_000) }
 
-    const duplicate = rig.send(succeed, rig.newInstance(impatient))
+    const duplicate = rig.send(succeed, rig.newInstance({ clock, timers: nodeTimers }))
 
     await assert.rejects(duplicate, hasCode('HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
     await original.finish()
@@ -175,6 +180,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
     await rig.untilWaiting(1)
 
     await original.finish()
+    rig.resume()
 
     assert.equal(await found, 'committed')
   })
@@ -192,6 +198,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
     await rig.untilWaiting(1)
 
     mayEnd.resolve()
+    rig.resume()
 
     await Promise.all([cancellation, late])
     assert.equal(rig.runs, 0)
@@ -203,12 +210,42 @@ test('a duplicate on the same instance runs no handler while a business error is
   const instance = rig.newInstance()
   const original = await rig.hold(refuseAfterError, instance)
   const duplicate = rig.send(succeed, instance)
-  while (rig.steppedBack.length === 0 && rig.runs === 1) await rig.countWrites()
+  await rig.untilWaiting(1)
 
   const first = await original.finish()
   rig.resume()
 
   assert.deepEqual([first.body, (await duplicate).body, rig.runs], ['refused', 'refused', 1])
+})
+
+test('a duplicate that polls just after a rollback lets the original store its business error', async () => {
+  await using rig = await openRig('read committed')
+  const held = Promise.withResolvers<Transaction>()
+  const original = await rig.hold((tx) => (held.resolve(tx), refuse(tx)))
+  const duplicate = rig.send(succeed)
+  await rig.untilWaiting(1)
+  await refuseAfterError(await held.promise)
+
+  rig.poll()
+  await rig.untilWaiting(1)
+  await original.finish()
+  rig.resume()
+
+  assert.deepEqual([(await duplicate).body, rig.runs], ['refused', 1])
+})
+
+test('K2: a duplicate on the same instance stops waiting, and does not block later ones', async () => {
+  await using rig = await openRig('read committed')
+  const instance = rig.newInstance()
+  const original = await rig.hold(succeed, instance)
+  const impatient = rig.send(succeed, instance)
+  rig.poll()
+  await assert.rejects(impatient, hasCode('HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
+  const later = rig.send(succeed, instance)
+
+  await original.finish()
+
+  assert.deepEqual([(await later).isReplayed, rig.runs], [true, 1])
 })
 
 test('O2: if another instance takes the key before a business error is stored, both get its response', async () => {

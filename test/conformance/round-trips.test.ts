@@ -200,6 +200,21 @@ for (const engine of engines) {
       assert.deepEqual(await rig.column(), [])
     })
 
+    test('in production, an error names the SQL without its values, and no line', async (t) => {
+      await using rig = await open(engine)
+      t.mock.property(process, 'env', { ...process.env, NODE_ENV: 'production' })
+
+      const failed = rig.run((tx) => {
+        tx.defer(INSERT, [1])
+        tx.defer(`select 'secret', missing`)
+        tx.defer(INSERT, [2])
+      })
+
+      await assert.rejects(failed, {
+        detail: /^the deferred statement 'select \?, missing' failed/,
+      })
+    })
+
     test('a rollback to a savepoint discards only those that were deferred inside it', async () => {
       await using rig = await open(engine)
 

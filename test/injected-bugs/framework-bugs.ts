@@ -100,10 +100,9 @@ export const frameworkBugs: readonly Bug[] = [
     'The idempotency key is claimed in a separate transaction, before the effect.',
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-      original: 'const running = runningKeys.get(world) ?? new Set()',
-      replacement: `const running = runningKeys.get(world) ?? new Set()
-  if (!(await database.transaction(options, (tx) => claimKey(tx, keyClaim))))
-    return database.transaction(options, (tx) => replay(tx, keyClaim))`,
+      original: 'whenKeyIsFree(serviceContext, keyClaim, options, transact)',
+      replacement: `database.transaction(options, (tx) => claimKey(tx, keyClaim)).then((isNew) =>
+        isNew ? transact(options.timeoutMs) : database.transaction(options, (tx) => replay(tx, keyClaim)))`,
     },
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',

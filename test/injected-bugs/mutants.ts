@@ -202,26 +202,17 @@ function totalBytes(`,
   },
   {
     number: 'M8',
-    description: 'the claim is a `select`, then an `insert`',
+    description: 'the claim is a `select`, then an `insert`, without the lock',
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        original: 'else pg_advisory_xact_lock(${LOCK_KEY}) is not null end as waited',
-        replacement: 'else pg_advisory_xact_lock(${LOCK_KEY}) is null end as waited',
-      },
-      {
-        file: 'packages/holdfast/src/execution/inbox.ts',
-        original: `const [lock, found] = await tx.queryAll([
-    lockKeyStatement(keyClaim),
-    findRecordStatement(keyClaim),`,
-        replacement: `const [found, lock] = await tx.queryAll([
-    findRecordStatement(keyClaim),
-    lockKeyStatement(keyClaim),`,
+        original: 'isLocked: hasLocked(lock)',
+        replacement: 'isLocked: true',
       },
     ],
     killedBy: {
-      file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'a duplicate that arrives while the original is running waits and gets the same bytes',
+      file: 'test/conformance/inbox-races.test.ts',
+      test: 'duplicates on other instances run no handler, and replay a success',
     },
   },
   {
@@ -250,25 +241,21 @@ function totalBytes(`,
   },
   {
     number: 'M9',
-    description: 'one statement claims the key and reads the stored response',
+    description: 'the stored response is read before the key is locked',
     patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         original: `const [lock, found] = await tx.queryAll([
     lockKeyStatement(keyClaim),
     findRecordStatement(keyClaim),`,
-        // No row is returned, because the snapshot predates the transaction that held the lock.
-        replacement: `const find = findRecordStatement(keyClaim)
-  const taken = lockKeyStatement(keyClaim)
-  const [found, lock] = await tx.queryAll([
-    { ...find, text: \`with taken as materialized (\${taken.text.replaceAll('$1', taken.params[0])})
-      select found.* from taken left join (\${find.text}) as found on true
-      where waited is not null and (found.state is not null or waited is null)\` },`,
+        replacement: `const [found, lock] = await tx.queryAll([
+    findRecordStatement(keyClaim),
+    lockKeyStatement(keyClaim),`,
       },
     ],
     killedBy: {
-      file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'a duplicate that arrives while the original is running waits and gets the same bytes',
+      file: 'test/core/calls/command-cost.test.ts',
+      test: 'a new command writes its inbox row once, with COMMIT, and its duplicate only reads it',
     },
   },
   {

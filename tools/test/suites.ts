@@ -135,10 +135,7 @@ function allJobsFor(file: string, suite: Suite): readonly SuiteJob[] {
       isIsolated: isChaos,
       servers: [server, ...others],
     }))
-  return [
-    ...direct,
-    ...(DATABASE_CONFORMANCE.test(file) ? direct.slice(0, 1).flatMap(variantsOf) : []),
-  ]
+  return [...direct, ...(DATABASE_CONFORMANCE.test(file) ? direct.flatMap(variantsOf) : [])]
 }
 
 /**
@@ -171,7 +168,7 @@ const DATABASE_CONFORMANCE =
 function variantsOf(job: SuiteJob): readonly SuiteJob[] {
   return (['pgbouncer', 'restricted'] as const).map((access) => ({
     ...job,
-    label: `${job.file} (${access})`,
+    label: `${job.label.slice(0, -1)}, ${access})`,
     env: { ...job.env, TEST_DATABASE_ACCESS: access },
     servers: access === 'pgbouncer' ? [...job.servers, access] : job.servers,
   }))

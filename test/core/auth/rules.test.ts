@@ -84,7 +84,7 @@ test('a rule that gets no connection is reported as overload, not as a bug', asy
   const share = new ConnectionShare(2, nodeTimers)
   const claim = { operation: 'notes.open', account: 'acme' }
   // It keeps taking connections until the tenant's part of the pool is used up.
-  const open = async (): Promise<boolean> => share.run(claim, 0, open)
+  const open = async (): Promise<boolean> => Promise.resolve(share.enter(claim, 0)).then(open)
   const own = service(notes, noDatabase, { authenticate, authorize: { open }, handlers })
   const { send } = await startHarness(new ManualWorld(), [own])
 

@@ -52,6 +52,7 @@ function nameOf(text: string): string {
   if (text.includes('try_hold_bucket')) return 'bind-key'
   if (text.includes('do update set status')) return 'update hf.inbox'
   const insert = /^\s*insert into ([\w.]+)/.exec(text)?.[1]
+  if (tag !== undefined && insert !== undefined) return `${tag} and insert ${insert}`
   return tag ?? (insert && `insert ${insert}`) ?? /^(?:begin|savepoint)/.exec(text)?.[0] ?? text
 }
 
@@ -180,7 +181,7 @@ test('a command without a key adds nothing to its handler but BEGIN and COMMIT',
 
 test('a serializable command inserts its row first, and uses a savepoint', async () => {
   assert.deepEqual(await serializable.costOf(() => serializable.call(cartsEdge.add, ada)), [
-    'begin, lock-key, insert hf.inbox',
+    'begin, lock-key and insert hf.inbox',
     'savepoint, insert line',
     'update hf.inbox, commit',
   ])

@@ -12,8 +12,11 @@ function setUp(poolSize = 10) {
   const timers = { after: (_ms: number, run: () => void) => (timeouts.push(run), () => {}) }
   const share = new ConnectionShare(poolSize, timers)
   const running: { readonly claim: ShareClaim; readonly end: () => void }[] = []
-  const run = (claim: ShareClaim): Promise<void> =>
-    share.run(claim, 1_000, () => new Promise((end) => void running.push({ claim, end })))
+  const run = async (claim: ShareClaim): Promise<void> => {
+    const leave = await share.enter(claim, 1_000)
+    await new Promise<void>((end) => void running.push({ claim, end }))
+    leave()
+  }
   return {
     run,
     running,

@@ -14,8 +14,8 @@
  * | cancelled | 404    | null     | The compensation has finished, and no call had succeeded |
  *
  * Invariants:
- *   U1. A compensation's transaction begins with `lockCompensated`. It waits for an original or a
- *       compensation in progress, so each sees the result of the one before.
+ *   U1. A compensation's transaction begins with `lockCompensated`. It fails while an original or a
+ *       compensation is in progress, so each sees the result of the one before.
  *   U2. It always writes the row, so the commit waits for replication even if the compensation has
  *       nothing to do (I4 in `inbox.ts`). With a snapshot from before another writer's commit,
  *       PostgreSQL raises a serialization failure and the transaction is retried.
@@ -25,8 +25,8 @@
 import { assert } from '../base/errors/index.ts'
 import type { Statement, Transaction } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
-import { runClaim } from './idempotent-transaction.ts'
-import { type Claim, idAndKind, lockKeyStatement, rowIdOf } from './inbox.ts'
+import { type Claim, hasLocked, idAndKind, lockKeyStatement, rowIdOf } from './inbox.ts'
+import { inProgressError } from './key-wait.ts'
 
 /** What a compensation finds under the original call's key. */
 export type CompensatedCall =
@@ -57,13 +57,12 @@ const LOCK_SQL = `
 /**
  * Locks the original call's row, or inserts a tombstone if there is none (U1, U2).
  *
- * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if the original does not finish within the lock timeout.
+ * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if another transaction holds the key. Use `whenKeyIsFree`.
  */
 export async function lockCompensated(tx: Transaction, claim: Claim): Promise<CompensatedCall> {
-  const statements = [lockKeyStatement(claim), { text: LOCK_SQL, params: idAndKind(claim) }]
-  const [, locked] = await runClaim(() => tx.queryAll(statements), claim.id)
-  // The returning clause determines the row type.
-  const [row] = (locked?.rows ?? []) as readonly Row[]
+  const [lock] = await tx.queryAll([lockKeyStatement(claim)])
+  if (!hasLocked(lock)) throw inProgressError(claim.id)
+  const [row] = (await tx.query<Row>(LOCK_SQL, idAndKind(claim))).rows
   assert(row !== undefined, 'an upsert returns its row')
   const { fingerprint, status, response } = row
   if (status === null) return { kind: 'absent' }

@@ -26,7 +26,9 @@ import {
   executeTransaction,
   finishCompensationStatement,
   type HandlerResult,
+  type KeyWait,
   lockCompensated,
+  whenKeyIsFree,
 } from '../../execution/index.ts'
 import type { Transaction } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
@@ -50,7 +52,7 @@ export interface CompensationRequest {
   readonly remainingMs: () => number
   readonly prepare: (handler: AnyHandler) => Promise<unknown>
   /** Starts the wait for the connection of the handler's transaction. */
-  readonly awaitConnection: () => { readonly timeoutMs: number; readonly onBegin: () => void }
+  readonly awaitConnection: () => KeyWait & { readonly onBegin: () => void }
   readonly run: (handler: AnyHandler, tx: Transaction, prepared: unknown) => Promise<HandlerResult>
 }
 
@@ -74,25 +76,24 @@ export async function compensate(
       : undefined
     prepared = await request.prepare(withOutput(handler, output))
   }
-  const { timeoutMs, onBegin } = request.awaitConnection()
+  const pending = request.awaitConnection()
   let isUndone = false
   let isReplayed = false
   let found: CompensatedCall['kind'] | undefined
-  const response = await executeCommand(
-    serviceContext,
-    { claim: undefined, timeoutMs },
-    async (tx) => {
-      onBegin()
-      const original = await lockCompensated(tx, claim)
-      found = original.kind
-      isReplayed = original.kind === 'other' || original.kind === 'compensated'
-      rejectOtherInput(request, original)
-      isUndone = endsUndone(original)
-      if (!isReplayed) tx.beforeCommit(finishCompensationStatement(claim, isUndone))
-      if (!hasSucceeded(original)) return NOTHING_TO_UNDO
-      const output = await parseOutput(serviceContext, request, original.body)
-      return request.run(withOutput(handler, output), tx, prepared)
-    },
+  const undo = async (tx: Transaction): Promise<HandlerResult> => {
+    const original = await lockCompensated(tx, claim)
+    pending.onBegin()
+    found = original.kind
+    isReplayed = original.kind === 'other' || original.kind === 'compensated'
+    rejectOtherInput(request, original)
+    isUndone = endsUndone(original)
+    if (!isReplayed) tx.beforeCommit(finishCompensationStatement(claim, isUndone))
+    if (!hasSucceeded(original)) return NOTHING_TO_UNDO
+    const output = await parseOutput(serviceContext, request, original.body)
+    return request.run(withOutput(handler, output), tx, prepared)
+  }
+  const response = await whenKeyIsFree(serviceContext, claim, pending, (timeoutMs) =>
+    executeCommand(serviceContext, { claim: undefined, timeoutMs }, undo),
   )
   reportUnmatched(serviceContext, request, found)
   return { ...response, isReplayed, isUndone }
@@ -119,12 +120,15 @@ async function cancelOriginal(
   serviceContext: ServiceContext,
   { claim, remainingMs }: CompensationRequest,
 ): Promise<CompensatedCall> {
-  return executeTransaction(serviceContext, remainingMs(), async (tx) => {
+  const cancel = async (tx: Transaction): Promise<CompensatedCall> => {
     const original = await lockCompensated(tx, claim)
     if (original.kind === 'committed' || original.kind === 'absent')
       tx.beforeCommit(beginCompensationStatement(claim))
     return original
-  })
+  }
+  return whenKeyIsFree(serviceContext, claim, { timeoutMs: remainingMs() }, (timeoutMs) =>
+    executeTransaction(serviceContext, timeoutMs, cancel),
+  )
 }
 
 function hasSucceeded(call: CompensatedCall): call is CompensatedCall & { kind: 'committed' } {

@@ -139,13 +139,12 @@ if (engines.includes(postgres)) {
       await mayEnd
     }
     const shop = await paymentsShop(postgres, { afterAuthorize })
-    const waiting = `select count(*) from pg_stat_activity
-    where datname = current_database() and wait_event_type = 'Lock'`
 
     const first = shop.send(authorize)
     await isWritten
     const second = shop.send(authorize)
-    while ((await shop.queryNumber(waiting)) === 0) continue
+    // The duplicate does no I/O before it waits, so it has arrived after any round trip.
+    await shop.queryNumber('select 1')
     end()
     const responses = await Promise.all([first, second])
 
