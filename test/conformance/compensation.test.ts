@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test, type TestContext } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import {
   command,
   compensation,
   contract,
   edge,
+  isHoldfastError,
   query,
   service,
   sql,
@@ -137,10 +137,14 @@ async function start(
     (await database.query<{ count: number }>('select count from entry order by n')).rows.map(
       ({ count }) => count,
     )
-  const untilBlocked = async (): Promise<void> => {
-    const waiting = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
-    while ((await database.query(waiting)).rowCount === 0) await sleep(10)
-  }
+  const blocked = Promise.withResolvers<void>()
+  const transact = database.transaction.bind(database)
+  database.transaction = (options, work) =>
+    transact(options, work).catch((error: unknown) => {
+      if (isHoldfastError(error, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS')) blocked.resolve()
+      throw error
+    })
+  const untilBlocked = (): Promise<void> => blocked.promise
   return { database, hooks, outputs, downstream, send, entries, untilBlocked }
 }
 
