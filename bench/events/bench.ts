@@ -13,22 +13,20 @@ import {
   valueOf,
 } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
-import { startPostgres } from '../method/postgres.ts'
+import { runMaintenance, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
+import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 import { PRODUCERS, SLOW_HANDLER } from './pipeline.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 const SLOW_WORKER = new URL('./slow-handler.ts', import.meta.url)
 
-const WARM_UP_MS = 5_000
-const WARM_UP_BURST_MS = 250
 const BURST_MS = 1_000
 const STEADY_LOAD_MS = 500
 /** A job queue marks its jobs as complete after the last handler has run. */
 const CLEANUP_MS = 50
 
-const SLOW_WARM_UP_EVENTS = 8_000
-const SLOW_RAMP_UP_EVENTS = 500
+const SLOW_BURST_EVENTS = 1_000
 const SLOW_SAMPLE_EVENTS = 5_000
 
 /** The benchmark of event delivery. */
@@ -70,21 +68,21 @@ function subject(name: string, role: Role): Subject {
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const urls = [await postgres.fresh('source'), await postgres.fresh('target')]
       const child = await startChild(resources, WORKER, [name, ...urls])
-      const suspendPeer = async (): Promise<void> => {
+      const burst: Burst = (ms) => child.run('burst', ms)
+      const finishLoad = async (): Promise<void> => {
         await sleep(CLEANUP_MS)
+        await runMaintenance(...urls)
         if (role === 'peer') child.suspend()
       }
-      const warmUpEndMs = performance.now() + WARM_UP_MS
-      while (performance.now() < warmUpEndMs) await child.run('burst', WARM_UP_BURST_MS)
-      await suspendPeer()
+      await warmUpByCount(burst)
+      await finishLoad()
       return async () => {
         child.resume()
-        // One unmeasured order per producer reopens idle connections.
-        await child.run('burst', 0)
-        const burst = await measureCpu([postgres], () => child.run('burst', BURST_MS))
-        const latency = await child.run('steadyLoad', valueOf(burst, 'rate') / 2, STEADY_LOAD_MS)
-        await suspendPeer()
-        return { ...burst, ...latency }
+        await rampUp(burst)
+        const sample = await measureCpu([postgres], () => burst(BURST_MS))
+        const latency = await child.run('steadyLoad', valueOf(sample, 'rate') / 2, STEADY_LOAD_MS)
+        await finishLoad()
+        return { ...sample, ...latency }
       }
     },
   }
@@ -94,10 +92,13 @@ async function startSlowHandler(resources: AsyncDisposableStack): Promise<Sample
   const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
   const urls = [await postgres.fresh('source'), await postgres.fresh('target')]
   const child = await startChild(resources, SLOW_WORKER, urls)
-  await child.run('drain', SLOW_WARM_UP_EVENTS)
+  const burst: Burst = () => child.run('drain', SLOW_BURST_EVENTS)
+  await warmUpByCount(burst)
+  await runMaintenance(...urls)
   return async () => {
-    // An unmeasured backlog reopens idle connections.
-    await child.run('drain', SLOW_RAMP_UP_EVENTS)
-    return measureCpu([postgres], () => child.run('drain', SLOW_SAMPLE_EVENTS))
+    await rampUp(burst)
+    const sample = await measureCpu([postgres], () => child.run('drain', SLOW_SAMPLE_EVENTS))
+    await runMaintenance(...urls)
+    return sample
   }
 }

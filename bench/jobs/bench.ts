@@ -6,13 +6,12 @@ import { RedisServer } from '../../test/support/redis-server.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
-import { connected, startPostgres } from '../method/postgres.ts'
+import { connected, runMaintenance, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
+import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 
-const WARM_UP_MS = 5_000
-const RAMP_UP_MS = 1_500
 const BURST_MS = 1_500
 const JOBS_UNDER_SNAPSHOT = 100_000
 /** The peers mark their jobs as complete after the last handler has run. */
@@ -51,8 +50,10 @@ function subject(name: string, role: Role): Subject {
         ? resources.adopt(await RedisServer.start(), (server) => server.stop())
         : undefined
       const child = await startChild(resources, WORKER, [name, url, redis?.url ?? ''])
-      const suspendPeer = async (): Promise<void> => {
+      const burst: Burst = (ms) => child.run('burst', ms)
+      const finishLoad = async (): Promise<void> => {
         await sleep(CLEANUP_MS)
+        await runMaintenance(url)
         if (role === 'peer') child.suspend()
       }
       const hasSnapshot = name.includes('old snapshot')
@@ -60,16 +61,16 @@ function subject(name: string, role: Role): Subject {
         const holder = resources.adopt(await connected(url), (client) => client.end())
         await holder.query('begin isolation level repeatable read read only; select 1')
       }
-      await child.run('warmUp', WARM_UP_MS, hasSnapshot ? JOBS_UNDER_SNAPSHOT : 0)
-      await suspendPeer()
+      await warmUpByCount(burst)
+      if (hasSnapshot) await child.run('runUntil', JOBS_UNDER_SNAPSHOT, BURST_MS)
+      await finishLoad()
       return async () => {
         child.resume()
-        // Idle connections have been closed, and each new one has to plan its statements again.
-        await child.run('burst', RAMP_UP_MS)
-        const burst = await measureCpu([postgres], () => child.run('burst', BURST_MS))
+        await rampUp(burst)
+        const sample = await measureCpu([postgres], () => burst(BURST_MS))
         const latency = name.includes('waiting') ? {} : await child.run('oneAtATime')
-        await suspendPeer()
-        return { ...burst, ...latency }
+        await finishLoad()
+        return { ...sample, ...latency }
       }
     },
   }

@@ -10,7 +10,6 @@ import { execute } from '../method/postgres.ts'
 import { median } from '../method/statistics.ts'
 import type { StartQueue } from './holdfast.ts'
 
-const WARM_UP_BURST_MS = 250
 const SINGLE_JOBS = { count: 21, pauseMs: 10 }
 
 const [, , name = '', url = '', redis = ''] = process.argv
@@ -28,10 +27,9 @@ const queue = await startQueue(
 serve({
   burst: (ms = 0) => sendBurst(queue, completed, ms),
 
-  async warmUp(ms = 0, jobsMin = 0) {
-    const endMs = performance.now() + ms
-    while (performance.now() < endMs || completed.count < jobsMin)
-      await sendBurst(queue, completed, WARM_UP_BURST_MS)
+  /** Sends bursts until this many jobs have completed since the start. */
+  async runUntil(jobs = 0, burstMs = 0) {
+    while (completed.count < jobs) await sendBurst(queue, completed, burstMs)
     return {}
   },
 

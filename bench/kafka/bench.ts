@@ -4,15 +4,15 @@
 import { Admin } from '@platformatic/kafka'
 import { KafkaCluster, runKafkaClass } from '../../test/support/kafka-server.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
-import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
+import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
-import { type PostgresServer, startPostgres } from '../method/postgres.ts'
-import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
+import { type PostgresServer, runMaintenance, startPostgres } from '../method/postgres.ts'
+import { canReadServerCpu, cpuMetrics, measureCpu, readServerCpuUs } from '../method/server-cpu.ts'
+import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 
 const WORKER = new URL('../events/worker.ts', import.meta.url)
 const LAG_WORKER = new URL('./lag.ts', import.meta.url)
 
-const WARM_UP_BURSTS = 8
 const BURST_MS = 2_000
 const MEASURED_MESSAGES = 20_000
 
@@ -22,6 +22,7 @@ export const kafka: Benchmark = {
   metrics: [
     { name: 'rate', unit: 'events/s, end to end', better: 'higher' },
     ...cpuMetrics('event'),
+    { name: 'kafkaUs', unit: 'µs of CPU per event, Kafka', better: 'lower' },
     { name: 'memoryMb', unit: 'MB of live heap and buffers', better: 'lower' },
   ],
   samplesPerRound: 1,
@@ -55,14 +56,24 @@ function pipeline(name: string, role: Role): Subject {
       const id = name.replaceAll(/\W/g, '')
       const urls = [await postgres.fresh(`${id}_source`), await postgres.fresh(`${id}_target`)]
       const child = await startChild(resources, WORKER, [name, ...urls, cluster.url])
-      for (let burst = 0; burst < WARM_UP_BURSTS; burst += 1) await child.run('burst', BURST_MS)
+      const burst: Burst = (ms) => child.run('burst', ms)
+      await warmUpByCount(burst)
+      await runMaintenance(...urls)
       return async () => {
-        // One unmeasured order per producer reopens idle connections.
-        await child.run('burst', 0)
-        return measureCpu([postgres], () => child.run('burst', BURST_MS))
+        await rampUp(burst)
+        const beforeUs = readKafkaCpuUs(cluster)
+        const sample = await measureCpu([postgres], () => burst(BURST_MS))
+        const kafkaUs = (readKafkaCpuUs(cluster) - beforeUs) / valueOf(sample, 'count')
+        await runMaintenance(...urls)
+        return canReadServerCpu ? { ...sample, kafkaUs } : sample
       }
     },
   }
+}
+
+function readKafkaCpuUs(cluster: KafkaCluster): number {
+  if (!canReadServerCpu) return Number.NaN
+  return cluster.servers.reduce((sum, { pid }) => sum + readServerCpuUs(pid), 0)
 }
 
 function lagging(messages: number): Subject {

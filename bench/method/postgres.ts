@@ -1,5 +1,5 @@
 /** A temporary PostgreSQL server for a benchmark. Unlike the server for tests, it flushes commits to disk. */
-import { Client } from 'pg'
+import { Client, type QueryResultRow } from 'pg'
 import { startPostgres as startServer } from '../../test/support/postgres-server.ts'
 
 /** A server that runs. */
@@ -43,9 +43,33 @@ export async function connected(url: string): Promise<Client> {
   return client
 }
 
+/** Runs a query in a session of its own, and returns its rows. */
+export async function queryRows(url: string, text: string): Promise<readonly QueryResultRow[]> {
+  const client = await connected(url)
+  try {
+    return (await client.query(text)).rows
+  } finally {
+    await client.end()
+  }
+}
+
 /** Runs a script in a session of its own. */
 export async function execute(url: string, script: string): Promise<void> {
   const client = await connected(url)
   await client.query(script)
   await client.end()
+}
+
+/**
+ * Vacuums and analyzes databases, and writes a checkpoint, so that no subject is measured with the dead rows, the stale
+ * statistics or the unwritten pages of its earlier work.
+ *
+ * Empty tables are then marked as never analyzed. A queue is empty between samples, and statistics that say so would
+ * make PostgreSQL cache plans that scan all of it once it fills.
+ */
+export async function runMaintenance(...urls: readonly string[]): Promise<void> {
+  const forgetEmpty = `update pg_class set reltuples = -1, relpages = 0
+    where reltuples = 0 and oid in (select relid from pg_stat_user_tables)`
+  for (const url of urls)
+    for (const script of ['vacuum analyze', forgetEmpty, 'checkpoint']) await execute(url, script)
 }

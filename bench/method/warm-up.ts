@@ -2,6 +2,48 @@
 import { type Sample, valueOf } from './benchmark.ts'
 import { median } from './statistics.ts'
 
+const WARM_UP_OPERATIONS = 20_000
+const WARM_UP_BURST_MS = 1_000
+/** Gives each of 16 connections about 25 operations. PostgreSQL caches a statement's plan after five. */
+const RAMP_UP_OPERATIONS = 400
+const RAMP_UP_BURST_MS = 200
+const TIME_LIMIT_MS = 120_000
+
+/** Runs a subject at full load for about `ms`, and reports the `count` of its operations. */
+export type Burst = (ms: number) => Promise<Sample>
+
+/** Runs 20,000 operations. Prints the rate of each burst, which shows whether a longer run slows the subject down. */
+export async function warmUpByCount(burst: Burst): Promise<void> {
+  const rates = await runOperations(burst, WARM_UP_OPERATIONS, WARM_UP_BURST_MS)
+  console.error(`  warm-up: ${rates.map(Math.round).join(', ')} per second`)
+}
+
+/** Runs unmeasured operations before a sample, so that all connections are open and have planned their statements. */
+export async function rampUp(burst: Burst): Promise<void> {
+  await runOperations(burst, RAMP_UP_OPERATIONS, RAMP_UP_BURST_MS)
+}
+
+async function runOperations(
+  burst: Burst,
+  operations: number,
+  burstMs: number,
+): Promise<readonly number[]> {
+  const endMs = performance.now() + TIME_LIMIT_MS
+  const rates: number[] = []
+  let done = 0
+  while (done < operations && performance.now() < endMs) {
+    const startMs = performance.now()
+    const count = valueOf(await burst(burstMs), 'count')
+    rates.push((1_000 * count) / (performance.now() - startMs))
+    done += count
+  }
+  if (done < operations)
+    console.error(
+      `  NOT WARMED UP: reached the time limit after ${done} of ${operations} operations`,
+    )
+  return rates
+}
+
 /** The number of consecutive rates that are compared with as many before them. */
 const WINDOW = 3
 const RISE_MAX = 1.05

@@ -5,13 +5,13 @@
  */
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
-import { startPostgres } from '../method/postgres.ts'
+import { runMaintenance, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
+import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 import { CONCURRENCY, STREAM_LENGTH } from './store.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 
-const WARM_UP_MS = 4_000
 const BURST_MS = 2_000
 
 /** The benchmark of load-and-append. */
@@ -31,12 +31,13 @@ function subject(name: string, role: Role): Subject {
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const url = await postgres.fresh('streams')
       const worker = await startChild(resources, WORKER, [name, url], FIXED_HEAP_FLAGS)
-      await worker.run('burst', WARM_UP_MS)
+      const burst: Burst = (ms) => worker.run('burst', ms)
+      await warmUpByCount(burst)
+      await runMaintenance(url)
       return async () => {
-        // A few unmeasured commands reopen idle connections.
-        await worker.run('burst', 100)
-        const burst = await measureCpu([postgres], () => worker.run('burst', BURST_MS))
-        return { ...burst, rate: valueOf(burst, 'count') / valueOf(burst, 'seconds') }
+        await rampUp(burst)
+        const sample = await measureCpu([postgres], () => burst(BURST_MS))
+        return { ...sample, rate: valueOf(sample, 'count') / valueOf(sample, 'seconds') }
       }
     },
   }
