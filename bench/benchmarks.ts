@@ -20,7 +20,7 @@ import { install, memory, startup } from './startup/bench.ts'
 import { streaming } from './streaming/bench.ts'
 import { streams } from './streams/bench.ts'
 import { testKit } from './test-kit/bench.ts'
-import { transfer } from './transfer/bench.ts'
+import { transfer, transferProduction } from './transfer/bench.ts'
 import { rebuild } from './streams/rebuild.ts'
 
 /** The benchmarks by name, in the order in which `all` runs them. */
@@ -29,6 +29,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     policy,
     call,
     transfer,
+    'transfer-production': transferProduction,
     events,
     kafka,
     sagas,

@@ -3,9 +3,7 @@
  *
  * The primary metric is the CPU time of both processes, which depends less on other load than throughput does.
  */
-import { once } from 'node:events'
 import { mkdtempDisposableSync } from 'node:fs'
-import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
@@ -17,6 +15,7 @@ import {
   valueOf,
 } from '../method/benchmark.ts'
 import { type Child, startChild } from '../method/child.ts'
+import { startCollector } from '../method/collector.ts'
 
 /** Pairs of concurrency and duration in ms. V8 reoptimizes when the load changes, so every load is warmed up. */
 const WARM_UP = [
@@ -80,16 +79,6 @@ export async function startPair(
   const server = await start('./server.ts')
   const client = await start('./client.ts', String(valueOf(await server.run('port'), 'port')))
   return { server, client }
-}
-
-/** Starts an OTLP collector that discards everything, and returns its origin. */
-async function startCollector(resources: AsyncDisposableStack): Promise<string> {
-  const server = createServer((request, response) =>
-    request.resume().on('end', () => response.end()),
-  )
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  resources.defer(() => server.close().closeAllConnections())
-  return `http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}`
 }
 
 /** Issues the certificates of `echo` and `bench`, and returns their folder. */

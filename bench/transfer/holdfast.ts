@@ -1,41 +1,44 @@
 /** The money transfer as a Holdfast command with an idempotency key, over HTTP and on PostgreSQL. */
+import { client, command, contract, edge, service, sql, system } from 'holdfast'
+import { jwt } from 'holdfast/jwt'
+import { connectPostgres, httpNetwork, nodeWorld, type RunningSystem, serve } from 'holdfast/node'
 import { z } from 'zod'
-import {
-  assembleHost,
-  connectPostgres,
-  httpNetwork,
-  nodeWorld,
-} from '../../packages/holdfast/src/adapters/index.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import {
-  command,
-  client,
-  contract,
-  edge,
-  service,
-  system,
-} from '../../packages/holdfast/src/model/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
+import type { HandlerExecutor } from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations } from '../method/services.ts'
-import { nextTransfer, POOL_SIZE, type Query, SCHEMA, transfer } from './workload.ts'
+import {
+  MIGRATIONS,
+  type Production,
+  TENANT_ROLE,
+  TOKEN_CHECKS,
+  toKeySet,
+  TRACED_FRACTION,
+} from './production.ts'
+import { PATH, POOL_SIZE, type Query, SCHEMA, type Transfer, transfer } from './workload.ts'
 
-const bank = contract('bank', {
-  transfer: command({
-    input: z.object({ id: z.string(), source: z.int(), target: z.int(), cents: z.int() }),
-    output: z.object({ balance: z.int() }),
-    idempotencyKey: ({ id }) => id,
-  }),
-})
+/** The method of `tx` with which the handler writes. With `defer`, its three writes are sent with COMMIT. */
+export type Writes = 'query' | 'defer'
 
-/** Starts the server and returns its port. With `defer`, the handler's three writes are sent with COMMIT. */
-export async function startServer(url: string, writes: 'query' | 'defer'): Promise<number> {
-  const bankService = service(bank, noMigrations, {
-    handlers: {
-      transfer: ({ tx, input }) => {
-        const query: Query = (text, values) => tx.query(text, values)
-        return transfer(query, (text, values) => tx[writes](text, values), input)
-      },
-    },
-  })
+const operation = {
+  input: z.object({ id: z.string(), source: z.int(), target: z.int(), cents: z.int() }),
+  output: z.object({ balance: z.int() }),
+  idempotencyKey: ({ id }: Transfer) => id,
+}
+
+function createHandler(writes: Writes) {
+  return ({ tx, input }: { readonly tx: HandlerExecutor; readonly input: Transfer }) => {
+    const query: Query = (text, values) => tx.query(text, values)
+    return transfer(query, (text, values) => tx[writes](text, values), input)
+  }
+}
+
+/** Starts the service on an empty database, with an internal port and without telemetry. */
+export async function startServer(
+  url: string,
+  writes: Writes,
+): Promise<Pick<RunningSystem, 'origin' | 'drain'>> {
+  const bank = contract('bank', { transfer: command(operation) })
+  const bankService = service(bank, noMigrations, { handlers: { transfer: createHandler(writes) } })
   const world = nodeWorld(httpNetwork())
   const host = assembleHost({
     service: bankService,
@@ -50,21 +53,51 @@ export async function startServer(url: string, writes: 'query' | 'defer'): Promi
     onTelemetry: () => {},
   })
   await host.start()
-  const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
-  return Number(new URL(origin).port)
+  const listener = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
+  return {
+    origin: listener.origin,
+    async drain() {
+      await host.drain()
+      await listener.close()
+    },
+  }
 }
 
-/** Returns a function that makes one transfer. */
-export function createCall(port: string): () => Promise<unknown> {
-  const toBank = edge(bank, {
-    deadline: '5s',
-    concurrency: 256,
-    ops: { transfer: { maxAttempts: 2 } },
+/** Starts the service on an empty database as in production. `environment` overrides its variables. */
+export function startProductionServer(
+  url: string,
+  writes: Writes,
+  { signingKey, collector }: Production,
+  environment: Readonly<Record<string, string>> = {},
+): Promise<RunningSystem> {
+  const bank = contract(
+    'bank',
+    { transfer: command({ ...operation, http: { route: `POST ${PATH}` } }) },
+    { principal: z.object({ id: z.string(), tenant: z.string() }) },
+  )
+  const bankService = service(bank, sql({ migrations: MIGRATIONS }), {
+    authenticate: jwt({
+      ...TOKEN_CHECKS,
+      toPrincipal: ({ sub, org }) => ({ id: sub, tenant: org }),
+    }),
+    authorize: { transfer: 'authenticated' },
+    tenancy: { role: TENANT_ROLE },
+    handlers: { transfer: createHandler(writes) },
   })
-  const call = createClient({
-    world: nodeWorld(httpNetwork()),
-    resolve: () => `http://127.0.0.1:${port}`,
-    name: 'bench',
+  return serve(system('bench', { services: [bankService] }), {
+    environment: {
+      NODE_ENV: 'production',
+      PORT: '0',
+      DATABASE_URL_BANK: url,
+      HOLDFAST_DB_POOL_SIZE: String(POOL_SIZE),
+      HOLDFAST_JWT_JWKS: JSON.stringify(toKeySet(signingKey)),
+      // This applies to the internal port, which is not called.
+      HOLDFAST_ALLOW_PLAINTEXT: 'true',
+      HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+      OTEL_EXPORTER_OTLP_ENDPOINT: collector,
+      OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
+      OTEL_TRACES_SAMPLER_ARG: String(TRACED_FRACTION),
+      ...environment,
+    },
   })
-  return () => call(toBank.transfer, nextTransfer())
 }

@@ -1,12 +1,23 @@
-/** The server process of `transfer` and `pooler`. Arguments: the subject's name and the database's URL. */
+/** The server process of the transfer benchmarks. Arguments: the `Variant` as JSON, and the database's URL. */
 import { serve } from '../method/child.ts'
 import { cpuUs } from '../method/usage.ts'
+import type { Variant } from './sampler.ts'
 
-const [, , name = '', url = ''] = process.argv
-const port = name.startsWith('holdfast')
-  ? await (
-      await import('./holdfast.ts')
-    ).startServer(url, name.endsWith('defer') ? 'defer' : 'query')
-  : await (await import('./baseline.ts')).startServer(url)
+const [, , json = '', url = ''] = process.argv
+const port = Number(new URL(await start(JSON.parse(json))).port)
 
 serve({ port: async () => ({ port }), cpu: async () => ({ cpuUs: cpuUs() }) })
+
+/** Imports only the code under test, and returns the server's origin. */
+async function start({ production, ...variant }: Variant): Promise<string> {
+  if (production !== undefined) process.env['NODE_ENV'] = 'production'
+  if (variant.server === 'holdfast') {
+    const { startServer, startProductionServer } = await import('./holdfast.ts')
+    if (production === undefined) return (await startServer(url, variant.writes)).origin
+    return (await startProductionServer(url, variant.writes, production)).origin
+  }
+  if (production === undefined)
+    return (await import('./baseline.ts')).startServer(url, variant.statements)
+  const { startProductionServer } = await import('./production-baseline.ts')
+  return startProductionServer(url, variant.statements, production)
+}

@@ -2,6 +2,18 @@
 
 const ACCOUNTS = 10_000
 
+/** The balance with which each account starts. */
+export const INITIAL_BALANCE = 1_000_000
+
+/** The number of users in the production variant. */
+export const USERS = 500
+
+/** The number of tenants over which the users are spread. */
+export const TENANTS = 50
+
+/** The path at which every subject serves transfers. */
+export const PATH = '/bank/transfer'
+
 /** The size of the server's connection pool. */
 export const POOL_SIZE = 16
 
@@ -9,7 +21,7 @@ export const POOL_SIZE = 16
 export const SCHEMA = `
   create table account (id int primary key, balance int not null);
   create table transfer (id text primary key, source int not null, target int not null, cents int not null);
-  insert into account select generate_series(0, ${ACCOUNTS - 1}), 1000000;`
+  insert into account select generate_series(0, ${ACCOUNTS - 1}), ${INITIAL_BALANCE};`
 
 /** The input of a transfer. `id` is its idempotency key. */
 export interface Transfer {
@@ -19,13 +31,15 @@ export interface Transfer {
   readonly cents: number
 }
 
-let count = 0
+/** Returns the transfer with this number. Consecutive transfers use different accounts. */
+export function nthTransfer(n: number): Transfer {
+  const source = (2 * n) % ACCOUNTS
+  return { id: `transfer-${n}`, source, target: source + 1, cents: 1 }
+}
 
-/** Returns a transfer with a new key. Concurrent transfers use different accounts. */
-export function nextTransfer(): Transfer {
-  count += 1
-  const source = (2 * count) % ACCOUNTS
-  return { id: `transfer-${count}`, source, target: source + 1, cents: 1 }
+/** Returns the number of the user who owns both accounts of a transfer. */
+export function ownerOf({ source }: Transfer): number {
+  return (source / 2) % USERS
 }
 
 /** Runs one statement in the handler's transaction. */
