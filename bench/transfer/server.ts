@@ -10,7 +10,7 @@ serve({ port: async () => ({ port }), cpu: async () => ({ cpuUs: cpuUs() }) })
 
 /** Imports only the code under test, and returns the server's origin. */
 async function start({ production, ...variant }: Variant): Promise<string> {
-  if (production !== undefined) process.env['NODE_ENV'] = 'production'
+  process.env['NODE_ENV'] = 'production'
   if (variant.server === 'holdfast') {
     const { startServer, startProductionServer } = await import('./holdfast.ts')
     if (production === undefined) return (await startServer(url, variant.writes)).origin
