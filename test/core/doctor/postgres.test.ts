@@ -66,6 +66,7 @@ test('a healthy deployment passes every check', async () => {
   const others = report.checks.filter((each) => each.check !== 'clock-skew')
   assert.deepEqual(others.map((each) => `${each.check} ${each.status}`).toSorted(), [
     'addresses pass',
+    'atomic-commit pass',
     'certificate pass',
     'connection-budget pass',
     'database pass',

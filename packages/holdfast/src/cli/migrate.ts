@@ -66,6 +66,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
           baseline,
           audit,
           features,
+          subject: shard === undefined ? service.name : `${service.name}/${shard}`,
         })
     const filesOf = (scope: 'hf' | 'service'): string[] =>
       applied.filter((each) => each.scope === scope).map(({ fileName }) => fileName)

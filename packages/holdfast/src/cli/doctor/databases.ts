@@ -7,7 +7,12 @@ import {
   postgresOptionsOf,
   replicaOptionsOf,
 } from '../../adapters/index.ts'
-import { type Database, openDatabase, verifySearchPath } from '../../db/index.ts'
+import {
+  type Database,
+  findNonAtomicWrites,
+  openDatabase,
+  verifySearchPath,
+} from '../../db/index.ts'
 import type { Config } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
 import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
@@ -17,6 +22,7 @@ import {
   fail,
   fromError,
   pass,
+  REQUEST_MS_MAX,
   runCheck,
   unknown,
   type Verdict,
@@ -150,6 +156,13 @@ async function checkServer(
     // These come last, because a running migration can make them wait for a lock.
     run('restore', () => checkRestore(database)),
     run('migrations', () => checkMigrations(database, service, features)),
+    run('atomic-commit', async () => {
+      const options = { timeoutMs: REQUEST_MS_MAX, readOnly: true }
+      const error = await database.transaction(options, (tx) =>
+        findNonAtomicWrites(tx, service.name),
+      )
+      return error ? fromError(error, 'fail') : pass('no foreign table or Citus table is writable')
+    }),
     run('inbox', () => checkInbox(database, service)),
   ])
   results.push(...(await checkSagas(database, service, features)))

@@ -17,8 +17,11 @@
  *   M5. Applied migrations numbered above the newest file belong to a newer release and do not
  *       prevent an older one from starting. Both releases use the same tables during a rolling
  *       deploy and after a rollback.
+ *   M6. A file that leaves a table which `atomic-commit.ts` refuses commits only together with a
+ *       later file that repairs it. The exception is a file that runs in steps, which must commit.
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { findNonAtomicWrites } from '../atomic-commit.ts'
 import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
@@ -81,6 +84,8 @@ export interface MigrateOptions {
   readonly audit?: Statement | undefined
   /** The features whose tables may be needed, in order. @defaultValue none */
   readonly features?: readonly FeatureTables[]
+  /** Names the service and its shard. M6 applies only if it is set, and only on a server. */
+  readonly subject?: string
 }
 
 const TIMEOUT_MS_DEFAULT = 300_000
@@ -105,11 +110,12 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
  * @throws HF_MIGRATION_CHANGED if the contents of an applied file have changed.
  * @throws HF_MIGRATION_INCOMPATIBLE if Holdfast's tables are too old or too new for this version.
  * @throws HF_MIGRATION_FAILED with the file, line and SQLSTATE. Earlier migrations stay applied.
+ * @throws HF_CONFIG_INVALID if a foreign table or a Citus table is writable after the last file.
  */
 export async function migrate(
   database: Database,
   migrations: readonly Migration[],
-  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, audit, features = [] }: MigrateOptions = {},
+  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, audit, features = [], subject }: MigrateOptions = {},
 ): Promise<MigrateResult> {
   const withLock: WithLock = async (work) =>
     withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
@@ -122,19 +128,25 @@ export async function migrate(
     adopted: [],
     newer: toSteps('hf', framework.newer),
   }
+  const isChecked = subject !== undefined && database.isServer === true
+  const applyUntilAtomic = async (tx: Transaction): Promise<(Outcome | FollowUp)[]> => {
+    const next = await applyNext(tx, { available, existing, steps })
+    if (typeof next === 'function') return [next]
+    if (next.kind === 'adopted' && audit !== undefined) tx.beforeCommit(audit)
+    const refusal = isChecked ? await findNonAtomicWrites(tx, subject) : undefined
+    if (refusal === undefined) return [next]
+    if (next.kind === 'newer') throw refusal
+    return [next, ...(await applyUntilAtomic(tx))]
+  }
   for (;;) {
-    const outcome = await withLock(async (tx) => {
-      const next = await applyNext(tx, { available, existing, steps })
-      const isAdopted = typeof next !== 'function' && next.kind === 'adopted'
-      if (isAdopted && audit !== undefined) tx.beforeCommit(audit)
-      return next
-    })
-    if (typeof outcome === 'function') {
-      await outcome()
-      continue
+    for (const outcome of await withLock(applyUntilAtomic)) {
+      if (typeof outcome === 'function') {
+        await outcome()
+        continue
+      }
+      result[outcome.kind].push(...toSteps('service', outcome.files))
+      if (outcome.kind === 'newer') return result
     }
-    result[outcome.kind].push(...toSteps('service', outcome.files))
-    if (outcome.kind === 'newer') return result
   }
 }
 

@@ -1,0 +1,99 @@
+/**
+ * C11: one connection hides two databases, and only one of them commits.
+ *
+ * The foreign table is created after the service has started, which bypasses the protection.
+ */
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { command, contract, service, sql, system } from 'holdfast'
+import { Client } from 'pg'
+import { z } from 'zod'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { foreignTableSql, migrationFolder, post, serveOrders } from '../support/foreign-tables.ts'
+import { waitFor } from '../support/leaders/wait-for.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
+
+const orders = contract('orders', {
+  pay: command({
+    input: z.object({ id: z.string() }),
+    idempotencyKey: ({ id }) => id,
+    http: { route: 'POST /pay' },
+  }),
+})
+
+/** Makes the first commit wait for advisory lock 1, after its last statement has succeeded. */
+const TABLES = `
+  create table quota (used int);
+  create table pause ();
+  create function pause() returns trigger language plpgsql
+    as 'begin perform pg_advisory_xact_lock(1); return null; end';
+  create constraint trigger pause after insert on pause initially deferred
+    for each row execute function pause()`
+
+const USE_QUOTA = 'insert into quota select count(*) from quota'
+
+function createShop(t: TestContext, table: string, onAttempt = () => {}) {
+  const database = sql({ migrations: migrationFolder(t, TABLES), isolation: 'serializable' })
+  const ordersService = service(orders, database, {
+    authorize: { pay: 'anyone' },
+    handlers: {
+      async pay({ tx, input }) {
+        onAttempt()
+        await tx.query(USE_QUOTA)
+        await tx.query(`insert into ${table} values ($1)`, [input.id])
+        await tx.query('insert into pause default values')
+      },
+    },
+  })
+  return system('shop', { services: [ordersService] })
+}
+
+/** Sends one command, whose first commit loses a serialization conflict. */
+async function payWithConflict(t: TestContext, table: string) {
+  const url = await freshPostgresUrl()
+  let attempts = 0
+  const origin = await serveOrders(
+    t,
+    createShop(t, table, () => {
+      attempts += 1
+    }),
+    url,
+  )
+  await queryOnce(url, foreignTableSql(url))
+  const rival = new Client(url)
+  await rival.connect()
+  t.after(() => rival.end())
+  await rival.query(
+    `begin isolation level serializable; select pg_advisory_xact_lock(1); ${USE_QUOTA}`,
+  )
+
+  const response = post(`${origin}/pay`, { id: 'p1' })
+  const blocked =
+    'select from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))'
+  await waitFor('the commit waits', async () => (await rival.query(blocked)).rowCount === 1)
+  await rival.query('commit')
+
+  assert.equal((await response).ok, true)
+  return { attempts, payments: (await queryOnce(url, 'table payment')).length }
+}
+
+test('with a foreign table, a conflict makes one command pay twice', async (t) => {
+  assert.deepEqual(await payWithConflict(t, 'remote_payment'), { attempts: 2, payments: 2 })
+})
+
+test('with a local table, the same conflict leads to one payment', async (t) => {
+  assert.deepEqual(await payWithConflict(t, 'payment'), { attempts: 2, payments: 1 })
+})
+
+test('a service refuses to start with a writable foreign table', async (t) => {
+  const url = await freshPostgresUrl()
+  const shop = createShop(t, 'remote_payment')
+  await serveOrders(t, shop, url)
+  await queryOnce(url, foreignTableSql(url))
+
+  await assert.rejects(serveOrders(t, shop, url), {
+    code: 'HF_CONFIG_INVALID',
+    message: /'orders'.* foreign table.*: remote_payment \(as postgres\)/,
+    fix: /updatable 'false'/,
+  })
+})
