@@ -6,8 +6,10 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { command, contract, service, sql, system } from 'holdfast'
+import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
 import { Client } from 'pg'
 import { z } from 'zod'
+import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { foreignTableSql, migrationFolder, post, serveOrders } from '../support/foreign-tables.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
@@ -83,6 +85,35 @@ test('with a foreign table, a conflict makes one command pay twice', async (t) =
 
 test('with a local table, the same conflict leads to one payment', async (t) => {
   assert.deepEqual(await payWithConflict(t, 'payment'), { attempts: 2, payments: 1 })
+})
+
+test('a running service reports a foreign table that has become writable', async (t) => {
+  const url = await freshPostgresUrl()
+  const shop = createShop(t, 'payment')
+  const world = nodeWorld(httpNetwork())
+  const minutes: (() => void)[] = []
+  const after: typeof world.timers.after = (ms, run) => {
+    if (ms === 60_000) minutes.push(run)
+    return world.timers.after(ms, run)
+  }
+  const errors: unknown[] = []
+  const host = assembleHost({
+    service: shop.services[0] ?? assert.fail(),
+    system: shop,
+    world: { ...world, timers: { after } },
+    connections: connectPostgres({ url }),
+    migrations: [],
+    resolve: () => '',
+    onTelemetry: (each) => void (each.type === 'error' && errors.push(each.error)),
+  })
+  await host.start()
+  t.after(() => host.drain())
+  await queryOnce(url, foreignTableSql(url))
+
+  for (const pass of minutes.splice(0)) pass()
+
+  await waitFor('the table is reported', () => errors.length > 0)
+  assert.match(String(errors[0]), /foreign table.*: remote_payment/)
 })
 
 test('a service refuses to start with a writable foreign table', async (t) => {

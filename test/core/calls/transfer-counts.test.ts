@@ -35,7 +35,9 @@ function startCounting(t: TestContext, url: string): () => Record<Counted, numbe
     syncBuiltinESMExports()
   })
   return () => {
-    const sent = write.calls.filter((call) => Object(call.this).remotePort === Number(new URL(url).port))
+    const sent = write.calls.filter(
+      (call) => Object(call.this).remotePort === Number(new URL(url).port),
+    )
     const types = sent.flatMap(({ arguments: [bytes] }) => messageTypes(Buffer.from(bytes ?? '')))
     const counts = {
       roundTrips: sent.length,
@@ -62,54 +64,84 @@ function messageTypes(bytes: Buffer): readonly string[] {
 /** Sends transfers over HTTP, and checks the least of each count. The client creates two of the promises. */
 async function assertCounts(
   t: TestContext,
-  { url, origin, sender }: { readonly url: string; readonly origin: string; readonly sender: object },
+  {
+    url,
+    origin,
+    sender,
+  }: { readonly url: string; readonly origin: string; readonly sender: object },
   { promises: promisesMax, ...expected }: Record<Counted, number>,
 ): Promise<void> {
   const agent = new Agent({ keepAlive: true })
   t.after(() => agent.destroy())
   t.mock.property(process, 'env', { ...process.env, NODE_ENV: 'production' })
-  const options = { method: 'POST', agent, headers: { 'content-type': 'application/json', ...sender } }
+  const options = {
+    method: 'POST',
+    agent,
+    headers: { 'content-type': 'application/json', ...sender },
+  }
   const take = startCounting(t, url)
   const least: Record<string, number> = {}
   for (let n = 0; n < TRANSFERS; n += 1) {
     const status = await new Promise((resolve, reject) => {
-      request(origin + PATH, options, (response) => response.resume().on('end', () => resolve(response.statusCode)))
+      request(origin + PATH, options, (response) =>
+        response.resume().on('end', () => resolve(response.statusCode)),
+      )
         .on('error', reject)
         .end(JSON.stringify({ ...nthTransfer(0), id: `transfer-${n}` }))
     })
     assert.equal(status, 200)
-    for (const [name, count] of Object.entries(take())) least[name] = Math.min(count, least[name] ?? count)
+    for (const [name, count] of Object.entries(take()))
+      least[name] = Math.min(count, least[name] ?? count)
   }
   const { promises = Infinity, ...exact } = least
-  console.log(least)
   assert.deepEqual(exact, expected)
   assert.ok(promises <= promisesMax, `${promises} promises, and the limit is ${promisesMax}`)
 }
 
 const COMMON = { parses: 0, hashes: 2, stacks: 0 }
 
-for (const [writes, roundTrips, promises] of [['query', 6, 80], ['defer', 3, 80]] as const) {
+for (const [writes, roundTrips, promises] of [
+  ['query', 6, 80],
+  ['defer', 3, 72],
+] as const) {
   test(`a transfer that writes with ${writes} takes ${roundTrips} round trips and parses nothing`, async (t) => {
     const url = await freshPostgresUrl()
     const { origin, drain } = await startServer(url, writes)
     t.after(drain)
     const sender = { 'holdfast-caller': 'bench' }
 
-    await assertCounts(t, { url, origin, sender }, { ...COMMON, roundTrips, statements: 12, promises })
+    await assertCounts(
+      t,
+      { url, origin, sender },
+      { ...COMMON, roundTrips, statements: 12, promises },
+    )
   })
 }
 
-for (const [name, ratio] of [['without', '0'], ['with', '1']] as const) {
+for (const [name, ratio] of [
+  ['without', '0'],
+  ['with', '1'],
+] as const) {
   test(`a JWT, a tenant and metrics add no round trip, ${name} a trace`, async (t) => {
     await using resources = new AsyncDisposableStack()
     const url = await freshPostgresUrl()
-    const production = { signingKey: generateSigningKey(), collector: await startCollector(resources) }
+    const production = {
+      signingKey: generateSigningKey(),
+      collector: await startCollector(resources),
+    }
     const [token] = await signTokens(production.signingKey, 1)
-    const { origin, drain } = await startProductionServer(url, 'query', production, { OTEL_TRACES_SAMPLER_ARG: ratio, HOLDFAST_LOG_OUTPUT: 'none' })
+    const { origin, drain } = await startProductionServer(url, 'query', production, {
+      OTEL_TRACES_SAMPLER_ARG: ratio,
+      HOLDFAST_LOG_OUTPUT: 'none',
+    })
     resources.defer(drain)
     const sender = { authorization: `Bearer ${token}` }
 
-    await assertCounts(t, { url, origin, sender }, { ...COMMON, roundTrips: 6, statements: 20, promises: 200 })
+    await assertCounts(
+      t,
+      { url, origin, sender },
+      { ...COMMON, roundTrips: 6, statements: 20, hashes: 6, promises: 130 },
+    )
   })
 }
 

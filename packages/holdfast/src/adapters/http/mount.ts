@@ -265,7 +265,10 @@ function write(
     return
   }
   // Without a content length, chunked encoding would add a write and framing overhead.
-  response.writeHead(result.status, { ...headers, 'content-length': result.body.byteLength })
+  response.writeHead(
+    result.status,
+    Object.assign({}, headers, { 'content-length': result.body.byteLength }),
+  )
   if (!request.complete) linger(request, response, result.body)
   else if (result.body.byteLength <= TEXT_BYTES_MAX) response.end(toLatin1(result.body), 'latin1')
   // End the response only after it has been flushed, because `server.close` treats an ended

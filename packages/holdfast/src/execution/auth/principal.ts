@@ -7,7 +7,7 @@
  *   V2. A schema cannot remove the tenant, so every service scopes a user's keys in the same way.
  *   V3. A problem names the fields at fault, but never their values.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { deepFreeze, type Issue, type Principal, type Schema } from '../../model/index.ts'
 import { isPlainObject, parseJson, validate } from '../../model/serialization/index.ts'
 
@@ -55,7 +55,7 @@ export function decodePrincipal(text: string): object | undefined {
 /** Returns a fixed-size name for a user, or for a whole tenant if `id` is absent. */
 export function ownerOf({ id, tenant }: Partial<Principal>): string {
   const identity = JSON.stringify([tenant ?? null, id ?? null])
-  return createHash('sha256').update(identity).digest('hex').slice(0, 32)
+  return hash('sha256', identity).slice(0, 32)
 }
 
 async function parse(schema: Schema, value: object, kept: object): Promise<ParsedPrincipal> {

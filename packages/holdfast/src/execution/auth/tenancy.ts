@@ -30,7 +30,7 @@ import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenan
 
 const ENTER = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
 const LEAVE: Statement = {
-  text: `select set_config('role', null, true)`,
+  text: 'set local role to default',
   params: [],
   isPlannedOnce: true,
 }

@@ -11,7 +11,7 @@
  *   A2. Once an address has used its budget, its unknown credentials are not verified.
  *   A3. A valid credential neither hides an invalid one in the same request nor saves its cost.
  */
-import { createHash } from 'node:crypto'
+import { hash as digest } from 'node:crypto'
 import {
   isCrossOrigin,
   ownerOf,
@@ -99,11 +99,11 @@ export class Authentication {
         verifier.kind === 'applicationUser'
           ? applicationUser
           : readCredential(verifier.securityScheme, headers)
-      return credential === undefined ? [] : { ...verifier, credential }
+      return credential === undefined ? [] : { credential, ...verifier }
     })
     if (presented.length === 0) return undefined
     const text = JSON.stringify(presented.map(({ kind, credential }) => [kind, credential]))
-    return { presented, hash: createHash('sha256').update(text).digest('base64') }
+    return { presented, hash: digest('sha256', text, 'base64') }
   }
 
   /** Returns the account that these credentials belonged to when they were last verified. */

@@ -1,0 +1,25 @@
+/**
+ * Reports a foreign table or a Citus table that becomes writable while the service runs. The service
+ * continues, because it may never write to that table. Its next start is refused.
+ */
+import { findNonAtomicWrites } from '../db/index.ts'
+import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
+import type { ServiceContext } from '../execution/context/index.ts'
+
+const INTERVAL_MS = 60_000
+
+/** Creates the worker for one database on a PostgreSQL server. */
+export function watchAtomicCommits(context: ServiceContext): BackgroundWorker {
+  const { database, service } = context
+  const loop = new BackgroundLoop(context, {
+    name: 'atomic-commit',
+    async step() {
+      const error = await database.transaction({ timeoutMs: 5_000, readOnly: true }, (tx) =>
+        findNonAtomicWrites(tx, service.name),
+      )
+      if (error !== undefined) loop.report(error)
+      return INTERVAL_MS
+    },
+  })
+  return { startsInEveryRole: true, start: () => loop.start(INTERVAL_MS), stop: () => loop.stop() }
+}
