@@ -130,11 +130,12 @@ for (const [name, ratio] of [
       collector: await startCollector(resources),
     }
     const [token] = await signTokens(production.signingKey, 1)
-    const { origin, drain } = await startProductionServer(url, 'query', production, {
+    const running = await startProductionServer(url, 'query', production, {
       OTEL_TRACES_SAMPLER_ARG: ratio,
       HOLDFAST_LOG_OUTPUT: 'none',
     })
-    resources.defer(drain)
+    resources.defer(() => running.drain())
+    const { origin } = running
     const sender = { authorization: `Bearer ${token}` }
 
     await assertCounts(
