@@ -212,7 +212,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/conformance/inbox-races.test.ts',
-      test: 'duplicates on other instances run no handler, and replay a success',
+      test: 'a duplicate that outwaits the lock timeout is in progress',
     },
   },
   {

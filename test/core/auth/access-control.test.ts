@@ -56,7 +56,9 @@ async function start(
 ): Promise<Running> {
   let nowMs = 0
   const real = nodeWorld(httpNetwork())
-  const world = { ...real, clock: { monotonicMs: () => nowMs, wallMs: () => real.clock.wallMs() } }
+  const clock = { monotonicMs: () => nowMs, wallMs: () => real.clock.wallMs() }
+  // Timers for an absolute time would follow the real clock, and fire at once.
+  const world = { ...real, clock, timers: { after: real.timers.after.bind(real.timers) } }
   const connections = await pglite.fresh()
   const denials: Denied[] = []
   const host = createServiceHost({

@@ -10,11 +10,11 @@ import { Socket } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { promiseHooks } from 'node:v8'
 import { connectPostgres } from 'holdfast/node'
-import { startCollector } from '../../../bench/method/collector.ts'
-import { startProductionServer, startServer } from '../../../bench/transfer/holdfast.ts'
-import { generateSigningKey, signTokens } from '../../../bench/transfer/production.ts'
-import { nthTransfer, PATH } from '../../../bench/transfer/workload.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
+import { startCollector } from '../../bench/method/collector.ts'
+import { startProductionServer, startServer } from '../../bench/transfer/holdfast.ts'
+import { generateSigningKey, signTokens } from '../../bench/transfer/production.ts'
+import { nthTransfer, PATH } from '../../bench/transfer/workload.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
 
 /** The minimum of this many transfers leaves out background work, and statements that are prepared again. */
 const TRANSFERS = 40
