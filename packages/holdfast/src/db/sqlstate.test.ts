@@ -69,3 +69,10 @@ test('an error is never both a lost connection and a server error', () => {
   assert.ok(isServerError(driverError('23505')))
   assert.ok(isConnectionLost(driverError('57P01')))
 })
+
+test("the outage of a foreign server is not described as the loss of the service's connection", () => {
+  const { detail } = databaseError(driverError('08001', { routine: 'connect_pg_server' }))
+
+  assert.match(detail, /foreign server/)
+  assert.match(databaseError(driverError('08006')).detail, /connection was lost/)
+})

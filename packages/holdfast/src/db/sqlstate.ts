@@ -142,6 +142,9 @@ function classifyDriverError(driver: DriverError): readonly [Code, string] {
     return ['HF_DB_CONFLICT', 'the prepared statement is no longer valid']
   const known = KNOWN_ERRORS[driver.code]
   if (known !== undefined) return known
+  // Only the server sets `routine`, and these codes are then about a connection that it has made itself.
+  if (/^0800[16]$/.test(driver.code) && driver.routine !== undefined)
+    return ['HF_DB_UNREACHABLE', 'the database could not reach a foreign server']
   if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection was lost']
   if (SAFE_MESSAGE_CLASSES.test(driver.code) || driver.code === '08P01')
     return ['HF_DB_STATEMENT_FAILED', driver.message]
