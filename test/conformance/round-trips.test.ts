@@ -41,6 +41,39 @@ async function open(engine: DatabaseEngine) {
 const sqlStateOf = (error: unknown): unknown => Object(Object(error).data).sqlState
 
 for (const engine of engines) {
+  test(`${engine.name}: a comment or a semicolon cannot hide a statement that ends the transaction`, async () => {
+    await using rig = await open(engine)
+    const prefixes = ['/* a */', '-- a\n', '--\r', ' ; ', `/* /* ' */ ${'a'.repeat(3_000)} */;`]
+    const commands = [
+      'commit',
+      'ROLLBACK /* to a */',
+      'end and chain',
+      `prepare/**/transaction 'a'`,
+    ]
+
+    for (const text of prefixes.flatMap((prefix) => commands.map((each) => prefix + each))) {
+      for (const method of ['query', 'defer'] as const) {
+        const ended = rig.run((tx) => tx.query(INSERT, [1]).then(() => tx[method](text)))
+        await assert.rejects(ended, { code: 'HF_DB_OUTSIDE_TRANSACTION' })
+      }
+    }
+    await rig.run(async (tx) => {
+      await tx.query('/* commit */ savepoint a')
+      await tx.query('rollback /* a */ to a')
+    })
+
+    assert.deepEqual(await rig.column(), [])
+  })
+
+  test(`${engine.name}: the application's fake timers do not stop a transaction`, async (t) => {
+    await using rig = await open(engine)
+    t.mock.timers.enable({ apis: ['setImmediate'] })
+
+    await rig.run((tx) => tx.query(INSERT, [1])).finally(() => t.mock.timers.reset())
+
+    assert.deepEqual(await rig.column(), [1])
+  })
+
   describe(`${engine.name}: statements that are started together`, () => {
     test('they share a round trip and run in order, with every SQL client', async () => {
       await using rig = await open(engine)

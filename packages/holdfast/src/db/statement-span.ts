@@ -81,8 +81,8 @@ const TOKEN = new RegExp(
 )
 
 /** Replaces each string and number with `?`, and removes comments and repeated whitespace. */
-export function sanitizeSql(statement: string): string {
-  const text = statement.slice(0, TEXT_CHARS_MAX)
+export function sanitizeSql(statement: string, charsMax: number = TEXT_CHARS_MAX): string {
+  const text = statement.slice(0, charsMax)
   let sanitized = ''
   TOKEN.lastIndex = 0
   for (let match = TOKEN.exec(text); match !== null; match = TOKEN.exec(text)) {

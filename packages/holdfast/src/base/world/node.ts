@@ -1,9 +1,12 @@
 /**
  * The Node.js implementations of the clock, timers and randomness.
  *
- * Globals are looked up on each call, so that tests can replace them with fakes.
+ * Globals are looked up on each call, so that tests can replace them with fakes. `afterIo` and
+ * `afterMicrotasks` avoid globals, because fake timers would otherwise stop all I/O.
  */
 import { getRandomValues } from 'node:crypto'
+import { nextTick } from 'node:process'
+import * as timers from 'node:timers'
 import { TimerWheel } from './timer-wheel.ts'
 import type { Clock, Random, Timers } from './world.ts'
 
@@ -35,7 +38,7 @@ export function afterUnref(delayMs: number, run: () => void): () => void {
  * until then can be batched.
  */
 export function afterIo(run: () => void): void {
-  setImmediate(run)
+  timers.setImmediate(run)
 }
 
 /**
@@ -43,7 +46,7 @@ export function afterIo(run: () => void): void {
  * when the microtask queue is empty. In the callback of a timer or of I/O, it is when that returns.
  */
 export function afterMicrotasks(run: () => void): void {
-  process.nextTick(run)
+  nextTick(run)
 }
 
 /**
