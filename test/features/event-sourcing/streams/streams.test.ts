@@ -83,7 +83,7 @@ for (const engine of engines) {
       await tx.query('savepoint own')
       await streams.append(account, 'a', deposit('a'), ANY)
       await streams.read(account, 'a')
-      await tx.query('rollback to savepoint own')
+      await tx.query('/* a comment */ rollback to own')
     })
     await rig.run(({ streams }) => streams.load(account, 'empty'))
 

@@ -15,7 +15,12 @@
  *   T5. Any other way to other tenants' rows is reported, but does not stop the service: a migration
  *       that opens one would also keep the previous release from starting.
  */
-import type { Database, Statement, Transaction } from '../../db/index.ts'
+import {
+  type Database,
+  isRollbackToSavepoint,
+  type Statement,
+  type Transaction,
+} from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import {
   entryPointOf,
@@ -35,9 +40,6 @@ const LEAVE: Statement = {
   isPlannedOnce: true,
 }
 
-/** An aborted transaction accepts only this statement, so nothing can be sent before it. */
-const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\s[^;]*;?\s*$/i
-
 /** Returns the executor for application code. All of its statements must go through it. */
 export function confineToTenant(
   { tenancy }: Pick<Service, 'tenancy'>,
@@ -55,7 +57,8 @@ export function confineToTenant(
     isPlannedOnce: true,
   }
   const confine = (text: string, params: readonly unknown[] = [], rowMode?: RowMode) => [
-    ...(ROLLBACK_TO.test(text) ? [] : [enter]),
+    // The transaction may be aborted, so nothing can be sent before a rollback.
+    ...(isRollbackToSavepoint(text) ? [] : [enter]),
     { text, params, rowMode, isApplication: true },
     LEAVE,
   ]

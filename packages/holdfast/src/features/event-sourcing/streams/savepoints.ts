@@ -5,10 +5,9 @@
  * miss an append that is still buffered, undo an earlier one that was sent after the savepoint, and
  * release a lock unnoticed.
  */
+import { isRollbackToSavepoint } from '../../../db/index.ts'
 import type { HandlerExecutor } from '../../../model/index.ts'
 import type { Writer } from './writer.ts'
-
-const ROLLBACK_TO = /^\s*rollback\s+(?:work\s+|transaction\s+)?to\b/i
 
 /** A false match only sends the appends earlier. */
 const MENTIONS_SAVEPOINT = /\bsavepoint\b/i
@@ -16,7 +15,7 @@ const MENTIONS_SAVEPOINT = /\bsavepoint\b/i
 /** Returns the executor for a handler that has this writer. */
 export function reportSavepoints(executor: HandlerExecutor, writer: Writer): HandlerExecutor {
   const report = (text: string): void => {
-    if (ROLLBACK_TO.test(text)) writer.beforeRollback()
+    if (isRollbackToSavepoint(text)) writer.beforeRollback()
     // If the appends fail, so does the statement that follows them.
     else if (MENTIONS_SAVEPOINT.test(text)) writer.flush().catch(() => undefined)
   }
