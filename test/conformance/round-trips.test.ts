@@ -53,7 +53,7 @@ for (const engine of engines) {
 
     for (const text of prefixes.flatMap((prefix) => commands.map((each) => prefix + each))) {
       for (const method of ['query', 'defer'] as const) {
-        const ended = rig.run((tx) => tx.query(INSERT, [1]).then(() => tx[method](text)))
+        const ended = rig.run((tx) => tx.query(INSERT, [1]).then((): unknown => tx[method](text)))
         await assert.rejects(ended, { code: 'HF_DB_OUTSIDE_TRANSACTION' })
       }
     }

@@ -38,7 +38,7 @@ function startCounting(t: TestContext, url: string): () => Record<Counted, numbe
     const sent = write.calls.filter(
       (call) => Object(call.this).remotePort === Number(new URL(url).port),
     )
-    const types = sent.flatMap(({ arguments: [bytes = '', encoding] }) =>
+    const types = sent.flatMap(({ arguments: [bytes, encoding] }) =>
       messageTypes(typeof bytes === 'string' ? Buffer.from(bytes, encoding) : Buffer.from(bytes)),
     )
     const counts = {
